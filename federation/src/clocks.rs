@@ -75,9 +75,7 @@ impl ClockProblem {
             WrongClock::Other(_) => false,
         }
     }
-}
 
-impl ClockProblem {
     /// Returns the warning for the operator.
     pub(crate) fn advice(&self) -> Warning {
         let Self { clock, by, is_ahead } = self;

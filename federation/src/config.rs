@@ -1,6 +1,7 @@
 //! The settings of the Federation Manager.
 
 use kernel::{Backoff, NodeId, Span};
+use rear_proto::{Code, Refusal};
 use serde::{Deserialize, Serialize};
 
 use crate::catalogues::CatalogueAddress;
@@ -150,5 +151,11 @@ impl Config {
     /// Returns the back-off for messages to a node that does not respond.
     pub(crate) const fn backoff(&self) -> Backoff {
         Backoff { first: self.hello_retry, longest: self.hello_retry.times(32) }
+    }
+
+    /// Returns the refusal for a node that has sent more than `most` requests of a kind within `rate_window`.
+    pub(crate) fn too_many(&self, most: u32, kind: &str, retry_after: Span) -> Refusal {
+        let text = format!("more than {most} {kind} requests in {}", self.rate_window);
+        Refusal::new(Code::Overloaded, text).retry_after(retry_after)
     }
 }

@@ -60,19 +60,13 @@ impl DomainTrust {
         &self.issuers
     }
 
-    pub(crate) const fn descriptor(&self) -> Option<&Signed<Descriptor>> {
-        match &self.descriptor {
-            Some((signed, _)) => Some(signed),
-            None => None,
-        }
+    pub(crate) fn descriptor(&self) -> Option<&Signed<Descriptor>> {
+        self.descriptor.as_ref().map(|(signed, _)| signed)
     }
 
     /// Returns the content of the newest description.
     pub(crate) fn described(&self) -> Option<&Descriptor> {
-        match &self.descriptor {
-            Some((_, descriptor)) => Some(descriptor),
-            None => None,
-        }
+        self.descriptor.as_ref().map(|(_, descriptor)| descriptor.as_ref())
     }
 
     /// Returns whether the newest description lists a node as a supernode.

@@ -1,34 +1,17 @@
 //! Invitations to become a partner: secrets that each admit one domain.
-//!
-//! Only digests of the secrets are stored, as for join tokens.
-
-use std::collections::BTreeMap;
 
 use kernel::{Digest, DomainKey, Time};
 use rear_proto::operator::ZoneId;
 
 use crate::{
     record::{InvitationRecord, LoanTerms},
-    tokens,
+    secrets::Secrets,
 };
 
 /// The invitations that this node has issued.
-#[derive(Debug, Default)]
-pub(crate) struct Invitations(BTreeMap<Digest, InvitationRecord>);
+pub(crate) type Invitations = Secrets<InvitationRecord>;
 
 impl Invitations {
-    pub(crate) fn put(&mut self, digest: Digest, record: InvitationRecord) {
-        self.0.insert(digest, record);
-    }
-
-    pub(crate) fn remove(&mut self, digest: &Digest) -> bool {
-        self.0.remove(digest).is_some()
-    }
-
-    pub(crate) fn count(&self) -> usize {
-        self.0.len()
-    }
-
     /// Returns the unused invitations for a name.
     pub(crate) fn unused(&self, name: &str) -> Vec<Digest> {
         let unused = self.0.iter().filter(|(_, record)| record.used.is_none() && record.name == name);
@@ -48,7 +31,7 @@ impl Invitations {
 
     /// Returns the invitation that a secret belongs to, unless it has expired.
     pub(crate) fn find(&self, secret: &[u8; 16], now: Time) -> Option<(Digest, InvitationRecord)> {
-        let found = tokens::find_by_secret(&self.0, secret).filter(|(_, record)| record.expires > now);
+        let found = self.find_by_secret(secret).filter(|(_, record)| record.expires > now);
         found.map(|(digest, record)| (*digest, record.clone()))
     }
 

@@ -57,6 +57,7 @@ pub mod messages;
 mod partners;
 mod quota_use;
 mod record;
+mod secrets;
 mod timers;
 mod tokens;
 mod visitors;

@@ -46,10 +46,11 @@ use std::{
 use kernel::{ClockCorrection, DomainKey, NodeId, OutgoingRequestId, RateLimit, Rng, Time, Timers, Wake};
 use manager_messages::{Partner, ToContract, ToDiscovery, ToFederation};
 use rear_proto::{
-    Signed, Signer, Table,
+    Refusal, Response, Signed, Signer, Table,
     flavour::Party,
     local::DomainSecret,
     membership::{Certificate, Role},
+    partner::PartnerState,
 };
 
 use crate::{
@@ -143,7 +144,7 @@ pub struct Manager {
     news: RateLimit<DomainKey>,
     /// Limits the messages of partner domains about zones and federations.
     partner_messages: RateLimit<DomainKey>,
-    pending_requests: BTreeMap<OutgoingRequestId, PendingRequest>,
+    pending_requests: BTreeMap<OutgoingRequestId, (NodeId, PendingRequest)>,
     next_request: u64,
     news_rounds: RoundLimit,
     renewals_tried: u64,
@@ -188,13 +189,13 @@ impl Manager {
             partners: Partners::default(),
             foreign: BTreeMap::new(),
             visitors: Visitors::default(),
-            invitations: Invitations::default(),
+            invitations: Invitations::new(),
             accepting: BTreeMap::new(),
             announced: None,
             unsent_partners: BTreeSet::new(),
             sharing: RoundLimit::default(),
             last_described: None,
-            tokens: Tokens::default(),
+            tokens: Tokens::new(),
             timers: Timers::default(),
             pending_requests: BTreeMap::new(),
             next_request: 0,
@@ -237,10 +238,8 @@ impl Manager {
 
     /// Stores this node's proof of membership, and sends it to Contract.
     fn store_credentials(&self, cx: &mut Context<'_>) {
-        if let Some(credentials) = self.credentials() {
-            cx.emit(Effect::Keep(record::own(&credentials)));
-            cx.emit(Effect::Contract(ToContract::Credentials(Box::new(credentials))));
-        }
+        cx.emit_all(self.credentials().map(|credentials| Effect::Keep(record::own(&credentials))));
+        self.send_credentials(cx);
     }
 
     /// Handles a message from another manager of this node.
@@ -249,6 +248,25 @@ impl Manager {
             ToFederation::TakeQuota { order, quota_order, route } => self.take_quota(cx, order, *quota_order, route),
             ToFederation::ContractMade { order, contract } => self.contract_made(cx, order, contract),
             ToFederation::ReturnQuota { order } => self.return_quota(cx, order),
+        }
+    }
+
+    fn handle_request(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        request: FederationRequest,
+    ) -> Result<Response, Refusal> {
+        match request {
+            FederationRequest::Hello(hello) => self.handle_hello(cx, from, &hello),
+            FederationRequest::Join(join) => {
+                self.certify_node(cx, from, &join).map(|it| self.joined(cx.now, &from, it))
+            }
+            FederationRequest::Accept(accept) => self.accept_domain(cx, from, *accept).map(Response::Accepted),
+            FederationRequest::Partners(partners) => self.handle_partners(cx, from, *partners),
+            FederationRequest::Statement(statement) => self.handle_statement(cx, from, *statement),
+            FederationRequest::Keeping(state) => self.handle_keeping(cx, from, *state),
+            FederationRequest::Minutes(sync) => self.handle_sync(cx, from, *sync),
         }
     }
 }
@@ -266,49 +284,22 @@ impl kernel::Manager for Manager {
             Input::PeerUp { party } => self.peer_up(cx, party),
             Input::PeerFrom { node, address } => drop(self.partner_requests.sources.insert(node, address)),
             Input::PeerDown { node } => self.peer_down(cx, &node),
-            Input::PeerRequest { ticket, from, request: FederationRequest::Hello(hello) } => {
-                self.handle_hello(cx, ticket, from, &hello);
+            Input::PeerRequest { ticket, from, request } => {
+                let answer = self.handle_request(cx, from, request).unwrap_or_else(Response::from);
+                cx.emit(Effect::Reply { ticket, answer });
             }
-            Input::PeerRequest { ticket, from, request: FederationRequest::Join(join) } => {
-                self.handle_join(cx, ticket, from, &join);
-            }
-            Input::PeerRequest { ticket, from, request: FederationRequest::Accept(accept) } => {
-                self.handle_accept(cx, ticket, from, *accept);
-            }
-            Input::PeerRequest { ticket, from, request: FederationRequest::Partners(partners) } => {
-                self.handle_partners(cx, ticket, from, *partners);
-            }
-            Input::PeerRequest { ticket, from, request: FederationRequest::Statement(statement) } => {
-                self.handle_statement(cx, ticket, from, *statement);
-            }
-            Input::PeerRequest { ticket, from, request: FederationRequest::Keeping(keeping) } => {
-                self.handle_keeping(cx, ticket, from, *keeping);
-            }
-            Input::PeerRequest { ticket, from, request: FederationRequest::Minutes(messages) } => {
-                self.handle_sync(cx, ticket, from, *messages);
-            }
-            Input::PeerResponse { request_id, from, answer } => match self.take_pending(request_id) {
-                Some(PendingRequest::Hello(node)) if node == from => {
-                    self.handle_hello_response(cx, request_id, from, answer)
+            Input::PeerResponse { request_id, from, answer } => match self.take_pending(request_id, from) {
+                Some(PendingRequest::Hello) => self.handle_hello_response(cx, request_id, from, answer),
+                Some(PendingRequest::Renewal) => self.handle_renewal_response(cx, answer),
+                Some(PendingRequest::Accept) => self.handle_accept_response(cx, request_id, answer),
+                Some(PendingRequest::Partners) => self.handle_partners_response(now, from, &answer),
+                Some(PendingRequest::Statement(partner, number)) => {
+                    self.handle_statement_response(cx, partner, number, &answer)
                 }
-                Some(PendingRequest::Renewal(node)) if node == from => self.handle_renewal_response(cx, from, answer),
-                Some(PendingRequest::Accept(node)) if node == from => {
-                    self.handle_accept_response(cx, request_id, answer)
-                }
-                Some(PendingRequest::Partners(node)) if node == from => {
-                    self.handle_partners_response(now, from, &answer)
-                }
-                Some(PendingRequest::Statement(node, partner, number)) if node == from => {
-                    self.handle_statement_response(cx, partner, number, &answer);
-                }
-                Some(PendingRequest::Ping(node, ticket, at)) if node == from => {
-                    self.handle_ping_response(cx, ticket, from, at, answer)
-                }
-                Some(PendingRequest::Keeping(node)) if node == from => self.handle_keeping_response(now, from, &answer),
-                Some(PendingRequest::Minutes(node, federation)) if node == from => {
-                    self.handle_sync_response(cx, from, federation, answer);
-                }
-                Some(_) | None => {}
+                Some(PendingRequest::Ping(ticket, at)) => self.handle_ping_response(cx, ticket, from, at, answer),
+                Some(PendingRequest::Keeping) => self.handle_keeping_response(now, from, &answer),
+                Some(PendingRequest::Minutes(federation)) => self.handle_sync_response(cx, from, federation, answer),
+                None => {}
             },
             Input::Addresses(addresses) => self.addresses_changed(cx, addresses),
             Input::Named(name) => self.rename(cx, name),
@@ -331,7 +322,7 @@ impl kernel::Manager for Manager {
                 }
             }
             Input::SetPartnerAccess { ticket, name, on } => {
-                let result = self.set_partner_access(cx, &name, on);
+                let result = self.set_state(cx, &name, if on { PartnerState::On } else { PartnerState::Suspended });
                 cx.emit(Effect::Respond { ticket, result });
             }
             Input::PartnerRemove { ticket, name, force, uses } => {
@@ -364,7 +355,7 @@ impl kernel::Manager for Manager {
                 Timer::Hello(node) => self.send_hello(cx, node),
                 Timer::SendNews => self.send_news(cx),
                 Timer::Renew => self.renew(cx),
-                Timer::RenewDescription => self.reissue(cx),
+                Timer::RenewDescription => _ = self.sign_description(cx),
                 Timer::MembersEnd => {
                     self.check_expired(cx);
                     self.update_description(cx);

@@ -95,6 +95,14 @@ pub(crate) fn fence(supernode: &NodeId, record: Option<&FenceRecord>) -> Row {
     interconnect(FENCE, supernode.as_bytes(), record)
 }
 
+pub(crate) fn partner_link(partner: &DomainKey, link: Option<&PartnerLink>) -> Row {
+    interconnect(PARTNER_LINK, partner.as_bytes(), link.map(PartnerLinkRecord::new).as_ref())
+}
+
+pub(crate) fn zone(id: &ZoneId, zone: Option<&Zone>) -> Row {
+    interconnect(ZONE, id.as_str().as_bytes(), zone.map(|zone| ZoneRecord { zone: zone.clone() }).as_ref())
+}
+
 /// This domain's description as an operator, and the digest of the secret with which others can connect to it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FederatorRecord {

@@ -96,13 +96,8 @@ impl DecisionLog {
     /// Returns those of the selected decisions that no other of them builds on, by proposal.
     fn heads_among(&self, is_selected: impl Fn(&Proposal) -> bool) -> Vec<Digest> {
         let selected = || self.passed().filter(|(_, proposal)| is_selected(proposal));
-        let mut heads: BTreeSet<Digest> = selected().map(|(by, _)| *by).collect();
-        for (_, proposal) in selected() {
-            for parent in &proposal.parents {
-                heads.remove(parent);
-            }
-        }
-        heads.into_iter().collect()
+        let parents: BTreeSet<&Digest> = selected().flat_map(|(_, proposal)| &proposal.parents).collect();
+        selected().map(|(by, _)| *by).filter(|by| !parents.contains(by)).collect()
     }
 
     /// Returns the decision on a proposal.

@@ -118,10 +118,7 @@ impl GovernanceState {
         let signed = Signed::new(proposal, by.signer);
         let digest = signed.digest();
         self.add_message(now, GovernanceMessage::Proposed { proposal: signed, list: by.list.clone() }, changed)?;
-        let is_elector = self
-            .open_proposal(&digest)
-            .is_some_and(|(_, open_proposal)| open_proposal.ballot.electorate.contains(&by.domain));
-        if is_elector {
+        if self.open_proposal(&digest).is_some_and(|(_, open)| open.ballot.electorate.contains(&by.domain)) {
             self.vote(now, by, &digest, true, String::new(), changed)?;
         }
         Ok(digest)

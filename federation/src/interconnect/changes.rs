@@ -342,15 +342,13 @@ impl Interconnect {
         uses: &dyn ContractLookup,
     ) -> Result<(), CommandError> {
         let link = self.link_mut(partner)?;
-        if !link.ours.wants.contains_key(zone) {
+        let Some(&wanted) = link.ours.wants.get(zone) else {
             let text = format!("zone {zone} of {} is not registered", link.name);
             return Err(CommandError::refused(Code::NotFound, text));
-        }
+        };
         let obstacles = link.contracts(partner, Side::Ours, zone, uses).collect();
         check_unblocked(format!("cannot deregister zone {zone} of {}", link.name), obstacles)?;
-        if let Some(wanted) = link.ours.wants.get(zone).copied() {
-            link.given_back.insert(zone.clone(), wanted);
-        }
+        link.given_back.insert(zone.clone(), wanted);
         link.update_statement(|ours| {
             ours.wants.remove(zone);
         });

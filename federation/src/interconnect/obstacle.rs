@@ -77,9 +77,7 @@ impl Obstacle {
             | Self::Federation { by: Side::Theirs, .. } => None,
         }
     }
-}
 
-impl Obstacle {
     /// Returns whether only the partner's confirmation is missing.
     const fn is_over(&self) -> bool {
         matches!(self, Self::Registration { is_over: true, .. } | Self::Federation { is_over: true, .. })

@@ -399,13 +399,10 @@ impl PartnerLink {
                 (None, admitted) if !is_empty => admitted,
                 (None, _) => None,
             };
-            if ours.admits.is_none() {
+            if registers.is_none() {
                 return;
             }
             for (zone, request) in &theirs.wants {
-                if registers.is_none() {
-                    break;
-                }
                 let response = match ours.grants.get(zone) {
                     // A new request for the same zone, after one that was withdrawn: the grant continues.
                     Some(ZoneResponse::Granted { grant, .. }) => {
@@ -427,13 +424,10 @@ impl PartnerLink {
 
     /// Returns the phase of the consumer's access to the provider's zones; `role` is this domain's.
     pub fn federation(&self, role: Role) -> Phase {
-        let theirs = self.theirs.as_ref();
+        let theirs = self.partner_statement();
         match role {
-            Role::Consumer => {
-                let admitted = theirs.filter(|it| !it.is_gone).and_then(|it| it.admits);
-                phase(self.ours.registers, admitted)
-            }
-            Role::Provider => phase(theirs.filter(|it| !it.is_gone).and_then(|it| it.registers), self.ours.admits),
+            Role::Consumer => phase(self.ours.registers, theirs.and_then(|it| it.admits)),
+            Role::Provider => phase(theirs.and_then(|it| it.registers), self.ours.admits),
         }
     }
 
@@ -443,9 +437,7 @@ impl PartnerLink {
         let theirs = self.theirs.as_ref();
         let (wanted, response) = match role {
             Role::Consumer => (self.ours.wants.get(zone), theirs.and_then(|it| it.grants.get(zone))),
-            Role::Provider => {
-                (theirs.filter(|it| !it.is_gone).and_then(|it| it.wants.get(zone)), self.ours.grants.get(zone))
-            }
+            Role::Provider => (self.partner_statement().and_then(|it| it.wants.get(zone)), self.ours.grants.get(zone)),
         };
         match (wanted, response) {
             (Some(wanted), Some(ZoneResponse::Refused { request, why })) if wanted == request => {

@@ -29,8 +29,8 @@ impl Manager {
         for rate in [&mut self.news, &mut self.partner_messages] {
             rate.rebase(set);
         }
-        for asked in self.pending_requests.values_mut() {
-            if let PendingRequest::Ping(_, _, at) = asked {
+        for (_, asked) in self.pending_requests.values_mut() {
+            if let PendingRequest::Ping(_, at) = asked {
                 at.rebase(set);
             }
         }

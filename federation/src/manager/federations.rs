@@ -252,8 +252,7 @@ impl Manager {
 
     fn sync_domain(&self, now: Time, node: &NodeId) -> Option<DomainKey> {
         if self.is_live(now, node) {
-            let is_supernode = self.members.get(node).is_some_and(|member| member.role() == Role::Supernode);
-            return self.own_domain().filter(|_| is_supernode);
+            return self.own_domain().filter(|_| self.is_own_supernode(now, node));
         }
         let domain = self.foreign.get(node).filter(|it| it.role == Role::Supernode)?.domain;
         self.partners.get_live(&domain).map(|_| domain)
@@ -280,12 +279,8 @@ impl Manager {
 
     /// Sends new messages to all peers that may see them; at most one round per `spread_every`.
     pub(super) fn send_new_messages(&mut self, cx: &mut Context<'_>) {
-        if !self.federations.sync_rounds.begin(
-            cx.now,
-            self.config.spread_every,
-            Timer::GovernanceSync,
-            &mut self.timers,
-        ) {
+        let rounds = &mut self.federations.sync_rounds;
+        if !rounds.begin(cx.now, self.config.spread_every, Timer::GovernanceSync, &mut self.timers) {
             return;
         }
         let unsent = std::mem::take(&mut self.federations.unsent);
@@ -334,7 +329,7 @@ impl Manager {
         let sync = sync_message(governance, federation, &known, names_all, messages);
         let to = self.peer_party(node);
         self.federations.exchanges.insert((node, federation), SyncExchange::default());
-        self.send_request(cx, PendingRequest::Minutes(node, federation), to, Request::Minutes(sync));
+        self.send_request(cx, PendingRequest::Minutes(federation), to, Request::Minutes(sync));
     }
 
     /// Handles a peer's response about a federation, or the failure to get one.
@@ -401,16 +396,17 @@ impl Manager {
     }
 
     /// Handles MINUTES: applies a peer's messages of a federation, and responds with those that it lacks.
-    pub(super) fn handle_sync(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, sync: GovernanceSync) {
+    pub(super) fn handle_sync(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        sync: GovernanceSync,
+    ) -> Result<Response, Refusal> {
         let Some(domain) = self.sync_domain(cx.now, &from).filter(|_| self.federations.governance.is_some()) else {
-            cx.emit(Effect::Reply { ticket, answer: not_a_member().into() });
-            return;
+            return Err(not_a_member());
         };
-        if self.foreign.contains_key(&from)
-            && let Some(refusal) = self.check_message_rate(cx.now, &domain)
-        {
-            cx.emit(Effect::Reply { ticket, answer: refusal.into() });
-            return;
+        if self.foreign.contains_key(&from) {
+            self.check_message_rate(cx.now, &domain)?;
         }
         self.record_version(&from, &sync);
         if sync.has(DELETED) {
@@ -418,7 +414,7 @@ impl Manager {
         }
         let GovernanceSync { federation, summary: theirs, have, minutes: messages, extensions: _ } = sync;
         self.apply_messages(cx, messages);
-        let Some(governance) = &self.federations.governance else { return };
+        let governance = self.governance().ok_or_else(not_a_member)?;
         let (known, withheld) = self.ids_for(governance, &from, &domain, &federation);
         let is_alike = summary(&known) == theirs;
         let names: BTreeSet<Digest> = have.into_iter().collect();
@@ -426,8 +422,7 @@ impl Manager {
             true => Vec::new(),
             false => governance.missing_messages(&federation, &domain, &(&names | &withheld), MAX_BYTES),
         };
-        let answer = Response::Minutes(sync_message(governance, federation, &known, !is_alike, missing));
-        cx.emit(Effect::Reply { ticket, answer });
+        Ok(Response::Minutes(sync_message(governance, federation, &known, !is_alike, missing)))
     }
 
     // -- restart ----------------------------------------------------------------------------------------

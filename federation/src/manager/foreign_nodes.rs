@@ -392,9 +392,7 @@ impl Manager {
             if foreign.role == Role::Supernode {
                 let addresses = supernodes.entry(*node).or_default();
                 // Addresses that it reports itself come first: usually they are newer.
-                let reported: Vec<String> = foreign.addresses.to_vec();
-                let described = std::mem::take(addresses);
-                *addresses = reported;
+                let described = std::mem::replace(addresses, foreign.addresses.to_vec());
                 addresses.extend(described.into_iter().filter(|one| !foreign.addresses.contains(one)));
                 addresses.truncate(MAX_ADDRESSES);
             }

@@ -69,7 +69,7 @@ impl Manager {
             peer.sent_members = false;
         }
         let hello = self.hello(cx.now, &node);
-        let request_id = self.send_request(cx, PendingRequest::Hello(node), to, Request::Hello(hello));
+        let request_id = self.send_request(cx, PendingRequest::Hello, to, Request::Hello(hello));
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.hello = Some(request_id);
         }
@@ -112,19 +112,21 @@ impl Manager {
     }
 
     /// Responds to a HELLO with this node's own; strangers get one too.
-    pub(super) fn handle_hello(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, hello: &Hello) {
-        let answer = if self.is_blocked(&from) {
-            not_a_member().into()
-        } else if let Err(after) = self.hellos.check(cx.now, &from, 1, self.config.hellos) {
-            let text = format!("more than {} HELLO requests in {}", self.config.hellos, self.config.rate_window);
-            Refusal::new(Code::Overloaded, text).retry_after(after).into()
-        } else {
-            let elsewhere = self.apply_hello(cx, from, hello);
-            let mut answer = self.hello(cx.now, &from);
-            self.add_members(&mut answer, &elsewhere);
-            Response::Hello(answer)
-        };
-        cx.emit(Effect::Reply { ticket, answer });
+    pub(super) fn handle_hello(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        hello: &Hello,
+    ) -> Result<Response, Refusal> {
+        if self.is_blocked(&from) {
+            return Err(not_a_member());
+        }
+        let most = self.config.hellos;
+        self.hellos.check(cx.now, &from, 1, most).map_err(|after| self.config.too_many(most, "HELLO", after))?;
+        let elsewhere = self.apply_hello(cx, from, hello);
+        let mut answer = self.hello(cx.now, &from);
+        self.add_members(&mut answer, &elsewhere);
+        Ok(Response::Hello(answer))
     }
 
     pub(super) fn handle_hello_response(
@@ -164,12 +166,7 @@ impl Manager {
             return Err(Refusal::new(Code::Unavailable, "no supernode of the partner is connected"));
         };
         let hello = self.hello(cx.now, &node);
-        self.send_request(
-            cx,
-            PendingRequest::Ping(node, ticket, cx.now),
-            Party { node, addresses },
-            Request::Hello(hello),
-        );
+        self.send_request(cx, PendingRequest::Ping(ticket, cx.now), Party { node, addresses }, Request::Hello(hello));
         Ok(())
     }
 
@@ -212,10 +209,7 @@ impl Manager {
         {
             is_news = true;
             self.store_credentials(cx);
-            let members: Vec<NodeId> = self.members.iter().map(|(node, _)| *node).collect();
-            for node in members {
-                self.reverify(cx, node);
-            }
+            self.reverify_members(cx, |_| true);
         }
         let before = self.members.get(&from).map(|member| Arc::clone(&member.addresses));
         let (mut is_certified, mut outer_changed) = (false, false);

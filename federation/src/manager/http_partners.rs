@@ -49,7 +49,7 @@ impl Manager {
     /// Sets the timer for a partner's news. After a failure, the same news to the same address waits longer each time.
     pub(super) fn plan_notification(&mut self, now: Time, partner: DomainKey) {
         let Some(news) = self.news_for(partner) else { return };
-        let delivery = self.links.deliveries.entry(partner).or_default();
+        let delivery = self.links.delivery(partner);
         let pause = match &delivery.notification {
             Some(last) if last.is_running => return,
             Some(last) if last.number == news.ours.number && last.web == news.web && delivery.failures > 0 => {
@@ -73,7 +73,7 @@ impl Manager {
     pub(super) fn notify(&mut self, cx: &mut Context<'_>, partner: DomainKey) {
         let Some(news) = self.news_for(partner) else { return };
         let attempt = Attempt { number: news.ours.number, web: news.web.clone(), is_running: true };
-        self.links.deliveries.entry(partner).or_default().notification = Some(attempt);
+        self.links.delivery(partner).notification = Some(attempt);
         cx.emit(Effect::NotifyPartner(Box::new(news)));
     }
 
@@ -90,25 +90,19 @@ impl Manager {
         }
         match report {
             GatewayReport::Called(messages) => {
-                if let Some(refusal) =
-                    (!messages.is_empty()).then(|| self.check_message_rate(cx.now, &partner)).flatten()
-                {
-                    return Err(refusal);
+                if !messages.is_empty() {
+                    self.check_message_rate(cx.now, &partner)?;
                 }
                 self.apply_http_messages(cx, partner, messages)?;
             }
             GatewayReport::Responded(messages) => self.apply_http_messages(cx, partner, messages)?,
             GatewayReport::Invalid(why) => {
-                self.links.deliveries.entry(partner).or_default().invalid_message = Some(why);
+                self.links.delivery(partner).invalid_message = Some(why);
                 self.answer_waiting(cx);
             }
             GatewayReport::Notified(number, result) => self.notified(cx, partner, number, result)?,
-            GatewayReport::Connected(failure) => {
-                self.links.deliveries.entry(partner).or_default().connection_failure = failure;
-            }
-            GatewayReport::RefusedCaller(why) => {
-                self.links.deliveries.entry(partner).or_default().refused_caller = Some((cx.now, why));
-            }
+            GatewayReport::Connected(failure) => self.links.delivery(partner).connection_failure = failure,
+            GatewayReport::RefusedCaller(why) => self.links.delivery(partner).refused_caller = Some((cx.now, why)),
             GatewayReport::Answered => self.try_again(cx.now, partner),
             GatewayReport::Presented(first) => self.learn_certificate(cx, partner, *first),
             GatewayReport::Renewed { replaces, next, proof } => {
@@ -146,7 +140,7 @@ impl Manager {
         self.acting_domain()?;
         // The partner sends all of its zones again, so an earlier error in them is over.
         if messages.iter().any(|message| matches!(message, HttpMessage::AccessGrant(_))) {
-            self.links.deliveries.entry(partner).or_default().invalid_message = None;
+            self.links.delivery(partner).invalid_message = None;
         }
         let link = self.links.interconnect.link_mut(&partner)?;
         let applied = messages.into_iter().try_for_each(|message| link.apply_http_message(message));
@@ -162,7 +156,7 @@ impl Manager {
         number: Epoch,
         result: Result<(), String>,
     ) -> Result<(), Refusal> {
-        let delivery = self.links.deliveries.entry(partner).or_default();
+        let delivery = self.links.delivery(partner);
         // The partner may have been removed and added again meanwhile.
         let Some(attempt) = delivery.notification.as_mut().filter(|it| it.number == number) else { return Ok(()) };
         attempt.is_running = false;

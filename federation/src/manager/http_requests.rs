@@ -39,10 +39,8 @@ impl Manager {
         if !self.config.requests {
             return Err(Refusal::new(Code::NotFound, "this domain accepts no requests to become a partner"));
         }
-        let (key, is_known) = {
-            let fingerprint = request.certificate.fingerprint;
-            (DomainKey(fingerprint), self.interconnect().with_certificate(&fingerprint, now).is_some())
-        };
+        let key = DomainKey(request.certificate.fingerprint);
+        let is_known = self.interconnect().with_certificate(&key.0, now).is_some();
         let waiting = &mut self.partner_requests.platforms;
         let state = waiting.get(&key).map(|known| if known.is_rejected { "rejected" } else { "requested" });
         if let Some(state) = is_known.then_some("active").or(state) {

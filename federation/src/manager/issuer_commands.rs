@@ -84,9 +84,7 @@ impl Manager {
 
     /// Returns the domain, if this node is one of its issuers.
     fn authority(&self, to_do: &str) -> Result<rear_proto::flavour::Domain, Refusal> {
-        let Some(trust) = &self.trust else {
-            return Err(Refusal::new(Code::NotFound, "this node belongs to no domain: run 'tombolo init' first"));
-        };
+        let trust = self.own_trust()?;
         let domain = trust.domain();
         if trust.is_issuer(&self.me) {
             return Ok(domain.clone());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{NodeId, Ticket, Time};
+use kernel::{NodeId, Time};
 use rear_proto::{
     Code, Extensions, Refusal, Response, Row, Signed,
     extensions::{Extended as _, joined::SECRET},
@@ -16,7 +16,6 @@ use super::Manager;
 use crate::{
     authorise::not_a_member,
     genesis,
-    member_table::Member,
     messages::{Context, Effect},
     record,
     timers::Timer,
@@ -28,17 +27,8 @@ impl Manager {
         self.trust.as_ref().is_some_and(|trust| trust.is_issuer(&self.me))
     }
 
-    /// Handles JOIN: admits a new node, or renews a member's certificate.
-    pub(super) fn handle_join(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, join: &Join) {
-        let answer = match self.certify_node(cx, from, join) {
-            Ok(certificate) => self.joined(cx.now, &from, certificate),
-            Err(refusal) => refusal.into(),
-        };
-        cx.emit(Effect::Reply { ticket, answer });
-    }
-
-    /// Certifies a node that is entitled to it. Strangers get no reason for a refusal.
-    fn certify_node(
+    /// Handles JOIN: admits a new node, or renews a member's certificate. Strangers get no reason for a refusal.
+    pub(super) fn certify_node(
         &mut self,
         cx: &mut Context<'_>,
         from: NodeId,
@@ -48,10 +38,8 @@ impl Manager {
         if self.is_blocked(&from) {
             return Err(not_a_member());
         }
-        if let Err(after) = self.joins.check(now, &from, 1, self.config.joins) {
-            let text = format!("more than {} JOIN requests in {}", self.config.joins, self.config.rate_window);
-            return Err(Refusal::new(Code::Overloaded, text).retry_after(after));
-        }
+        let most = self.config.joins;
+        self.joins.check(now, &from, 1, most).map_err(|after| self.config.too_many(most, "JOIN", after))?;
         if join.node != from || from == self.me || self.is_revoked(&from) {
             return Err(not_a_member());
         }
@@ -114,7 +102,7 @@ impl Manager {
         Some(record::own(&Credentials { list, certificate: self.certify(now, self.me, Role::Supernode)? }))
     }
 
-    fn joined(&self, now: Time, newcomer: &NodeId, certificate: Signed<Certificate>) -> Response {
+    pub(super) fn joined(&self, now: Time, newcomer: &NodeId, certificate: Signed<Certificate>) -> Response {
         let Some(trust) = &self.trust else { return not_a_member().into() };
         // Connected members come first.
         let others = || self.reachable_members(now, newcomer);
@@ -150,9 +138,7 @@ impl Manager {
             } else if !trust.describes(&self.supernodes(now)) {
                 match self.last_described.map(|last| last + self.config.describe_every) {
                     Some(next) if next > now => self.timers.set(Timer::Describe, next),
-                    Some(_) | None => {
-                        self.sign_description(cx);
-                    }
+                    Some(_) | None => _ = self.sign_description(cx),
                 }
             }
         }
@@ -205,9 +191,7 @@ impl Manager {
                 *own = addresses;
             }
         }
-        let is_supernode = |member: &Member| member.role() == Role::Supernode && member.expires > now;
-        let own = self.members.iter().filter(|(node, member)| is_supernode(member) && !self.is_revoked(node));
-        for (node, _) in own {
+        for (node, _) in self.members.iter().filter(|(node, _)| self.is_own_supernode(now, node)) {
             let (known, told) =
                 (supernodes.entry(*node).or_default(), self.outer_addresses_of(node).unwrap_or_default());
             if !told.is_empty() && (known.is_empty() || self.peers.contains_key(node)) {
@@ -236,9 +220,5 @@ impl Manager {
             let at = descriptor.expires - half;
             self.timers.set_later(Timer::RenewDescription, now, at);
         }
-    }
-
-    pub(super) fn reissue(&mut self, cx: &mut Context<'_>) {
-        self.sign_description(cx);
     }
 }

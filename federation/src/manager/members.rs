@@ -152,14 +152,17 @@ impl Manager {
         }
     }
 
+    pub(super) fn reverify_members(&mut self, cx: &mut Context<'_>, is_due: impl Fn(&Member) -> bool) {
+        let due: Vec<NodeId> = self.members.iter().filter(|(_, it)| is_due(it)).map(|(node, _)| *node).collect();
+        for node in due {
+            self.reverify(cx, node);
+        }
+    }
+
     /// Checks the members whose certificates have expired; they may have been renewed.
     pub(super) fn check_expired(&mut self, cx: &mut Context<'_>) {
         let now = cx.now;
-        let ended = self.members.iter().filter(|(_, member)| member.expires <= now);
-        let ended: Vec<NodeId> = ended.map(|(node, _)| *node).collect();
-        for node in ended {
-            self.reverify(cx, node);
-        }
+        self.reverify_members(cx, |member| member.expires <= now);
         if let Some(next) = self.members.iter().map(|(_, member)| member.expires).min() {
             self.timers.set_later(Timer::MembersEnd, now, next);
         }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use kernel::planted::{self, Bug};
-use kernel::{AllocationId, Digest, DomainKey, FederationId, NodeId, OutgoingRequestId, Ticket, Time};
+use kernel::{AllocationId, Digest, DomainKey, FederationId, NodeId, OutgoingRequestId, Time};
 use manager_messages::{OpenZone, Share};
 use rear_proto::{
     Code, Epoch, Refusal, Request, Response, Table,
@@ -62,6 +62,10 @@ pub(super) struct StatementDelivery {
 kernel::rebase!(StatementDelivery: refused_caller);
 
 impl LinkState {
+    pub(super) fn delivery(&mut self, partner: DomainKey) -> &mut StatementDelivery {
+        self.deliveries.entry(partner).or_default()
+    }
+
     /// Resets the failures when a partner has received the current statement.
     pub(super) fn reset_failures(&mut self, partner: &DomainKey) {
         if let Some(delivery) = self.deliveries.get_mut(partner) {
@@ -71,7 +75,7 @@ impl LinkState {
 
     /// Records a failed delivery to a partner, which is reported to waiting operators at once.
     pub(super) fn record_failure(&mut self, now: Time, partner: DomainKey, why: String) {
-        let delivery = self.deliveries.entry(partner).or_default();
+        let delivery = self.delivery(partner);
         (delivery.failures, delivery.failure) = (delivery.failures.saturating_add(1), Some(why));
         for waiting in self.waiting.iter_mut().filter(|waiting| waiting.partner == partner) {
             waiting.until = waiting.until.min(now);
@@ -141,7 +145,7 @@ impl Manager {
             let (decide, is_used) = request_rules(self.me, cx.now, link, &partner, quota_uses);
             link.set_introductions(introductions);
             link.answer_requests(decide, is_used);
-            cx.emit(link_row(&partner, link));
+            cx.emit(Effect::Keep(record::partner_link(&partner, Some(link))));
         }
         self.update_visible_zones(cx);
         self.send_statement(cx, partner);
@@ -156,11 +160,7 @@ impl Manager {
         self.replication.oversized.remove(partner);
         self.timers.cancel(&Timer::Statement(*partner));
         self.timers.cancel(&Timer::Notify(*partner));
-        cx.emit(Effect::Keep(record::interconnect::<PartnerLinkRecord>(
-            record::PARTNER_LINK,
-            partner.as_bytes(),
-            None,
-        )));
+        cx.emit(Effect::Keep(record::partner_link(partner, None)));
         self.update_visible_zones(cx);
         self.answer_waiting(cx);
         self.schedule_update(cx.now, None);
@@ -179,7 +179,7 @@ impl Manager {
         if self.partners.get_live(&partner).is_none() {
             return;
         }
-        let delivery = self.links.deliveries.entry(partner).or_default();
+        let delivery = self.links.delivery(partner);
         if delivery.pending.is_some() {
             return;
         }
@@ -188,14 +188,9 @@ impl Manager {
         let Some(node) = connected.get(failures % connected.len().max(1)).copied() else { return };
         self.timers.cancel(&Timer::Statement(partner));
         let to = self.peer_party(node);
-        let number = statement.number;
-        let request_id = self.send_request(
-            cx,
-            PendingRequest::Statement(node, partner, number),
-            to,
-            Request::Statement(Box::new(statement)),
-        );
-        self.links.deliveries.entry(partner).or_default().pending = Some(request_id);
+        let pending = PendingRequest::Statement(partner, statement.number);
+        let request_id = self.send_request(cx, pending, to, Request::Statement(Box::new(statement)));
+        self.links.delivery(partner).pending = Some(request_id);
     }
 
     /// Handles the response to a statement, or the failure to get one.
@@ -248,34 +243,27 @@ impl Manager {
     // -- receiving --------------------------------------------------------------------------------------
 
     /// Refuses a message of a partner that sends too many: each message is stored and passed on.
-    pub(super) fn check_message_rate(&mut self, now: Time, partner: &DomainKey) -> Option<Refusal> {
-        let after = self.partner_messages.check(now, partner, 1, MAX_PARTNER_MESSAGES).err()?;
+    pub(super) fn check_message_rate(&mut self, now: Time, partner: &DomainKey) -> Result<(), Refusal> {
+        let Err(after) = self.partner_messages.check(now, partner, 1, MAX_PARTNER_MESSAGES) else { return Ok(()) };
         let window = self.config.rate_window;
         let text = format!("your domain has sent more than {MAX_PARTNER_MESSAGES} messages in {window}");
-        Some(Refusal::new(Code::Overloaded, text).retry_after(after))
+        Err(Refusal::new(Code::Overloaded, text).retry_after(after))
     }
 
     /// Handles STATEMENT: the partner's shared zones, requests and grants.
     pub(super) fn handle_statement(
         &mut self,
         cx: &mut Context<'_>,
-        ticket: Ticket,
         from: NodeId,
         statement: Statement,
-    ) {
+    ) -> Result<Response, Refusal> {
         let now = cx.now;
-        let partner = self.foreign.get(&from).map(|foreign| foreign.domain);
-        if let Some(refusal) = partner.and_then(|partner| self.check_message_rate(now, &partner)) {
-            cx.emit(Effect::Reply { ticket, answer: refusal.into() });
-            return;
-        }
+        let text = "another supernode of this domain manages the partnership with your domain";
+        let elsewhere = || Refusal::new(Code::Unavailable, text);
+        let partner = self.foreign.get(&from).ok_or_else(elsewhere)?.domain;
+        self.check_message_rate(now, &partner)?;
         let LinkState { interconnect, quota_uses, .. } = &mut *self.links;
-        let link = partner.and_then(|partner| Some((partner, interconnect.link_mut(&partner).ok()?)));
-        let Some((partner, link)) = link else {
-            let text = "another supernode of this domain manages the partnership with your domain";
-            cx.emit(Effect::Reply { ticket, answer: Refusal::new(Code::Unavailable, text).into() });
-            return;
-        };
+        let link = interconnect.link_mut(&partner).map_err(|_| elsewhere())?;
         let (decide, is_used) = request_rules(self.me, now, link, &partner, quota_uses);
         let before = link.clone();
         link.apply_statement(statement, decide, is_used);
@@ -286,7 +274,7 @@ impl Manager {
         if is_named_anew {
             self.update_introductions(cx, &partner);
         }
-        cx.emit(Effect::Reply { ticket, answer: Response::Noted });
+        Ok(Response::Noted)
     }
 
     // -- restart ----------------------------------------------------------------------------------------
@@ -344,12 +332,6 @@ impl Manager {
 /// earlier links.
 pub(super) fn run_number(now: Time) -> u32 {
     u32::try_from(now.0 / 1000).unwrap_or(u32::MAX)
-}
-
-/// Creates the row of a partner link.
-fn link_row(partner: &DomainKey, link: &PartnerLink) -> Effect {
-    let record = PartnerLinkRecord::new(link);
-    Effect::Keep(record::interconnect(record::PARTNER_LINK, partner.as_bytes(), Some(&record)))
 }
 
 /// Returns the two functions that `PartnerLink::answer_requests` needs: the grant for a zone that the partner wants, and

@@ -7,7 +7,7 @@ use kernel::{Digest, DomainKey, NodeId, Span, Time};
 use rear_proto::{
     Code, Refusal, Table,
     flavour::Domain,
-    limits::MAX_LABEL,
+    limits::{MAX_LABEL, partner_name},
     membership::{Credentials, Role},
     partner::PartnerState,
     signed::alike,
@@ -25,21 +25,13 @@ use crate::{
 impl Manager {
     // -- operator commands ------------------------------------------------------------------------------
 
-    /// Suspends or resumes a partner's access to this domain.
-    pub(super) fn set_partner_access(
+    /// Suspends, resumes or ends a partnership.
+    pub(super) fn set_state(
         &mut self,
         cx: &mut Context<'_>,
         name: &str,
-        on: bool,
+        state: PartnerState,
     ) -> Result<CommandResponse, Refusal> {
-        self.set_state(cx, name, if on { PartnerState::On } else { PartnerState::Suspended })
-    }
-
-    pub(super) fn end_partnership(&mut self, cx: &mut Context<'_>, name: &str) -> Result<CommandResponse, Refusal> {
-        self.set_state(cx, name, PartnerState::Removed)
-    }
-
-    fn set_state(&mut self, cx: &mut Context<'_>, name: &str, state: PartnerState) -> Result<CommandResponse, Refusal> {
         self.acting_domain()?;
         let domain = self.connected_partner(name)?;
         let me = self.me;
@@ -63,6 +55,11 @@ impl Manager {
         Ok(CommandResponse::PartnerChanged(self.partner_view(domain, partner)))
     }
 
+    pub(super) fn own_trust(&self) -> Result<&DomainTrust, Refusal> {
+        let text = "this node belongs to no domain: run 'tombolo init' first";
+        self.trust.as_ref().ok_or_else(|| Refusal::new(Code::NotFound, text))
+    }
+
     /// Returns the partners, active or suspended, by domain.
     pub fn partners(&self, _now: Time) -> impl Iterator<Item = PartnerView> {
         self.partners.live().map(|(domain, partner)| self.partner_view(domain, partner))
@@ -70,10 +67,7 @@ impl Manager {
 
     /// Returns the domain, if this node may act for it towards other domains.
     pub(super) fn acting_domain(&self) -> Result<Domain, Refusal> {
-        let Some(trust) = &self.trust else {
-            return Err(Refusal::new(Code::NotFound, "this node belongs to no domain: run 'tombolo init' first"));
-        };
-        let domain = trust.domain();
+        let domain = self.own_trust()?.domain();
         if self.role == Role::Supernode {
             return Ok(domain.clone());
         }
@@ -94,9 +88,7 @@ impl Manager {
     /// Checks a local name for a partner: a DNS label (RFC 1123) that no other partner has.
     pub(super) fn check_name(&self, name: &str, domain: Option<&DomainKey>) -> Result<(), Refusal> {
         let malformed = |text: String| Err(Refusal::new(Code::Malformed, text));
-        let inner = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
-        let is_label = (1..=MAX_LABEL).contains(&name.len()) && name.bytes().all(inner);
-        if !is_label || name.starts_with('-') || name.ends_with('-') {
+        if partner_name(name).is_err() {
             let shown: String = name.chars().take(MAX_LABEL).collect();
             return malformed(format!(
                 "'{shown}' is not a valid partner name: use up to {MAX_LABEL} lower-case letters, digits and inner hyphens"

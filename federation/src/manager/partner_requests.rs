@@ -146,17 +146,6 @@ impl Manager {
         link.and_then(PartnerLink::dial).is_some_and(|dial| dial.secret == *secret)
     }
 
-    /// Records why a planned domain has not become a partner yet, for its next attempt and for waiting operators.
-    pub(super) fn retry_planned(
-        &mut self,
-        now: Time,
-        domain: DomainKey,
-        refusal: &Refusal,
-    ) -> Result<CommandResponse, Refusal> {
-        self.links.record_failure(now, domain, refusal.text());
-        Ok(CommandResponse::Operated(CommandResult::SendFailed(refusal.text())))
-    }
-
     /// Handles the response to a request, and returns the result for the operator who made it.
     pub(super) fn handle_request_response(
         &mut self,

@@ -1,7 +1,7 @@
 //! Shares the list of partners within the domain: a supernode sends it to each member that connects, and every change
 //! to all of them. So the domain's supernodes agree on its partners, and its plain nodes know which domains to trust.
 
-use kernel::{DomainKey, NodeId, Ticket, Time};
+use kernel::{DomainKey, NodeId, Time};
 use rear_proto::{
     Extensions, Refusal, Request, Response, flavour::Party, limits::MAX_PARTNERS, membership::Role, message::Partners,
     partner::PartnerRecord, wire::codec,
@@ -11,11 +11,7 @@ use super::{
     Manager,
     requests::{MAX_CONTENT, PendingRequest},
 };
-use crate::{
-    authorise::not_a_member,
-    messages::{Context, Effect},
-    timers::Timer,
-};
+use crate::{authorise::not_a_member, messages::Context, timers::Timer};
 
 impl Manager {
     /// Sends a changed partner to this domain's nodes; at most one round per `spread_every`.
@@ -63,7 +59,7 @@ impl Manager {
         let to = Party { node, addresses: peer.addresses.to_vec() };
         for partners in split_messages(records) {
             let request = Request::Partners(Partners { partners, extensions: Extensions::new() });
-            self.send_request(cx, PendingRequest::Partners(node), to.clone(), request);
+            self.send_request(cx, PendingRequest::Partners, to.clone(), request);
         }
     }
 
@@ -80,10 +76,14 @@ impl Manager {
     }
 
     /// Merges partners from another supernode of this domain; the latest decision on each is valid.
-    pub(super) fn handle_partners(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, shared: Partners) {
+    pub(super) fn handle_partners(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        shared: Partners,
+    ) -> Result<Response, Refusal> {
         if !self.is_own_supernode(cx.now, &from) {
-            cx.emit(Effect::Reply { ticket, answer: not_a_member().into() });
-            return;
+            return Err(not_a_member());
         }
         let own = self.own_domain();
         for record in shared.partners.into_iter().take(MAX_PARTNERS) {
@@ -100,7 +100,7 @@ impl Manager {
                 }
             }
         }
-        cx.emit(Effect::Reply { ticket, answer: Response::Noted });
+        Ok(Response::Noted)
     }
 }
 

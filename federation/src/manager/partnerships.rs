@@ -15,6 +15,7 @@ use rear_proto::{
 use super::{Manager, peer::limit_addresses, requests::PendingRequest, waiting::AwaitedEvent};
 use crate::{
     authorise::not_a_member,
+    commands::CommandResult,
     domain_trust::DomainTrust,
     messages::{CommandResponse, Context, Effect},
     partners,
@@ -143,8 +144,7 @@ impl Manager {
         let Party { node, addresses } = token.inviter.clone();
         let to = Party { node, addresses: limit_addresses(addresses) };
         let deadline = self.config.accept_deadline;
-        let request_id =
-            self.send_request_within(cx, PendingRequest::Accept(node), to, Request::Accept(accept), deadline);
+        let request_id = self.send_request_within(cx, PendingRequest::Accept, to, Request::Accept(accept), deadline);
         self.accepting.insert(request_id, accepting);
         Ok(())
     }
@@ -152,24 +152,19 @@ impl Manager {
     // -- requests from other domains --------------------------------------------------------------------
 
     /// Handles ACCEPT: another domain's supernode accepts an invitation of this node, or asks to become a partner.
-    pub(super) fn handle_accept(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, accept: Accept) {
-        let answer = match self.accept_domain(cx, from, accept) {
-            Ok(accepted) => Response::Accepted(accepted),
-            Err(refusal) => refusal.into(),
-        };
-        cx.emit(Effect::Reply { ticket, answer });
-    }
-
     /// Nodes without a valid secret and credentials get no reason for a refusal.
-    fn accept_domain(&mut self, cx: &mut Context<'_>, from: NodeId, accept: Accept) -> Result<Accepted, Refusal> {
+    pub(super) fn accept_domain(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        accept: Accept,
+    ) -> Result<Accepted, Refusal> {
         let now = cx.now;
         if self.is_blocked(&from) {
             return Err(not_a_member());
         }
-        if let Err(after) = self.accepts.check(now, &from, 1, self.config.accepts) {
-            let text = format!("more than {} ACCEPT requests in {}", self.config.accepts, self.config.rate_window);
-            return Err(Refusal::new(Code::Overloaded, text).retry_after(after));
-        }
+        let most = self.config.accepts;
+        self.accepts.check(now, &from, 1, most).map_err(|after| self.config.too_many(most, "ACCEPT", after))?;
         let own = self.acting_domain().map_err(|_| not_a_member())?;
         let Accept { secret, credentials, descriptor, addresses, .. } = accept.clone();
         let domain = credentials.list.claimed().ok_or_else(not_a_member)?.domain.key;
@@ -299,7 +294,11 @@ impl Manager {
                     }
                     return;
                 }
-                Err(refusal) => result = self.retry_planned(cx.now, token.domain.key, &refusal),
+                // The planned domain is contacted again when its timer is due.
+                Err(refusal) => {
+                    self.links.record_failure(cx.now, domain, refusal.text());
+                    result = Ok(CommandResponse::Operated(CommandResult::SendFailed(refusal.text())));
+                }
             }
         }
         let Some(ticket) = ticket else { return };

@@ -17,11 +17,7 @@ use rear_proto::{
     wire::codec,
 };
 
-use super::{
-    Manager,
-    peer::{Peer, limit_addresses},
-    requests::PendingRequest,
-};
+use super::{Manager, peer::limit_addresses, requests::PendingRequest};
 use crate::{
     member_table::Member,
     messages::{Context, Effect},
@@ -125,16 +121,15 @@ impl Manager {
     /// can't be dialled itself keeps waiting for it at the old addresses.
     pub(super) fn announce_move(&mut self, cx: &mut Context<'_>, moved: NodeId) {
         let now = cx.now;
-        let is_one = |node: &NodeId, peer: &Peer| *node != moved && peer.announced.is_some() && self.is_live(now, node);
-        let mut others: Vec<NodeId> =
-            self.peers.iter().filter(|(node, peer)| is_one(node, peer)).map(|(node, _)| *node).collect();
+        let mut others: Vec<_> =
+            self.announced_peers().filter(|node| *node != moved && self.is_live(now, node)).collect();
         let turn = usize::try_from(self.rng.below(others.len() as u64)).unwrap_or(0);
         others.rotate_left(turn);
         for node in others.into_iter().take(MAX_MOVE_NOTICES) {
             let mut hello = self.hello(now, &node);
             self.add_members(&mut hello, &[moved]);
             let to = self.peer_party(node);
-            self.send_request(cx, PendingRequest::Hello(node), to, Request::Hello(hello));
+            self.send_request(cx, PendingRequest::Hello, to, Request::Hello(hello));
         }
     }
 
@@ -164,7 +159,7 @@ impl Manager {
                 None => false,
             };
             // A connected member has told its addresses itself, also if it has none.
-            let has_told = self.peers.get(&node).is_some_and(|peer| peer.announced.is_some());
+            let has_told = self.is_announced(&node);
             let hints = if has_addresses || has_told { Vec::new() } else { limit_addresses(addresses) };
             if self.admit(cx, node, &certificate, hints)
                 && let Some(member) = self.members.get(&node)

@@ -3,7 +3,6 @@
 use kernel::{NodeId, Time};
 use rear_proto::{
     Extensions, Refusal, Request, Response, Signed,
-    flavour::Party,
     membership::{Certificate, Role},
     message::Join,
 };
@@ -75,26 +74,16 @@ impl Manager {
             return;
         }
         let Some(trust) = &self.trust else { return };
-        let issuers: Vec<Party> = self
-            .peers
-            .iter()
-            .filter(|(node, peer)| peer.announced.is_some() && trust.is_issuer(node))
-            .map(|(node, peer)| Party { node: *node, addresses: peer.addresses.to_vec() })
-            .collect();
+        let issuers: Vec<NodeId> = self.announced_peers().filter(|node| trust.is_issuer(node)).collect();
         let turn = usize::try_from(self.renewals_tried % issuers.len().max(1) as u64).unwrap_or(0);
-        let Some(to) = issuers.into_iter().nth(turn) else { return };
+        let Some(to) = issuers.get(turn).map(|node| self.peer_party(*node)) else { return };
         self.renewals_tried = self.renewals_tried.wrapping_add(1);
         let join = Join { secret: NO_SECRET, node: self.me, role: own.role, extensions: Extensions::new() };
-        self.send_request(cx, PendingRequest::Renewal(to.node), to, Request::Join(join));
+        self.send_request(cx, PendingRequest::Renewal, to, Request::Join(join));
     }
 
     /// Adopts a new certificate. After any other response the timer retries.
-    pub(super) fn handle_renewal_response(
-        &mut self,
-        cx: &mut Context<'_>,
-        _from: NodeId,
-        answer: Result<Response, Refusal>,
-    ) {
+    pub(super) fn handle_renewal_response(&mut self, cx: &mut Context<'_>, answer: Result<Response, Refusal>) {
         let Ok(Response::Joined(joined)) = answer else { return };
         if self.lacks_secret()
             && let Some(secret) = genesis::secret_from(self.role, &joined)

@@ -39,9 +39,7 @@ impl Manager {
             Some(_) => return Err(Refusal::new(Code::Closed, "another partner has this certificate")),
             None => {}
         }
-        if let Some(refusal) = self.check_message_rate(cx.now, &partner) {
-            return Err(refusal);
-        }
+        self.check_message_rate(cx.now, &partner)?;
         // Another supernode may have met a namesake meanwhile.
         self.mark_namesakes(cx, partner);
         let (is_on, until) = (self.config.renewals, cx.now + self.config.renewal_overlap);

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{DomainKey, NodeId, Resources, Ticket, Time};
+use kernel::{DomainKey, NodeId, Resources, Time};
 use manager_messages::{OpenZone, ZoneTerms};
 use rear_proto::{
     Code, Epoch, Extensions, Refusal, Request, Response, Signed,
@@ -33,7 +33,7 @@ use crate::{
     authorise::not_a_member,
     interconnect::{HttpPartner, Interconnect, PartnerLink, local_name},
     messages::{Context, Effect},
-    record::{self, FenceRecord, ReplicaRecord, ReplicatedLinkRecord, ZoneRecord},
+    record::{self, FenceRecord, ReplicaRecord, ReplicatedLinkRecord},
     timers::Timer,
     warning::{Warning, WarningKind},
 };
@@ -138,7 +138,7 @@ impl Manager {
             self.replication.unsent.insert(node, left);
         }
         let to = self.peer_party(node);
-        self.send_request(cx, PendingRequest::Keeping(node), to, Request::Keeping(Box::new(state)));
+        self.send_request(cx, PendingRequest::Keeping, to, Request::Keeping(Box::new(state)));
         // The other supernodes lack them, too.
         for partner in fit_again {
             self.schedule_update(cx.now, Some(partner));
@@ -177,10 +177,14 @@ impl Manager {
     // -- receiving --------------------------------------------------------------------------------------
 
     /// Handles KEEPING: the zones and partners that another supernode of the domain manages.
-    pub(super) fn handle_keeping(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, state: ManagedState) {
+    pub(super) fn handle_keeping(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        state: ManagedState,
+    ) -> Result<Response, Refusal> {
         if !self.is_own_supernode(cx.now, &from) {
-            cx.emit(Effect::Reply { ticket, answer: not_a_member().into() });
-            return;
+            return Err(not_a_member());
         }
         let known = self.replication.replicas.get(&from);
         let mut links = known.map(|known| known.links.clone()).unwrap_or_default();
@@ -209,16 +213,13 @@ impl Manager {
         cx.emit(Effect::Keep(record::replica(&from, Some(&ReplicaRecord { state: replica.state.clone() }))));
         self.replication.replicas.insert(from, replica);
         self.update_visible_zones(cx);
-        cx.emit(Effect::Reply { ticket, answer: Response::Noted });
+        Ok(Response::Noted)
     }
 
     /// Returns the zones that other supernodes manage and partners may see, each with the supernode that manages it.
     pub(super) fn zones_elsewhere(&self) -> Vec<OpenZone> {
         let mut open = Vec::new();
-        for (supernode, replica) in &self.replication.replicas {
-            if self.is_revoked(supernode) {
-                continue;
-            }
+        for (supernode, replica) in self.valid_replicas() {
             if !self.members.contains(supernode) {
                 continue;
             }
@@ -253,19 +254,12 @@ impl Manager {
     /// Returns the other supernode that manages a zone with this name, if there is one.
     pub(super) fn supernode_of_zone(&self, zone: &ZoneId) -> Option<NodeId> {
         let has_zone = |replica: &Replica| replica.state.zones.iter().any(|it| it.info.id == *zone);
-        self.replication
-            .replicas
-            .iter()
-            .find(|(supernode, replica)| !self.is_revoked(supernode) && has_zone(replica))
-            .map(|(supernode, _)| *supernode)
+        self.valid_replicas().find(|(_, replica)| has_zone(replica)).map(|(supernode, _)| *supernode)
     }
 
     /// Returns the other supernode that manages a partner, if there is one.
     pub(super) fn supernode_of(&self, partner: &DomainKey) -> Option<NodeId> {
-        let manages = |(supernode, replica): &(&NodeId, &Replica)| {
-            !self.is_revoked(supernode) && replica.state.partners.contains(partner)
-        };
-        self.replication.replicas.iter().find(manages).map(|(supernode, _)| *supernode)
+        self.valid_replicas().find(|(_, it)| it.state.partners.contains(partner)).map(|(supernode, _)| *supernode)
     }
 
     /// Refuses a command for a partner that another supernode manages.
@@ -289,8 +283,12 @@ impl Manager {
 
     /// Returns the partner links that other supernodes manage.
     pub(super) fn links_elsewhere(&self) -> impl Iterator<Item = &PartnerLinkState> {
-        let replicas = self.replication.replicas.iter().filter(|(supernode, _)| !self.is_revoked(supernode));
-        replicas.flat_map(|(_, replica)| replica.links.values())
+        self.valid_replicas().flat_map(|(_, replica)| replica.links.values())
+    }
+
+    /// Returns the replicas of the supernodes that were not removed.
+    fn valid_replicas(&self) -> impl Iterator<Item = (&NodeId, &Replica)> {
+        self.replication.replicas.iter().filter(|(supernode, _)| !self.is_revoked(supernode))
     }
 
     // -- takeover ---------------------------------------------------------------------------------------
@@ -321,9 +319,7 @@ impl Manager {
         let zones: Vec<Zone> = state.zones.into_iter().filter(free).collect();
         let later: Vec<ZoneId> = zones.iter().map(|zone| zone.info.id.clone()).collect();
         for zone in zones {
-            let name = zone.info.id.as_str().as_bytes().to_vec();
-            let record = ZoneRecord { zone: zone.clone() };
-            cx.emit(Effect::Keep(record::interconnect(record::ZONE, &name, Some(&record))));
+            cx.emit(Effect::Keep(record::zone(&zone.info.id, Some(&zone))));
             self.links.interconnect.restore_zone(zone);
         }
         if let Some(federator) = state.federator.filter(|_| self.interconnect().federator().is_none()) {

@@ -11,17 +11,17 @@ use crate::messages::{Context, Effect};
 /// Maximum size of a request's content in bytes: the limit for requests minus the envelope.
 pub(super) const MAX_CONTENT: usize = rear_proto::wire::frame::MAX_REQUEST as usize - (4 << 10);
 
-/// A pending request, by the node that it went to.
+/// The purpose of a pending request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PendingRequest {
-    Hello(NodeId),
-    Renewal(NodeId),
-    Accept(NodeId),
-    Partners(NodeId),
-    Statement(NodeId, DomainKey, Epoch),
-    Minutes(NodeId, FederationId),
-    Ping(NodeId, Ticket, Time),
-    Keeping(NodeId),
+    Hello,
+    Renewal,
+    Accept,
+    Partners,
+    Statement(DomainKey, Epoch),
+    Minutes(FederationId),
+    Ping(Ticket, Time),
+    Keeping,
 }
 
 impl Manager {
@@ -42,14 +42,14 @@ impl Manager {
         self.send_request_within(cx, pending, to, request, self.config.hello_deadline)
     }
 
-    /// Removes and returns the pending request that a response belongs to.
-    pub(super) fn take_pending(&mut self, request_id: OutgoingRequestId) -> Option<PendingRequest> {
+    /// Removes and returns the pending request that a response belongs to, if it comes from the node that was asked.
+    pub(super) fn take_pending(&mut self, request_id: OutgoingRequestId, from: NodeId) -> Option<PendingRequest> {
         let pending = self.pending_requests.remove(&request_id);
         if self.pending_requests.is_empty() {
             // An emptied map keeps its allocation, and an idle node has no pending requests.
             self.pending_requests = BTreeMap::new();
         }
-        pending
+        pending.filter(|(to, _)| *to == from).map(|(_, pending)| pending)
     }
 
     pub(super) fn send_request_within(
@@ -62,7 +62,7 @@ impl Manager {
     ) -> OutgoingRequestId {
         let request_id = OutgoingRequestId(self.next_request);
         self.next_request += 1;
-        self.pending_requests.insert(request_id, pending);
+        self.pending_requests.insert(request_id, (to.node, pending));
         cx.emit(Effect::SendRequest { request_id, to, request, deadline });
         request_id
     }

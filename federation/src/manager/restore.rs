@@ -126,10 +126,7 @@ impl Manager {
                 cx.emit(Effect::MemberGone { node, removed: true });
             }
         }
-        let members: Vec<NodeId> = self.members.iter().map(|(node, _)| *node).collect();
-        for node in members {
-            self.reverify(cx, node);
-        }
+        self.reverify_members(cx, |_| true);
         let live: Vec<Party> = self
             .members
             .iter()

@@ -66,11 +66,7 @@ impl Manager {
             expires: own.expires.min(trust.issuers().expires),
             list: trust.issuers().number,
             sequence: trust.described().map(|descriptor| descriptor.sequence),
-            connected: self
-                .peers
-                .iter()
-                .filter(|(node, peer)| peer.announced.is_some() && self.members.contains(node))
-                .count(),
+            connected: self.announced_peers().filter(|node| self.members.contains(node)).count(),
             warnings,
         })
     }

@@ -6,6 +6,7 @@ use rear_proto::{
     flavour::Domain,
     limits::MAX_ZONES,
     operator::{Federator, Zone, ZoneId, ZoneRequestNumber},
+    partner::PartnerState,
     partner::PartnerToken,
 };
 
@@ -19,7 +20,7 @@ use crate::{
     interconnect::{ContractLookup, HttpPartner, PartnerContact, Phase, Role, Side, local_name},
     messages::{CommandResponse, Context, Effect},
     quota_use::QuotaTable,
-    record::{self, FederatorRecord, ZoneRecord},
+    record::{self, FederatorRecord},
     tokens::NO_SECRET,
 };
 
@@ -98,10 +99,7 @@ impl Manager {
                 self.keep_federator(cx);
                 Ok(DONE)
             }
-            OperatorCommand::TakeOver(supernode) => {
-                self.take_over(cx, supernode)?;
-                Ok(DONE)
-            }
+            OperatorCommand::TakeOver(supernode) => self.take_over(cx, supernode).map(|()| DONE),
             OperatorCommand::CreateZone(zone) => {
                 self.create_zone(cx, &zone)?;
                 self.share_new_zones(cx, &[zone.info.id]);
@@ -129,14 +127,8 @@ impl Manager {
             OperatorCommand::Request { name, domain, at, message } => {
                 self.request_partnership(cx, ticket, &name, domain, PartnerContact { at, secret: NO_SECRET, message })
             }
-            OperatorCommand::Approve { domain, name } => {
-                self.approve(cx, &domain, name)?;
-                Ok(DONE)
-            }
-            OperatorCommand::Reject(domain) => {
-                self.reject(&domain)?;
-                Ok(DONE)
-            }
+            OperatorCommand::Approve { domain, name } => self.approve(cx, &domain, name).map(|()| DONE),
+            OperatorCommand::Reject(domain) => self.reject(&domain).map(|()| DONE),
             OperatorCommand::Ping(name) => {
                 let partner = self.connected_partner(&name)?;
                 self.ping(cx, ticket, partner)?;
@@ -158,7 +150,7 @@ impl Manager {
                 interconnect.delete(&partner, &RunningContracts { ours, quota_uses })?;
                 self.link_removed(cx, &partner);
                 if self.partners.get_live(&partner).is_some() {
-                    self.end_partnership(cx, &partner.to_string())?;
+                    self.set_state(cx, &partner.to_string(), PartnerState::Removed)?;
                 }
                 Ok(DONE)
             }
@@ -258,9 +250,7 @@ impl Manager {
             return Err(Refusal::new(Code::TooLarge, format!("too many zones: the limit is {MAX_ZONES}")));
         }
         self.links.interconnect.create_zone(zone.clone())?;
-        let record = ZoneRecord { zone: zone.clone() };
-        let name = zone.info.id.as_str().as_bytes();
-        cx.emit(Effect::Keep(record::interconnect(record::ZONE, name, Some(&record))));
+        cx.emit(Effect::Keep(record::zone(&zone.info.id, Some(zone))));
         self.schedule_update(cx.now, None);
         Ok(())
     }
@@ -271,8 +261,7 @@ impl Manager {
         let mut shares = self.links.federation_shares.clone();
         shares.retain(|(shared, _), _| shared != zone);
         self.set_federation_shares(cx, shares);
-        let name = zone.as_str().as_bytes();
-        cx.emit(Effect::Keep(record::interconnect::<ZoneRecord>(record::ZONE, name, None)));
+        cx.emit(Effect::Keep(record::zone(zone, None)));
         self.schedule_update(cx.now, None);
         Ok(DONE)
     }
@@ -305,12 +294,9 @@ impl Manager {
         web: HttpPartner,
     ) -> Result<(), Refusal> {
         self.check_name(&local_name(name), Some(&domain))?;
-        let is_new = self.interconnect().link(&domain).is_none();
         self.links.interconnect.plan(domain, name, run_number(cx.now))?;
         if let Err(error) = self.links.interconnect.web(&domain, web) {
-            if is_new {
-                self.links.interconnect.drop_link(&domain);
-            }
+            self.links.interconnect.drop_link(&domain);
             return Err(error.into());
         }
         self.link_changed(cx, domain);
@@ -533,6 +519,6 @@ impl Manager {
                 return Ok(CommandResponse::Operated(CommandResult::Done));
             }
         }
-        self.end_partnership(cx, name)
+        self.set_state(cx, name, PartnerState::Removed)
     }
 }

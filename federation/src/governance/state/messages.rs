@@ -49,33 +49,28 @@ impl GovernanceState {
         message: GovernanceMessage,
         changed: &mut GovernanceChanges,
     ) -> Result<(), Refusal> {
-        let id = match &message {
-            GovernanceMessage::Proposed { proposal, .. } => self.add_proposal(now, proposal, &message, changed)?,
-            GovernanceMessage::Voted { vote, list } => return self.add_vote(vote, list, changed),
-            GovernanceMessage::Decided(decision) => return self.add_decision(now, decision, changed),
-            GovernanceMessage::Contradicted(it) => self.add_conflicting_votes(it, changed)?,
-        };
-        if let Some(id) = id {
-            changed.messages.push((id, message));
+        match &message {
+            GovernanceMessage::Proposed { proposal, list } => self.add_proposal(now, proposal, list, changed),
+            GovernanceMessage::Voted { vote, list } => self.add_vote(vote, list, changed),
+            GovernanceMessage::Decided(decision) => self.add_decision(now, decision, changed),
+            GovernanceMessage::Contradicted(it) => self.add_conflicting_votes(it, changed),
         }
-        Ok(())
     }
 
-    /// Adds a proposal. Returns its federation if the proposal is new.
+    /// Adds a proposal, unless it is known.
     fn add_proposal(
         &mut self,
         now: Time,
         signed: &Signed<Proposal>,
-        message: &GovernanceMessage,
+        list: &Signed<IssuerList>,
         changed: &mut GovernanceChanges,
-    ) -> Result<Option<FederationId>, Refusal> {
-        let GovernanceMessage::Proposed { list, .. } = message else { return Ok(None) };
+    ) -> Result<(), Refusal> {
         let digest = signed.digest();
         let claimed = signed.claimed().ok_or(GovernanceError::Signature("proposal"))?;
         let id = claimed.federation.unwrap_or(FederationId(digest.0));
         let entry = self.federations.get(&id);
         if entry.is_some_and(|entry| entry.open_proposals.contains_key(&digest) || entry.decision(&digest).is_some()) {
-            return Ok(None);
+            return Ok(());
         }
         self.check_forgotten(&id, None, changed)?;
         let entry = self.federations.get(&id);
@@ -105,11 +100,12 @@ impl GovernanceState {
         if entry.open_proposals.len() >= MAX_PROPOSALS || of_one >= MAX_PROPOSALS_OF_MEMBER {
             return Err(Refusal::new(Code::Overloaded, "too many proposals are open"));
         }
+        changed.messages.push((id, GovernanceMessage::Proposed { proposal: signed.clone(), list: list.clone() }));
         let (signed, proposal, list) = (signed.clone(), proposal.clone(), list.clone());
         entry
             .open_proposals
             .insert(digest, OpenProposal { received: now, signed, proposal, list, ballot, votes: BTreeMap::new() });
-        Ok(Some(id))
+        Ok(())
     }
 
     /// Makes space for another federation. Those in which this domain has no part are dropped first, then those that
@@ -179,11 +175,7 @@ impl GovernanceState {
         } else if let Some(first) = first {
             let (proposal, list) = (open_proposal.signed.clone(), first.list.clone());
             let it = ConflictingVotes { proposal, first: first.vote.clone(), second: signed.clone(), list };
-            let it = Box::new(sort_votes(it));
-            if self.add_conflicting_votes(&it, changed)?.is_some() {
-                changed.messages.push((id, GovernanceMessage::Contradicted(it)));
-            }
-            return Ok(());
+            return self.add_conflicting_votes(&sort_votes(it), changed);
         }
         let message = GovernanceMessage::Voted { vote: signed.clone(), list: list.clone() };
         let cast = CastVote { vote: signed.clone(), decision: vote.decision, list: list.clone() };
@@ -261,13 +253,9 @@ impl GovernanceState {
         Ok(())
     }
 
-    /// Adds two votes that contradict each other. Returns their federation if they are new. Of several such pairs by
-    /// one domain on one proposal, all domains keep the same one.
-    fn add_conflicting_votes(
-        &mut self,
-        it: &ConflictingVotes,
-        changed: &mut GovernanceChanges,
-    ) -> Result<Option<FederationId>, Refusal> {
+    /// Adds two votes that contradict each other. Of several such pairs by one domain on one proposal, all domains
+    /// keep the same one.
+    fn add_conflicting_votes(&mut self, it: &ConflictingVotes, changed: &mut GovernanceChanges) -> Result<(), Refusal> {
         let proposal = it.proposal.claimed().ok_or(GovernanceError::Signature("proposal"))?;
         let elector = it.first.claimed().ok_or(GovernanceError::Signature("vote"))?.elector;
         let digest = it.proposal.digest();
@@ -276,7 +264,7 @@ impl GovernanceState {
         let (key, name) = ((digest, elector), conflict_id(it));
         let known = entry.conflicting_votes.get(&key).map(conflict_id);
         if known.map_or(entry.conflicting_votes.len() >= MAX_CONFLICTING_VOTES, |known| known <= name) {
-            return Ok(None);
+            return Ok(());
         }
         // Without this check, anybody could fabricate evidence for domains that have no vote.
         if !entry.ballot(proposal, &digest)?.electorate.contains(&elector) {
@@ -295,7 +283,8 @@ impl GovernanceState {
         }
         entry.conflicting_votes.insert(key, it.clone());
         changed.obsolete.extend(known.map(|known| (id, known)));
-        Ok(Some(id))
+        changed.messages.push((id, GovernanceMessage::Contradicted(Box::new(it.clone()))));
+        Ok(())
     }
 }
 
