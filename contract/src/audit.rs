@@ -76,6 +76,7 @@ impl fmt::Display for Problem {
 }
 
 /// One party's contracts, decoded from its rows.
+#[derive(Default)]
 struct DecodedLedger {
     contracts: BTreeMap<ContractId, DecodedContract>,
     renewals: BTreeMap<ContractId, BTreeMap<u32, Signed<Renewal>>>,
@@ -212,15 +213,7 @@ impl DecodedLedger {
                 None => last.remove(&(row.table, &row.key[..])),
             };
         }
-        let mut ledger = Self {
-            contracts: BTreeMap::new(),
-            renewals: BTreeMap::new(),
-            holds: BTreeMap::new(),
-            by_order: BTreeMap::new(),
-            removed: Removed::default(),
-            problems: Vec::new(),
-            until: None,
-        };
+        let mut ledger = Self::default();
         for ((table, key), value) in last {
             if let Err(text) = ledger.read_row(table, key, value) {
                 ledger.problems.push(Problem { contract: None, kind: ProblemKind::Damaged, text });

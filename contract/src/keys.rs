@@ -130,10 +130,7 @@ impl Keys {
     /// Forgets the keys that are due; returns the rows that delete them.
     pub(crate) fn forget_due(&mut self, now: Time) -> Vec<Row> {
         let mut rows = Vec::new();
-        while let Some((until, name)) = self.by_end.first().copied() {
-            if until > now {
-                break;
-            }
+        while let Some(&(_, name)) = self.by_end.first().filter(|(until, _)| *until <= now) {
             rows.extend(self.forget(&name));
         }
         rows

@@ -56,10 +56,9 @@ use crate::{
     lapses::Lapses,
     messages::{Context, Effect, Input},
     own_orders::OwnOrders,
-    pending_releases::{Notify, PendingReleases},
+    pending_releases::{Notify, PendingRelease},
     pending_requests::{PendingRequests, Purpose},
     record::OrderName,
-    refusals::refuse,
     relay::ForwardedRenewal,
     retention::Retention,
     sales::Sales,
@@ -93,7 +92,7 @@ pub struct Manager {
     pub(crate) contracts: Contracts,
     /// At a relay: renewals requested from the next hop, by the id of the back contract.
     pub(crate) renewing: BTreeMap<ContractId, ForwardedRenewal>,
-    pending_releases: PendingReleases,
+    pending_releases: BTreeMap<OrderName, PendingRelease>,
     keys: Keys,
     retention: Retention,
     /// Counts recent promises per buyer: the ledger has a record of each one.
@@ -131,7 +130,7 @@ impl Manager {
             holds: Holds::default(),
             contracts: Contracts::default(),
             renewing: BTreeMap::new(),
-            pending_releases: PendingReleases::default(),
+            pending_releases: BTreeMap::new(),
             keys: Keys::default(),
             retention: Retention::default(),
             promises: RateLimit::new(HOUR),
@@ -158,6 +157,7 @@ impl Manager {
         request_id
     }
 
+    /// Returns the response, or `None` if it is sent later with `ticket`.
     fn handle_request(
         &mut self,
         cx: &mut Context<'_>,
@@ -166,17 +166,16 @@ impl Manager {
         caller: Caller,
         request: &Request,
         trace: Trace,
-    ) {
-        let begins = matches!(request, Request::Reserve(_) | Request::Purchase(_) | Request::Renew(_));
-        if begins && let Err(refusal) = self.may_trade(&caller) {
-            return refuse(cx, ticket, refusal);
+    ) -> Result<Option<Response>, Refusal> {
+        if matches!(request, Request::Reserve(_) | Request::Purchase(_) | Request::Renew(_)) {
+            self.may_trade(&caller)?;
         }
         match request {
             Request::Reserve(reserve) => self.handle_reserve(cx, ticket, from, caller, reserve, trace),
-            Request::Purchase(purchase) => self.handle_purchase(cx, ticket, from, purchase, trace),
-            Request::Renew(renew) => self.handle_renew(cx, ticket, from, caller, renew, trace),
+            Request::Purchase(purchase) => self.purchase(cx, ticket, &from, purchase, trace),
+            Request::Renew(renew) => self.grant_renewal(cx, ticket, &from, &caller, renew, trace),
             Request::Release(release) => self.handle_release(cx, ticket, from, release),
-            Request::Keepalive(keepalive) => self.handle_keepalive(cx, ticket, from, &keepalive.contracts),
+            Request::Keepalive(keepalive) => Ok(Some(self.handle_keepalive(cx, from, &keepalive.contracts))),
             Request::Hello(_)
             | Request::Join(_)
             | Request::List(_)
@@ -191,7 +190,7 @@ impl Manager {
             | Request::Minutes(_)
             | Request::Keeping(_) => {
                 let text = format!("{} is not a request about contracts", request.name());
-                refuse(cx, ticket, Refusal::new(Code::Malformed, text));
+                Err(Refusal::new(Code::Malformed, text))
             }
         }
     }
@@ -283,9 +282,7 @@ impl Manager {
             ToContract::Activated { contract } => self.activated(cx, contract),
             ToContract::DataAt { name, allocation } => self.data_names.note(name, allocation),
             ToContract::Resolved { allocation, route, share } => self.resolved(cx, allocation, route, share),
-            ToContract::Partners(partners) => {
-                self.partners = partners;
-            }
+            ToContract::Partners(partners) => self.partners = partners,
             ToContract::PeerUp { node } => self.peer_up(cx, node),
             ToContract::MemberGone { .. } if planted::is(Bug::TradeWithRemoved) => {}
             ToContract::MemberGone { node } => self.member_gone(cx, node),
@@ -304,7 +301,9 @@ impl kernel::Manager for Manager {
             Input::Manager(message) => self.handle_message(cx, message),
             Input::RenewByHand { ticket, contract } => self.renew_by_hand(cx, ticket, contract),
             Input::PeerRequest { ticket, from, caller, request, trace } => {
-                self.handle_request(cx, ticket, from, caller, &request, trace);
+                let result = self.handle_request(cx, ticket, from, caller, &request, trace);
+                let answer = result.unwrap_or_else(|refusal| Some(refusal.into()));
+                cx.emit_all(answer.map(|answer| Effect::Reply { ticket, answer }));
             }
             Input::PeerResponse { request_id, from: _, answer } => self.handle_response(cx, request_id, answer),
             Input::Storage { ok } => self.storage = ok,

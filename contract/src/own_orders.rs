@@ -119,6 +119,11 @@ impl OwnOrders {
 }
 
 impl OwnOrder {
+    /// Returns an order from before a restart, which no request waits for.
+    pub(crate) const fn restored(seller: Party, order: Signed<Order>, mode: Mode, renew: bool, stage: Stage) -> Self {
+        Self { request: None, trace: Trace::None, seller, order, endorsement: None, mode, renew, stage }
+    }
+
     /// Returns the pending RESERVE or PURCHASE as a message to send now, with its timeout: `at_most`, or less if a
     /// response would come too late. `None` if no request is pending.
     pub(crate) fn pending_request(

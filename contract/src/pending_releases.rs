@@ -1,15 +1,9 @@
 //! RELEASEs to other parties, each retried until the other party answers or the contract would have ended by itself.
 
-use std::collections::BTreeMap;
-
-use kernel::{ContractId, NodeId, OutgoingRequestId, Time};
+use kernel::{ContractId, OutgoingRequestId, Time};
 use rear_proto::{flavour::Party, message::EndReason};
 
-use crate::record::{End, OrderName};
-
-/// The pending RELEASEs, by the names of their orders.
-#[derive(Debug, Default)]
-pub(crate) struct PendingReleases(BTreeMap<OrderName, PendingRelease>);
+use crate::record::End;
 
 /// A pending RELEASE.
 #[derive(Debug)]
@@ -56,38 +50,6 @@ impl Notify {
     /// Returns the record of an end with this reason.
     pub(crate) fn end(self, reason: EndReason, at: Time) -> End {
         End { reason, at, untold: self != Self::No, awaited: self == Self::Awaited }
-    }
-}
-
-impl PendingReleases {
-    pub(crate) fn get(&self, name: &OrderName) -> Option<&PendingRelease> {
-        self.0.get(name)
-    }
-
-    pub(crate) fn get_mut(&mut self, name: &OrderName) -> Option<&mut PendingRelease> {
-        self.0.get_mut(name)
-    }
-
-    pub(crate) fn contains(&self, name: &OrderName) -> bool {
-        self.0.contains_key(name)
-    }
-
-    pub(crate) fn add(&mut self, name: OrderName, pending: PendingRelease) {
-        self.0.insert(name, pending);
-    }
-
-    pub(crate) fn remove(&mut self, name: &OrderName) -> Option<PendingRelease> {
-        self.0.remove(name)
-    }
-
-    /// Returns the pending RELEASEs to one node.
-    pub(crate) fn to(&self, node: &NodeId) -> Vec<OrderName> {
-        self.0.iter().filter(|(_, pending)| pending.peer.node == *node).map(|(name, _)| *name).collect()
-    }
-
-    /// Returns how many may still get a response soon.
-    pub(crate) fn unsettled(&self) -> usize {
-        self.0.values().filter(|pending| !pending.is_overdue).count()
     }
 }
 

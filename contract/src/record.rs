@@ -7,7 +7,7 @@ use rear_proto::{
     Contract, Record, Renewal, Reserved, Row, Signed, Table, flavour::Party, local::Side, message::EndReason,
     price::Margin, wire::codec,
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// The name of an order between two nodes: its buyer and the buyer's key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -57,12 +57,20 @@ pub(crate) struct ContractRecord {
     pub(crate) link: Option<RelayLink<ContractId>>,
 }
 
+impl ContractRecord {
+    /// Returns the record of a contract that this node has just signed as its seller.
+    pub(crate) const fn sold(contract: Signed<Contract>, buyer: NodeId, since: Time, abroad: bool) -> Self {
+        let peer = Party { node: buyer, addresses: Vec::new() };
+        let side = Side::Provider;
+        Self { contract, side, peer, since, renew: false, was_active: false, end: None, abroad, link: None }
+    }
+}
+
 impl Record for ContractRecord {
     const VERSION: u16 = 2;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
-        let before: v1::ContractRecord = v1::read(version, bytes)?;
-        let v1::ContractRecord { contract, side, peer, since, renew, was_active, end } = before;
+        let (contract, side, peer, since, renew, was_active, end) = read_v1(version, bytes)?;
         Ok(Self { contract, side, peer, since, renew, was_active, end, abroad: false, link: None })
     }
 }
@@ -131,8 +139,7 @@ impl Record for HoldRecord {
     const VERSION: u16 = 2;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
-        let before: v1::HoldRecord = v1::read(version, bytes)?;
-        let v1::HoldRecord { reserved, side, peer, renew, lapses, purchased, end } = before;
+        let (reserved, side, peer, renew, lapses, purchased, end) = read_v1(version, bytes)?;
         Ok(Self { reserved, side, peer, renew, lapses, purchased, end, abroad: false, link: None })
     }
 }
@@ -186,39 +193,10 @@ rebase!(ContractRecord: since, end);
 rebase!(HoldRecord: lapses, purchased, end);
 rebase!(End: at);
 
-/// Records of version 1, before relays.
-mod v1 {
-    use serde::de::DeserializeOwned;
-
-    use super::{Contract, Deserialize, End, Party, Reserved, Serialize, Side, Signed, Time, codec};
-
-    /// Reads a record of version 1.
-    pub(super) fn read<R: DeserializeOwned>(version: u16, bytes: &[u8]) -> Result<R, String> {
-        if version != 1 {
-            return Err(format!("unknown version {version}"));
-        }
-        codec::decode(bytes).map_err(|error| error.to_string())
+/// Reads the fields of a record of version 1, before relays.
+fn read_v1<T: DeserializeOwned>(version: u16, bytes: &[u8]) -> Result<T, String> {
+    if version != 1 {
+        return Err(format!("unknown version {version}"));
     }
-
-    #[derive(Serialize, Deserialize)]
-    pub(super) struct ContractRecord {
-        pub(super) contract: Signed<Contract>,
-        pub(super) side: Side,
-        pub(super) peer: Party,
-        pub(super) since: Time,
-        pub(super) renew: bool,
-        pub(super) was_active: bool,
-        pub(super) end: Option<End>,
-    }
-
-    #[derive(Serialize, Deserialize)]
-    pub(super) struct HoldRecord {
-        pub(super) reserved: Signed<Reserved>,
-        pub(super) side: Side,
-        pub(super) peer: Party,
-        pub(super) renew: bool,
-        pub(super) lapses: Time,
-        pub(super) purchased: Option<Time>,
-        pub(super) end: Option<End>,
-    }
+    codec::decode(bytes).map_err(|error| error.to_string())
 }

@@ -1,20 +1,12 @@
 //! Refusals that several files use.
 
-use kernel::{NodeId, Ticket};
+use kernel::NodeId;
 use rear_proto::{Code, Refusal, message::EndReason};
 
-use crate::{
-    messages::{Context, Effect},
-    record::OrderName,
-};
+use crate::record::OrderName;
 
 /// The end of the text of a refusal for clocks that differ: neither buyer nor seller can tell which one is wrong.
 pub const CLOCK_REMEDY: &str = ": correct it with a time service such as NTP";
-
-/// Responds to a request with a refusal.
-pub(crate) fn refuse(cx: &mut Context<'_>, ticket: Ticket, refusal: Refusal) {
-    cx.emit(Effect::Reply { ticket, answer: refusal.into() });
-}
 
 /// Returns the refusal for an order that has ended.
 pub(crate) fn order_closed(name: &OrderName, reason: EndReason) -> Refusal {

@@ -1,7 +1,7 @@
 //! Callers that wait for the same response: the first request and its repeats.
 
 use kernel::Ticket;
-use rear_proto::{Refusal, Response};
+use rear_proto::{Code, Refusal, Response};
 
 use crate::messages::{Context, Effect};
 
@@ -28,13 +28,13 @@ impl Extend<Ticket> for Waiters {
 }
 
 impl Waiters {
-    /// Adds a repeat of the request; returns whether there was room for it.
-    pub(crate) fn add_repeat(&mut self, ticket: Ticket) -> bool {
-        let fits = self.0.len() < MOST;
-        if fits {
-            self.0.push(ticket);
+    /// Adds a repeat of the request, unless too many wait.
+    pub(crate) fn add_repeat(&mut self, ticket: Ticket) -> Result<(), Refusal> {
+        if self.0.len() >= MOST {
+            return Err(Code::Overloaded.into());
         }
-        fits
+        self.0.push(ticket);
+        Ok(())
     }
 
     /// Adds a RELEASE; if there are too many, removes and returns the oldest.

@@ -15,9 +15,8 @@ use rear_proto::{
 use super::Manager;
 use crate::{
     config::{Config, MAX_DEADLINE},
-    messages::{Context, Effect},
     record::OrderName,
-    refusals::{CLOCK_REMEDY, full_disk_of, key_reused, order_closed, refuse},
+    refusals::{CLOCK_REMEDY, full_disk_of, key_reused, order_closed},
     sales::{Phase, check_age},
 };
 
@@ -64,13 +63,8 @@ impl Manager {
         bearer: &NodeId,
         now: Time,
     ) -> Result<DomainKey, EndorsementError> {
-        endorsement.verify(
-            key,
-            bearer,
-            &self.domain,
-            |domain| self.partners.iter().any(|partner| partner.domain.key == *domain),
-            now,
-        )
+        let is_partner = |domain: &DomainKey| self.partners.iter().any(|partner| partner.domain.key == *domain);
+        endorsement.verify(key, bearer, &self.domain, is_partner, now)
     }
 
     /// Checks that a caller may begin new business. Federation has already checked its permission to send requests.
@@ -137,54 +131,27 @@ impl Manager {
         self.promises.check(now, buyer, 1, most).map_err(|after| Config::too_many_orders(most, after))
     }
 
-    /// Handles a RESERVE whose key is known: responds, or lets the caller wait for the pending response. Returns
-    /// whether the key was known.
+    /// Handles a RESERVE for a known sale: returns the response, or lets the caller wait for the pending one.
     pub(crate) fn handle_repeat(
         &mut self,
-        cx: &mut Context<'_>,
+        now: Time,
         ticket: Ticket,
         name: &OrderName,
         reserve: &Reserve,
-    ) -> bool {
-        let digest = reserve.order.digest();
-        let Some(sale) = self.sales.get_mut(name) else {
-            return match self.keys.refusal(cx.now, name, &digest) {
-                Some(refusal) => {
-                    refuse(cx, ticket, refusal);
-                    true
-                }
-                None => false,
-            };
-        };
-        if sale.order != digest {
-            refuse(cx, ticket, key_reused(name));
-            return true;
-        }
-        let answer = match &mut sale.phase {
+    ) -> Result<Option<Response>, Refusal> {
+        let sale = self.sales.get_mut(name).filter(|sale| sale.order == reserve.order.digest());
+        match &mut sale.ok_or_else(|| key_reused(name))?.phase {
             Phase::Requested(pending) => {
-                if pending.waiters.add_repeat(ticket) {
-                    pending.until = pending.until.max(cx.now + reserve.deadline.min(MAX_DEADLINE));
-                    return true;
-                }
-                Refusal::from(Code::Overloaded).into()
+                pending.waiters.add_repeat(ticket)?;
+                pending.until = pending.until.max(now + reserve.deadline.min(MAX_DEADLINE));
+                Ok(None)
             }
-            Phase::Held | Phase::Purchasing(_) => self.held_answer(name),
-            Phase::Live(contract) => {
-                let contract = *contract;
-                self.original_response(&contract)
+            Phase::Held | Phase::Purchasing(_) => {
+                let hold = self.holds.get(name).ok_or(Code::NotFound)?;
+                Ok(Some(Response::Reserved(hold.reserved.clone())))
             }
-            Phase::Ending(_) => {
-                order_closed(name, self.keys.closed(cx.now, name).unwrap_or(EndReason::Released)).into()
-            }
-        };
-        cx.emit(Effect::Reply { ticket, answer });
-        true
-    }
-
-    fn held_answer(&self, name: &OrderName) -> Response {
-        match self.holds.get(name) {
-            Some(hold) => Response::Reserved(hold.reserved.clone()),
-            None => Refusal::from(Code::NotFound).into(),
+            &mut Phase::Live(contract) => Ok(Some(self.original_response(&contract))),
+            Phase::Ending(_) => Err(order_closed(name, self.keys.closed(now, name).unwrap_or(EndReason::Released))),
         }
     }
 

@@ -69,7 +69,7 @@ impl Manager {
 
     fn may_buy(&self, now: Time, plan: &OrderPlan) -> Result<(), Refusal> {
         let name = OrderName { buyer: self.me, key: plan.key };
-        if self.own_orders.contains(&plan.key) || self.pending_releases.contains(&name) {
+        if self.own_orders.contains(&plan.key) || self.pending_releases.contains_key(&name) {
             return Err(key_reused(&name));
         }
         if let Some(reason) = self.keys.closed(now, &name) {

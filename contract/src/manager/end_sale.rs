@@ -12,7 +12,7 @@ use crate::{
     messages::{Context, Effect},
     pending_releases::{Notify, ReleaseSubject},
     record::{End, OrderName},
-    refusals::{lapsed, refuse},
+    refusals::lapsed,
     sales::{Phase, Sale},
     timers::{Expiry, Task},
     waiters::Waiters,
@@ -41,10 +41,7 @@ impl Manager {
                 self.end_held(cx, name, reason, notify);
             }
             Phase::Held => self.end_held(cx, name, reason, notify),
-            Phase::Live(contract) => {
-                let contract = *contract;
-                self.close_contract(cx, contract, reason, notify);
-            }
+            &mut Phase::Live(contract) => self.close_contract(cx, contract, reason, notify),
             Phase::Ending(_) => {}
         }
         if let Some(ticket) = waiter {
@@ -58,7 +55,7 @@ impl Manager {
             Some(Phase::Ending(waiters)) => {
                 if let Some(oldest) = waiters.add_release(ticket) {
                     let text = "replaced by a later RELEASE of the same reservation";
-                    refuse(cx, oldest, Refusal::new(Code::Timeout, text));
+                    cx.emit(Effect::Reply { ticket: oldest, answer: Refusal::new(Code::Timeout, text).into() });
                 }
             }
             Some(Phase::Requested(_) | Phase::Held | Phase::Purchasing(_) | Phase::Live(_)) => {}

@@ -67,10 +67,7 @@ impl Manager {
     pub(crate) fn end_order_for_rear(&mut self, cx: &mut Context<'_>, key: Key, reason: EndReason) {
         let name = OrderName { buyer: self.me, key };
         match self.own_orders.stage(&key) {
-            Some(Stage::Live(contract)) => {
-                let contract = *contract;
-                self.close_contract(cx, contract, reason, Notify::Awaited);
-            }
+            Some(&Stage::Live(contract)) => self.close_contract(cx, contract, reason, Notify::Awaited),
             Some(Stage::Reserving(_) | Stage::Held | Stage::Purchasing(..)) => {
                 self.end_order(cx, key, reason, Notify::Awaited);
             }
@@ -86,15 +83,9 @@ impl Manager {
         let Some(own_order) = self.own_orders.get(&key).filter(|own_order| own_order.seller.node == from) else {
             return;
         };
-        match &own_order.stage {
-            Stage::Live(contract) => {
-                let contract = *contract;
-                self.close_contract(cx, contract, reason, Notify::No);
-            }
-            Stage::Held => {
-                self.end_order(cx, key, reason, Notify::No);
-                self.report_hold_end(cx, &key, reason);
-            }
+        match own_order.stage {
+            Stage::Live(contract) => self.close_contract(cx, contract, reason, Notify::No),
+            Stage::Held => self.end_bought_hold(cx, key, reason, Notify::No),
             Stage::Reserving(_) | Stage::Purchasing(..) => {
                 let refusal = order_closed(&OrderName { buyer: self.me, key }, reason);
                 self.fail_order(cx, key, refusal, Notify::No, reason);
@@ -105,36 +96,29 @@ impl Manager {
     /// Handles the end of the time to purchase a hold.
     pub(crate) fn bought_hold_lapsed(&mut self, cx: &mut Context<'_>, name: OrderName) {
         match self.own_orders.stage(&name.key) {
-            Some(Stage::Held) => {
-                self.end_order(cx, name.key, EndReason::Expired, Notify::Yes);
-                self.report_hold_end(cx, &name.key, EndReason::Expired);
-            }
+            Some(Stage::Held) => self.end_bought_hold(cx, name.key, EndReason::Expired, Notify::Yes),
             Some(Stage::Purchasing(..)) => self.exhaust(cx, name.key),
             Some(Stage::Reserving(_) | Stage::Live(_)) | None => {}
         }
     }
 
-    /// Reports the end of a hold: to REAR, or at a relay to the requester.
-    fn report_hold_end(&mut self, cx: &mut Context<'_>, key: &Key, reason: EndReason) {
-        if self.sales.by_back_order(key).is_some() {
-            self.back_hold_ended(cx, key, reason);
-        } else {
-            self.report_end(cx, key, reason);
+    /// Ends a hold that this node has bought. At a relay, the hold that it backs ends too; otherwise REAR is told.
+    fn end_bought_hold(&mut self, cx: &mut Context<'_>, key: Key, reason: EndReason, notify: Notify) {
+        self.end_order(cx, key, reason, notify);
+        match self.sales.by_back_order(&key) {
+            Some(front) => self.end_sale(cx, front, reason, Notify::Yes, None),
+            None => self.report_end(cx, &key, reason),
         }
     }
 
     /// Gives up all pending and held orders to a seller that is no longer a member.
     pub(crate) fn give_up_seller(&mut self, cx: &mut Context<'_>, node: &NodeId) {
         for key in self.own_orders.of_seller(node) {
-            let held = matches!(self.own_orders.stage(&key), Some(Stage::Held));
-            let waits = self.end_order(cx, key, EndReason::Removed, Notify::No);
-            let refusal = Refusal::new(Code::NotAMember, format!("{node} is no longer a member of the domain"));
-            if held {
-                self.report_hold_end(cx, &key, EndReason::Removed);
-            } else if let Some(front) = self.sales.by_back_order(&key) {
-                self.forward_failed(cx, front, &refusal);
-            } else if let Some(request) = waits {
-                cx.emit(Effect::Rear(ToRear::Refused { request, key, refusal }));
+            if matches!(self.own_orders.stage(&key), Some(Stage::Held)) {
+                self.end_bought_hold(cx, key, EndReason::Removed, Notify::No);
+            } else {
+                let refusal = Refusal::new(Code::NotAMember, format!("{node} is no longer a member of the domain"));
+                self.fail_order(cx, key, refusal, Notify::No, EndReason::Removed);
             }
         }
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use kernel::{
-    ContractId, NodeId, Ticket, Time,
+    ContractId, NodeId, Time,
     planted::{self, Bug},
 };
 use rear_proto::{
@@ -15,7 +15,7 @@ use rear_proto::{
 
 use super::Manager;
 use crate::{
-    messages::{Context, Effect},
+    messages::Context,
     pending_releases::Notify,
     pending_requests::Purpose,
     timers::{Expiry, Task},
@@ -42,10 +42,9 @@ impl Manager {
     pub(crate) fn handle_keepalive(
         &mut self,
         cx: &mut Context<'_>,
-        ticket: Ticket,
         from: NodeId,
         contracts: &[ContractId],
-    ) {
+    ) -> Response {
         // While an order to that node is pending, an unknown id may be its contract, with the response still on its
         // way.
         let undecided = self.own_orders.has_pending_to(&from);
@@ -55,7 +54,7 @@ impl Manager {
         for id in live {
             self.renew_lease(cx, id, cx.now);
         }
-        cx.emit(Effect::Reply { ticket, answer: Response::Dead(dead) });
+        Response::Dead(dead)
     }
 
     /// Handles the response to KEEPALIVE: closes the contracts that it names as dead, and renews the lease of the

@@ -9,32 +9,16 @@ use rear_proto::{
 
 use super::Manager;
 use crate::{
-    messages::{Context, Effect},
+    messages::Context,
     pending_releases::Notify,
     record::OrderName,
-    refusals::{key_reused, lapsed, refuse},
+    refusals::{key_reused, lapsed},
     sales::{ContractDraft, Phase},
 };
 
 impl Manager {
-    /// Handles PURCHASE.
-    pub(crate) fn handle_purchase(
-        &mut self,
-        cx: &mut Context<'_>,
-        ticket: Ticket,
-        from: NodeId,
-        request: &PurchaseRequest,
-        trace: Trace,
-    ) {
-        match self.purchase(cx, ticket, &from, request, trace) {
-            Ok(Some(answer)) => cx.emit(Effect::Reply { ticket, answer }),
-            // The response waits for the next hop.
-            Ok(None) => {}
-            Err(refusal) => refuse(cx, ticket, refusal),
-        }
-    }
-
-    fn purchase(
+    /// Handles PURCHASE. Returns `None` if the response waits for the next hop.
+    pub(super) fn purchase(
         &mut self,
         cx: &mut Context<'_>,
         ticket: Ticket,

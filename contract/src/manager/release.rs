@@ -15,7 +15,6 @@ use crate::{
     pending_releases::{Notify, PendingRelease, ReleaseSubject},
     pending_requests::Purpose,
     record::OrderName,
-    refusals::refuse,
     timers::{Expiry, Task},
 };
 
@@ -30,10 +29,10 @@ impl Manager {
         awaited: bool,
         about: ReleaseSubject,
     ) {
-        if self.pending_releases.contains(&name) {
+        if self.pending_releases.contains_key(&name) {
             return;
         }
-        self.pending_releases.add(name, PendingRelease::new(peer, reason, awaited, about));
+        self.pending_releases.insert(name, PendingRelease::new(peer, reason, awaited, about));
         self.expiries.set(Expiry::ReleaseRetries(name), cx.now + self.config.lease);
         self.send_release(cx, name);
     }
@@ -128,20 +127,30 @@ impl Manager {
 
     /// Resends all pending RELEASEs to a node that can be reached again.
     pub(crate) fn resend_releases(&mut self, cx: &mut Context<'_>, node: &NodeId) {
-        for name in self.pending_releases.to(node) {
+        for name in self.releases_to(node) {
             self.send_release(cx, name);
         }
     }
 
     /// Drops the pending RELEASEs to a node that this node must no longer contact.
     pub(crate) fn drop_releases(&mut self, cx: &mut Context<'_>, node: &NodeId) {
-        for name in self.pending_releases.to(node) {
+        for name in self.releases_to(node) {
             self.finish_release(cx, &name);
         }
     }
 
+    fn releases_to(&self, node: &NodeId) -> Vec<OrderName> {
+        self.pending_releases.iter().filter(|(_, it)| it.peer.node == *node).map(|(name, _)| *name).collect()
+    }
+
     /// Handles a RELEASE from the other party; responds when nothing of the order is left here.
-    pub(crate) fn handle_release(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, release: &Release) {
+    pub(crate) fn handle_release(
+        &mut self,
+        cx: &mut Context<'_>,
+        ticket: Ticket,
+        from: NodeId,
+        release: &Release,
+    ) -> Result<Option<Response>, Refusal> {
         let Release { key, buyer, reason, .. } = *release;
         let name = OrderName { buyer, key };
         // The sender knows of the end, so this node's own RELEASE to it is settled. The exception is one whose
@@ -156,14 +165,14 @@ impl Manager {
         }
         if buyer == from && buyer != self.me {
             if release.get(VACATE).is_some() && self.vacates_for_relay(cx, &name) {
-                return refuse(
-                    cx,
-                    ticket,
-                    Refusal::new(Code::Unavailable, "the contract ends once its workers have saved their tasks"),
-                );
+                return Err(Refusal::new(
+                    Code::Unavailable,
+                    "the contract ends once its workers have saved their tasks",
+                ));
             }
             if self.sales.get(&name).is_some() {
-                return self.end_sale(cx, name, reason, Notify::No, Some(ticket));
+                self.end_sale(cx, name, reason, Notify::No, Some(ticket));
+                return Ok(None);
             }
             if self.keys.closed(cx.now, &name).is_none() {
                 // The RESERVE may still be on its way, and must then be refused.
@@ -174,8 +183,8 @@ impl Manager {
             self.released_by_seller(cx, from, key, reason);
         } else {
             let text = format!("reservation {key} of {buyer} is neither the sender's nor this node's");
-            return refuse(cx, ticket, Refusal::new(Code::Malformed, text));
+            return Err(Refusal::new(Code::Malformed, text));
         }
-        cx.emit(Effect::Reply { ticket, answer: Response::Released });
+        Ok(Some(Response::Released))
     }
 }

@@ -13,32 +13,15 @@ use crate::{
     config::LOST_AFTER,
     messages::{Context, Effect},
     pending_requests::Purpose,
-    refusals::{is_no_response, order_closed, refuse},
+    refusals::{is_no_response, order_closed},
     timers::{Expiry, Task},
 };
 
 impl Manager {
     // -- as a seller ------------------------------------------------------------------------------------
 
-    /// Handles RENEW.
-    pub(crate) fn handle_renew(
-        &mut self,
-        cx: &mut Context<'_>,
-        ticket: Ticket,
-        from: NodeId,
-        caller: Caller,
-        renew: &Renew,
-        trace: Trace,
-    ) {
-        match self.grant_renewal(cx, ticket, &from, &caller, renew, trace) {
-            Ok(Some(renewal)) => cx.emit(Effect::Reply { ticket, answer: Response::Renewed(renewal) }),
-            // The response waits for the next hop.
-            Ok(None) => {}
-            Err(refusal) => refuse(cx, ticket, refusal),
-        }
-    }
-
-    fn grant_renewal(
+    /// Handles RENEW. Returns `None` if the response waits for the next hop.
+    pub(super) fn grant_renewal(
         &mut self,
         cx: &mut Context<'_>,
         ticket: Ticket,
@@ -46,7 +29,7 @@ impl Manager {
         caller: &Caller,
         renew: &Renew,
         trace: Trace,
-    ) -> Result<Option<Signed<Renewal>>, Refusal> {
+    ) -> Result<Option<Response>, Refusal> {
         let request = renew.request.open(from).map_err(|error| Refusal::new(Code::Malformed, error.to_string()))?;
         self.check_clock(cx.now, renew.now)?;
         self.check_storage()?;
@@ -61,7 +44,7 @@ impl Manager {
             return Err(order_closed(&entry.name(), end.reason));
         }
         if let Some(before) = entry.previous_grant(request.n, &renew.request)? {
-            return Ok(Some(before));
+            return Ok(Some(Response::Renewed(before)));
         }
         entry.check_renewal(request, self.config.max_term, self.config.max_total_term)?;
         if self.join_renewal(cx, ticket, &id, renew)? {
@@ -82,7 +65,7 @@ impl Manager {
         let signed = Signed::new(renewal, &self.signer);
         self.store_renewal(cx, id, signed.clone(), request.term);
         cx.emit(Effect::Changed { contract: id });
-        Ok(Some(signed))
+        Ok(Some(Response::Renewed(signed)))
     }
 
     /// Stores a renewal that both parties signed, and extends the contract by its term.

@@ -121,16 +121,7 @@ impl Manager {
                 }
             }
             Side::Consumer => {
-                let own_order = OwnOrder {
-                    request: None,
-                    trace: Trace::None,
-                    seller: peer,
-                    mode: entry.order.mode,
-                    order,
-                    endorsement: None,
-                    renew: entry.record.renew,
-                    stage: Stage::Live(id),
-                };
+                let own_order = OwnOrder::restored(peer, order, entry.order.mode, entry.record.renew, Stage::Live(id));
                 self.own_orders.add(name.key, own_order);
             }
         }
@@ -200,17 +191,7 @@ impl Manager {
                 self.note_unused(cx, name, order.flavour, firm_until);
             }
             Side::Consumer => {
-                let own_order = OwnOrder {
-                    request: None,
-                    trace: Trace::None,
-                    seller: peer,
-                    order: signed,
-                    endorsement: None,
-                    mode: Mode::Hold,
-                    renew: hold.renew,
-                    stage: Stage::Held,
-                };
-                self.own_orders.add(name.key, own_order);
+                self.own_orders.add(name.key, OwnOrder::restored(peer, signed, Mode::Hold, hold.renew, Stage::Held));
             }
         }
         self.expiries.set(Expiry::Hold(name), lapses);

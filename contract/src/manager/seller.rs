@@ -25,7 +25,7 @@ use crate::{
     messages::{Context, Effect},
     pending_releases::Notify,
     record::{ContractRecord, HoldRecord, OrderName},
-    refusals::{order_closed, refuse},
+    refusals::order_closed,
     relay,
     sales::{ContractDraft, PendingReserve, Phase, Sale, check_age},
     timers::Expiry,
@@ -45,24 +45,25 @@ impl Manager {
         caller: Caller,
         reserve: &Reserve,
         trace: Trace,
-    ) {
+    ) -> Result<Option<Response>, Refusal> {
         let now = cx.now;
-        let (order, abroad) = match self.admit(now, &from, &caller, reserve) {
-            Ok(admitted) => admitted,
-            Err(refusal) => return refuse(cx, ticket, refusal),
-        };
+        let (order, abroad) = self.admit(now, &from, &caller, reserve)?;
         let name = OrderName { buyer: from, key: order.key };
-        if !planted::is(Bug::ForgetRepeats) && self.handle_repeat(cx, ticket, &name, reserve) {
-            return;
+        if !planted::is(Bug::ForgetRepeats) {
+            if self.sales.get(&name).is_some() {
+                return self.handle_repeat(now, ticket, &name, reserve);
+            }
+            if let Some(refusal) = self.keys.refusal(now, &name, &reserve.order.digest()) {
+                return Err(refusal);
+            }
         }
         // A relay counts the lapses of each of its members, so that one of them earns no pause for all.
         let is_for_others = orders_for_others(&caller) && !order.is_for_itself();
-        let within = self.within_limits(now, &caller, order);
-        let within =
-            within.and_then(|()| if is_for_others { Ok(()) } else { self.lapses.check(now, from, order.flavour) });
-        if let Err(refusal) = within.and_then(|()| self.count_promise(now, &from, &caller)) {
-            return refuse(cx, ticket, refusal);
+        self.within_limits(now, &caller, order)?;
+        if !is_for_others {
+            self.lapses.check(now, from, order.flavour)?;
         }
+        self.count_promise(now, &from, &caller)?;
         let (allocation, flavour, partition) = (node(&name), order.flavour, order.partition);
         let returns = order.returns() || self.data_names.find(order).is_some();
         let deadline = reserve.deadline.min(MAX_DEADLINE);
@@ -88,6 +89,7 @@ impl Manager {
         } else {
             self.request_capacity(cx, &name, flavour, None);
         }
+        Ok(None)
     }
 
     /// Requests the ordered capacity from REAR. `flavour` is the flavour's id on this node.
@@ -268,17 +270,8 @@ impl Manager {
             endorsement: self.own_endorsement(tunnel_key)?,
             extensions: with_firm_time(away::granted(away), firm_for),
         };
-        let entry = ContractEntry::new(ContractRecord {
-            contract: Signed::new(contract, &self.signer),
-            side: Side::Provider,
-            peer: Party { node: name.buyer, addresses: Vec::new() },
-            since: now,
-            renew: false,
-            was_active: false,
-            end: None,
-            abroad,
-            link: None,
-        })?;
+        let record = ContractRecord::sold(Signed::new(contract, &self.signer), name.buyer, now, abroad);
+        let entry = ContractEntry::new(record)?;
         let (id, activate_by) = (entry.id, now + entry.activate_within);
         let sale = self.sales.get_mut(&name)?;
         sale.phase = Phase::Live(id);

@@ -62,9 +62,7 @@ impl Manager {
 
     /// Returns the number of unfinished tasks: pending requests, sales that are ending, and unanswered RELEASEs.
     pub fn unsettled(&self) -> usize {
-        self.sales.unsettled()
-            + self.own_orders.pending_count()
-            + self.pending_releases.unsettled()
-            + self.renewing.len()
+        let releases = self.pending_releases.values().filter(|pending| !pending.is_overdue).count();
+        self.sales.unsettled() + self.own_orders.pending_count() + releases + self.renewing.len()
     }
 }

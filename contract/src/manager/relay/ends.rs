@@ -29,14 +29,7 @@ impl Manager {
     /// Returns whether the next hop has yet to respond to the RELEASE of this order's back order.
     pub(crate) fn awaits_next_hop(&self, name: &OrderName) -> bool {
         let back = self.sales.get(name).and_then(|sale| sale.relay).map(|relay| relay.back);
-        back.is_some_and(|key| self.pending_releases.contains(&OrderName { buyer: self.me, key }))
-    }
-
-    /// Ends a hold given here, because the next hop's hold behind it has ended.
-    pub(crate) fn back_hold_ended(&mut self, cx: &mut Context<'_>, key: &Key, reason: EndReason) {
-        if let Some(name) = self.sales.by_back_order(key) {
-            self.end_sale(cx, name, reason, Notify::Yes, None);
-        }
+        back.is_some_and(|key| self.pending_releases.contains_key(&OrderName { buyer: self.me, key }))
     }
 
     /// Ends a forwarded order that the requester released before the next hop responded.

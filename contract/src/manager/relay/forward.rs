@@ -69,7 +69,7 @@ impl Manager {
         let (key, mode) = (order.key, order.mode);
         let own = OrderName { buyer: self.me, key };
         // The same order was sent before, and is being released.
-        if self.own_orders.contains(&key) || self.pending_releases.contains(&own) {
+        if self.own_orders.contains(&key) || self.pending_releases.contains_key(&own) {
             return Err(order_closed(&name, EndReason::Released));
         }
         if let Some(reason) = self.keys.closed(cx.now, &own) {

@@ -6,8 +6,8 @@ use kernel::{
 };
 use manager_messages::{PeerOutcome, ToRear};
 use rear_proto::{
-    Code, Contract, Extensions, Order, Party, Refusal, Reserved, Response, Signed, away, contract::PurchasedHold,
-    local::Side, price::Rate, story::Action, unused::with_firm_time,
+    Code, Contract, Extensions, Order, Refusal, Reserved, Response, Signed, away, contract::PurchasedHold, price::Rate,
+    story::Action, unused::with_firm_time,
 };
 
 use crate::{
@@ -17,18 +17,9 @@ use crate::{
     own_orders::Stage,
     record::{ContractRecord, HoldRecord, OrderName, RelayLink},
     relay::{self, BackOrder, NestedTime, join_message},
-    sales::{Phase, Sale, check_age},
+    sales::{ContractDraft, Phase, Sale, check_age},
     timers::Task,
 };
-
-/// The input for a promise to the requester.
-struct FrontDraft {
-    signed: Signed<Order>,
-    order: Order,
-    held: Option<PurchasedHold>,
-    abroad: bool,
-    relay: BackOrder,
-}
 
 impl Manager {
     /// Returns the link from a hold of this order to the next hop's hold behind it.
@@ -38,7 +29,7 @@ impl Manager {
     }
 
     /// Returns the input for the promise on this order, if the requester still waits.
-    fn front_draft(&self, now: Time, name: &OrderName) -> Result<FrontDraft, Refusal> {
+    fn front_draft(&self, now: Time, name: &OrderName) -> Result<(ContractDraft, BackOrder), Refusal> {
         let not_found = || Refusal::from(Code::NotFound);
         let Sale { phase, relay, .. } = self.sales.get(name).ok_or_else(not_found)?;
         let relay = relay.ok_or_else(not_found)?;
@@ -56,7 +47,7 @@ impl Manager {
             return Err(Refusal::new(Code::Timeout, "the next hop responded too late"));
         }
         let order = signed.claimed().ok_or_else(not_found)?.clone();
-        Ok(FrontDraft { signed, order, held, abroad, relay })
+        Ok((ContractDraft { signed, order, held, abroad }, relay))
     }
 
     /// Signs the front contract after the next hop's contract was verified, and stores both.
@@ -72,7 +63,7 @@ impl Manager {
     ) -> Result<(), Refusal> {
         let now = cx.now;
         self.check_storage()?;
-        let FrontDraft { signed, order, held, abroad, relay } = self.front_draft(now, &name)?;
+        let (ContractDraft { signed, order, held, abroad }, relay) = self.front_draft(now, &name)?;
         let BackOrder { margin, leaves, .. } = relay;
         let Some(credentials) = self.credentials.clone() else { return Err(Code::Unavailable.into()) };
         if held.is_none() {
@@ -103,18 +94,9 @@ impl Manager {
             }),
         };
         contract.extensions = with_firm_time(contract.extensions, firm_for);
-        let front = ContractEntry::new(ContractRecord {
-            contract: Signed::new(contract, &self.signer),
-            side: Side::Provider,
-            peer: Party { node: name.buyer, addresses: Vec::new() },
-            since: now,
-            renew: false,
-            was_active: false,
-            end: None,
-            abroad,
-            link: Some(RelayLink { other: back.id, margin, leaves }),
-        });
-        let Some(front) = front else { return Err(Code::Malformed.into()) };
+        let mut record = ContractRecord::sold(Signed::new(contract, &self.signer), name.buyer, now, abroad);
+        record.link = Some(RelayLink { other: back.id, margin, leaves });
+        let front = ContractEntry::new(record).ok_or(Code::Malformed)?;
         back.record.link = Some(RelayLink { other: front.id, margin, leaves });
         self.note_unused(cx, name, order.flavour, firm_for.map(|firm| now + firm));
         self.store_both(cx, name, front, back, since);
@@ -184,7 +166,7 @@ impl Manager {
     ) -> Result<(), Refusal> {
         let now = cx.now;
         self.check_storage()?;
-        let FrontDraft { signed, order, abroad, relay, .. } = self.front_draft(now, &name)?;
+        let (ContractDraft { signed, order, abroad, .. }, relay) = self.front_draft(now, &name)?;
         let BackOrder { margin, leaves, .. } = relay;
         check_age(now, &order)?;
         let back_order = inner.order.claimed().ok_or(Code::Malformed)?;

@@ -73,9 +73,7 @@ impl Manager {
         if purchasing.purchase.digest() != request.purchase.digest() {
             return Err(key_reused(name));
         }
-        if !purchasing.waiters.add_repeat(ticket) {
-            return Err(Code::Overloaded.into());
-        }
+        purchasing.waiters.add_repeat(ticket)?;
         purchasing.until = purchasing.until.max(now + request.deadline.min(MAX_DEADLINE));
         Ok(())
     }

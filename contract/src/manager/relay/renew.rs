@@ -38,7 +38,7 @@ impl Manager {
         if renewing.request.digest() != renew.request.digest() {
             return Err(key_reused(&entry.name()));
         }
-        if renewing.waiters.add_repeat(ticket) { Ok(true) } else { Err(Code::Overloaded.into()) }
+        renewing.waiters.add_repeat(ticket).map(|()| true)
     }
 
     /// Requests the renewal of the back contract from the next hop.
