@@ -94,7 +94,7 @@ impl Queries {
         // A waiting query is answered at its deadline and dropped only afterwards.
         while let Some((until, query)) = self.ending.first().copied()
             && until <= now
-            && !self.is_pending(&query)
+            && self.waiting_query(&query).is_none()
         {
             self.forget(until, query);
         }
@@ -175,10 +175,6 @@ impl Queries {
                 self.ending.remove(&(before.until, query));
             }
         }
-    }
-
-    fn is_pending(&self, query: &QueryId) -> bool {
-        self.known.get(query).is_some_and(|known| matches!(known.state, State::Pending(_)))
     }
 
     fn forget(&mut self, until: Time, query: QueryId) {

@@ -10,7 +10,7 @@ use kernel::{DomainKey, FlavourId, NodeId, Span, Time};
 use rear_proto::{
     Extensions, Flavour, Signed,
     limits::MAX_LIST,
-    message::{FeedOffer, List, PublishedFlavours},
+    message::{List, PublishedFlavours},
     published::Published,
 };
 
@@ -163,12 +163,7 @@ impl Catalogue {
     ) -> Option<VisibleItem> {
         let stored = self.stored.get(key).filter(|stored| stored.expires > now)?;
         let flavour = &stored.offer.open(&key.1.0).ok()?.flavour;
-        matches(flavour).then(|| VisibleItem {
-            offer: FeedOffer::Signed(Box::new(stored.offer.clone())),
-            id: flavour.id,
-            lifetime: now.until(stored.expires),
-            bytes: publishing::size(&stored.offer),
-        })
+        matches(flavour).then(|| publishing::visible_item(&stored.offer, flavour.id, now.until(stored.expires)))
     }
 
     /// Answers a viewer domain's LIST with the offers for it, cheapest first, as many as fit.

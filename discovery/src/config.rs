@@ -177,7 +177,7 @@ pub struct Expose {
     pub partners: Vec<String>,
     /// Selector for the offers, matched against an offer's whole capacity, including the part in use; by default all
     /// match.
-    #[serde(default, with = "selector_text")]
+    #[serde(default, with = "crate::selector_text")]
     pub what: Selector,
     /// Whether the rule also applies to offers of other partners.
     #[serde(default)]
@@ -188,20 +188,6 @@ impl Expose {
     /// Returns whether this rule applies to the partner with this name.
     pub fn is_for(&self, partner: &str) -> bool {
         self.partners.iter().any(|name| name == "*" || name == partner)
-    }
-}
-
-/// Serialises selectors in their text form.
-mod selector_text {
-    use rear_proto::Selector;
-    use serde::{Deserialize, Deserializer, Serializer, de::Error};
-
-    pub(super) fn serialize<S: Serializer>(selector: &Selector, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(selector)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Selector, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
     }
 }
 

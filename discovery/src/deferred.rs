@@ -2,7 +2,7 @@
 
 use kernel::{Span, Time};
 
-use crate::fan_out::{ListQuery, QueryRoute, Waiter};
+use crate::fan_out::UnsentQuery;
 
 /// Maximum number of deferred queries; further ones fail at once.
 const MOST: usize = 4096;
@@ -10,11 +10,7 @@ const MOST: usize = 4096;
 /// A deferred query.
 #[derive(Debug)]
 pub(crate) struct DeferredQuery {
-    pub(crate) query: ListQuery,
-    pub(crate) limit: u32,
-    pub(crate) waiter: Waiter,
-    /// The path so far, for another node's query.
-    pub(crate) route: Option<QueryRoute>,
+    pub(crate) unsent: UnsentQuery,
     /// Time after which a response is useless.
     pub(crate) deadline: Time,
     /// The part of that time that is reserved for the query itself.

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use kernel::{Backoff, DomainKey, NodeId, OutgoingRequestId, Span, Time, Timers};
 use rear_proto::{
-    CapacityDigest, Epoch, Extensions, Selector,
+    CapacityDigest, Epoch, Extensions,
     capacity::{DigestBuilder, Group},
     flavour::{Domain, Party},
     limits::MAX_LIFETIME,
@@ -348,12 +348,5 @@ impl Outline {
             }
             content => *content = OutlineContent::Everything,
         }
-    }
-}
-
-impl ReceivedDigest {
-    /// Returns whether the digest rules out that any of the partner's offers matches.
-    pub(crate) fn excludes(&self, selector: &Selector) -> bool {
-        !self.digest.may_have(selector)
     }
 }

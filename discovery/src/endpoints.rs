@@ -38,13 +38,8 @@ pub(crate) struct Endpoint {
 kernel::rebase!(Endpoint: since, last_response);
 
 impl Endpoint {
-    fn party(&self, node: &NodeId) -> Party {
+    pub(crate) fn party(&self, node: &NodeId) -> Party {
         Party { node: *node, addresses: self.addresses.clone() }
-    }
-
-    /// Returns whether this is a supernode of this node's domain.
-    pub(crate) fn is_own_supernode(&self) -> bool {
-        self.realm == Realm::Own && self.role == Role::Supernode
     }
 }
 
@@ -65,7 +60,7 @@ impl Group {
     fn has(self, endpoint: &Endpoint) -> bool {
         match self {
             Self::Neighbour => endpoint.realm == Realm::Own && endpoint.role == Role::Node,
-            Self::Supernode => endpoint.is_own_supernode(),
+            Self::Supernode => endpoint.realm == Realm::Own && endpoint.role == Role::Supernode,
             Self::Partner(domain) => endpoint.realm == Realm::Partner(domain) && endpoint.role == Role::Supernode,
             Self::Catalogue => {
                 endpoint.realm == Realm::Catalogue || (endpoint.realm == Realm::Own && endpoint.role == Role::Catalogue)

@@ -6,7 +6,7 @@
 //!                   └── no endpoint has a match: the partners that were skipped are queried after all
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{DomainKey, FlavourId, NodeId, OutgoingRequestId, QueryId, Time};
 use rear_proto::{Selector, Trace, price::Rate};
@@ -47,6 +47,16 @@ pub(crate) struct QueryRoute {
     pub(crate) trace: Trace,
 }
 
+/// A query that has no fan-out yet.
+#[derive(Debug)]
+pub(crate) struct UnsentQuery {
+    pub(crate) query: ListQuery,
+    pub(crate) limit: u32,
+    pub(crate) waiter: Waiter,
+    /// The path so far, for another node's query.
+    pub(crate) route: Option<QueryRoute>,
+}
+
 /// A query in progress.
 #[derive(Debug)]
 pub(crate) struct FanOut {
@@ -74,7 +84,7 @@ pub(crate) struct FanOut {
     partial: bool,
     /// Whether one of the domain's supernodes has responded; the others are then not waited for.
     supernode_answered: bool,
-    waiters: VecDeque<Waiter>,
+    pub(crate) waiters: Vec<Waiter>,
 }
 
 kernel::rebase!(FanOut: asked_at, deadline, until);
@@ -146,26 +156,13 @@ impl FanOut {
             silent: 0,
             partial,
             supernode_answered: false,
-            waiters: VecDeque::new(),
+            waiters: Vec::new(),
         }
-    }
-
-    /// Adds a caller.
-    pub(crate) fn join(&mut self, waiter: Waiter) {
-        self.waiters.push_back(waiter);
     }
 
     /// Returns whether this caller waits here already.
     pub(crate) fn is_for(&self, receiver: &ResultReceiver) -> bool {
         self.waiters.iter().any(|waiter| waiter.receiver == *receiver)
-    }
-
-    pub(crate) fn waiters(&self) -> impl Iterator<Item = &Waiter> {
-        self.waiters.iter()
-    }
-
-    pub(crate) fn waiters_mut(&mut self) -> impl Iterator<Item = &mut Waiter> {
-        self.waiters.iter_mut()
     }
 
     /// Returns whether no supernode of the domain has responded yet, but one still may.
@@ -204,15 +201,12 @@ impl FanOut {
         let needed = |group: &&Group| !(self.supernode_answered && **group == Group::Supernode);
         let open = u32::try_from(self.open.values().filter(needed).count()).unwrap_or(u32::MAX);
         let over = open == 0 || self.deadline <= now;
-        let (done, rest) = std::mem::take(&mut self.waiters)
-            .into_iter()
-            .partition(|waiter| over || (self.answers > 0 && self.query.with_data.is_none() && waiter.has_enough()));
-        self.waiters = rest;
+        let may_end_early = self.answers > 0 && self.query.with_data.is_none();
         let silent = if self.deadline <= now { self.silent.saturating_add(open) } else { self.silent };
         let early = open > 0 && self.deadline > now;
         let asked = u32::try_from(self.asked.len()).unwrap_or(u32::MAX);
         let outcome = Outcome { asked, silent, partial: self.partial || early };
-        let done: VecDeque<Waiter> = done;
-        done.into_iter().map(|waiter| (waiter, outcome)).collect()
+        let done = self.waiters.extract_if(.., |waiter| over || (may_end_early && waiter.has_enough()));
+        done.map(|waiter| (waiter, outcome)).collect()
     }
 }

@@ -321,12 +321,7 @@ impl Feed {
         self.changed = changed;
         let (feed, extensions) = (self.id, Extensions::new());
         if offers.is_empty() && !self.withdrawn.is_empty() {
-            let mut offers = Vec::new();
-            while offers.len() < MAX_WITHDRAWN
-                && let Some(offer) = self.withdrawn.pop_first()
-            {
-                offers.push(offer);
-            }
+            let offers = std::iter::from_fn(|| self.withdrawn.pop_first()).take(MAX_WITHDRAWN).collect();
             return Some(Request::Withdraw(Withdraw { feed, number: self.next_number(), offers, extensions }));
         }
         // A change that the receiver may not see must not cause a message.

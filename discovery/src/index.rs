@@ -119,6 +119,11 @@ impl Offer {
         (self.flavour.provider.node, self.flavour.id)
     }
 
+    /// Checks whether this is a received offer that expires after `time`.
+    pub(crate) fn outlasts(&self, time: Time) -> bool {
+        self.reception.is_some_and(|reception| reception.expires > time)
+    }
+
     /// Returns whether this is its origin, or its id for any viewer.
     pub(crate) fn is_named(&self, name: FlavourId) -> bool {
         [Some(self.flavour.origin), Some(self.flavour.id), self.aliases.inward, self.aliases.outward]
@@ -350,7 +355,7 @@ impl Index {
 
     /// Returns the keys of a provider's candidates, earliest expiry first.
     pub(crate) fn of_provider(&self, node: &NodeId) -> impl Iterator<Item = OfferKey> {
-        self.keys(self.providers.get(node).into_iter().flatten())
+        self.providers.get(node).into_iter().flatten().filter_map(|(_, slot)| self.offers.get(slot).map(Offer::key))
     }
 
     /// Returns the number of a provider's candidates.
@@ -366,13 +371,6 @@ impl Index {
     /// Returns all candidates with their expiry, earliest first.
     pub(crate) fn expiring(&self) -> impl Iterator<Item = (Time, OfferKey)> {
         self.expiring.iter().filter_map(|(at, slot)| Some((*at, self.offers.get(slot)?.key())))
-    }
-
-    fn keys<'a>(
-        &'a self,
-        slots: impl Iterator<Item = &'a (Time, OfferNumber)> + 'a,
-    ) -> impl Iterator<Item = OfferKey> + 'a {
-        slots.filter_map(|(_, slot)| self.offers.get(slot).map(Offer::key))
     }
 
     fn indexes(&self, scope: OfferScope) -> Vec<&OfferIndex> {

@@ -54,6 +54,7 @@ mod persistence;
 mod publishing;
 pub mod pulls;
 mod record;
+mod selector_text;
 pub mod subscriptions;
 mod unreachable;
 mod view;

@@ -22,12 +22,10 @@ use std::{
     sync::Arc,
 };
 
-use kernel::{
-    ClockCorrection, NodeId, OutgoingRequestId, RateLimit, Rebase as _, RequestId, Rng, Span, Time, Timers, Wake,
-};
+use kernel::{ClockCorrection, NodeId, OutgoingRequestId, RateLimit, Rebase as _, Rng, Span, Time, Timers, Wake};
 use manager_messages::{OfferQuery, Partner, ToDiscovery, ToRear};
 use rear_proto::{
-    RecordError, Request, Selector, Table, Trace,
+    RecordError, Request, Response, Selector, Table, Trace,
     flavour::Party,
     local::{Candidate, NodeIdentity, Realm},
     membership::Role,
@@ -247,17 +245,9 @@ impl Manager {
         let offers: Vec<OfferKey> = self.index.of_provider(node).collect();
         self.drop_all(cx, offers);
         // Stop waiting for this node's responses; late ones are ignored.
-        let open: Vec<(OutgoingRequestId, u64)> = self
-            .requests
-            .iter()
-            .filter(|(_, (_, to))| to == node)
-            .map(|(request_id, (id, _))| (*request_id, *id))
-            .collect();
-        for (request_id, id) in open {
+        for (request_id, id) in self.requests_to(node) {
             self.requests.remove(&request_id);
-            let group = self.fan_outs.get(&id).and_then(|fan_out| fan_out.open.get(&request_id)).copied();
-            self.record_timeout(id, request_id);
-            self.query_replacement(cx, id, node, group);
+            self.replace_silent(cx, id, request_id, node);
             self.return_results(cx, id);
         }
     }
@@ -265,16 +255,16 @@ impl Manager {
     /// Repeats open queries to a node that has just connected: the first attempt may have gone to its previous process.
     /// If the node did receive the first attempt, it gives the repeat the same response.
     fn repeat_queries(&mut self, cx: &mut Context<'_>, party: &Party) {
-        let now = cx.now;
-        let open = self.requests.iter().filter(|(_, (_, to))| *to == party.node);
-        let open: Vec<(OutgoingRequestId, u64)> = open.map(|(request_id, (id, _))| (*request_id, *id)).collect();
-        for (request_id, id) in open {
-            let Some(fan_out) = self.fan_outs.get_mut(&id).filter(|fan_out| fan_out.deadline > now) else { continue };
-            let trace = fan_out.route.trace;
-            let Some(group) = fan_out.open.remove(&request_id) else { continue };
-            self.requests.remove(&request_id);
-            self.send_list(cx, id, party.clone(), group, None, trace);
+        for (request_id, id) in self.requests_to(&party.node) {
+            if self.fan_outs.get(&id).is_some_and(|fan_out| fan_out.deadline > cx.now) {
+                self.repeat_list(cx, id, request_id, party.clone());
+            }
         }
+    }
+
+    /// Returns the open requests to a node, each with its fan-out.
+    fn requests_to(&self, node: &NodeId) -> Vec<(OutgoingRequestId, u64)> {
+        self.requests.iter().filter(|(_, (_, to))| to == node).map(|(request, (id, _))| (*request, *id)).collect()
     }
 
     /// Updates the partners; a supernode drops the offers of former partners.
@@ -387,7 +377,7 @@ impl Manager {
             }
             ToDiscovery::Find { request, pick, k, max_age } => {
                 self.max_age = max_age;
-                cx.emit(found(request, self.find(now, &pick, k, max_age)));
+                cx.emit(Effect::Rear(ToRear::Found { request, candidates: self.find(now, &pick, k, max_age) }));
             }
             ToDiscovery::Discover { request: number, selector, ceiling, k, exclude, with_data, trace } => {
                 let request = DiscoveryRequest { selector, ceiling, k, exclude, with_data, trace };
@@ -424,9 +414,7 @@ impl Manager {
                     }
                 }
             }
-            ToDiscovery::EndpointDown { node } => {
-                self.node_disconnected(now, &node);
-            }
+            ToDiscovery::EndpointDown { node } => self.node_disconnected(now, &node),
             ToDiscovery::EndpointGone { node } => {
                 self.node_removed(cx, &node);
                 self.remove_endpoint(cx, &node);
@@ -462,8 +450,15 @@ impl kernel::Manager for Manager {
                 self.discover(cx, LocalCaller::Operator { ticket, explain }, request);
             }
             Input::PeerRequest { ticket, from, caller, request, trace } => match *request {
-                Request::List(list) => self.handle_list(cx, ticket, from, caller, list, trace),
-                request => self.respond_to_offer_message(cx, ticket, from, caller, request),
+                Request::List(list) => {
+                    if let Err(refusal) = self.handle_list(cx, ticket, from, caller, list, trace) {
+                        cx.emit(Effect::Reply { ticket, answer: refusal.into() });
+                    }
+                }
+                request => {
+                    let answer = self.handle_offer_message(cx, from, caller, request).unwrap_or_else(Response::from);
+                    cx.emit(Effect::Reply { ticket, answer });
+                }
             },
             Input::PeerResponse { request_id, from, answer, took } => {
                 if answer.is_ok() {
@@ -537,10 +532,6 @@ impl kernel::Manager for Manager {
         self.start_due_pulls(cx);
         cx.emit_all(std::iter::from_fn(|| self.addresses.begin_test(now)).map(Effect::TestAddresses));
     }
-}
-
-const fn found(request: RequestId, candidates: Vec<Candidate>) -> Effect {
-    Effect::Rear(ToRear::Found { request, candidates })
 }
 
 fn candidate(offer: &Offer) -> Option<Candidate> {

@@ -3,9 +3,9 @@
 //! An offer is signed when it has changed or after half of its lifetime, once for all catalogues. `visibility.rs`
 //! selects the offers for each viewer.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use kernel::{ClockCorrection, FlavourId, Rebase, Span, Time};
+use kernel::{ClockCorrection, FlavourId, Rebase, Span, Time, Timers};
 use rear_proto::{Extensions, Flavour, Signed, Signer, message::FeedOffer, published::Published};
 
 use crate::feeds::{Item, VisibleItem};
@@ -19,7 +19,7 @@ const SIGNATURE: usize = 80;
 #[derive(Debug, Default)]
 pub(crate) struct Publishing {
     signed: BTreeMap<Item, SignedOffer>,
-    renewals: BTreeSet<(Time, Item)>,
+    renewals: Timers<Item>,
     /// Number of signatures made.
     made: u64,
 }
@@ -28,11 +28,11 @@ impl Rebase for Publishing {
     /// Offers that were signed with a wrong clock may start in the future, and readers reject them: all are signed
     /// again.
     fn rebase(&mut self, set: &ClockCorrection) {
-        for signed_offer in self.signed.values_mut() {
+        for (item, signed_offer) in &mut self.signed {
             signed_offer.ends.rebase(set);
             signed_offer.renew = set.after;
+            self.renewals.set(*item, set.after);
         }
-        self.renewals = self.signed.keys().map(|item| (set.after, *item)).collect();
     }
 }
 
@@ -53,14 +53,13 @@ impl Publishing {
             && now < signed_offer.renew
             && signed_offer.offer.open(&by).is_ok_and(|known| is_same(&known.flavour, &flavour))
         {
-            return Some(visible_item(now, signed_offer, id));
+            return Some(visible_item(&signed_offer.offer, id, now.until(signed_offer.ends)));
         }
-        self.forget(&item);
         let (renew, ends) = (now + flavour.expires_in.divided(2), now + flavour.expires_in);
         let published = Published { by, viewer, at: now, flavour, extensions: Extensions::new() };
         let signed_offer = SignedOffer { offer: Signed::new(published, signer), renew, ends };
-        let visible_item = visible_item(now, &signed_offer, id);
-        self.renewals.insert((renew, item));
+        let visible_item = visible_item(&signed_offer.offer, id, now.until(ends));
+        self.renewals.set(item, renew);
         self.signed.insert(item, signed_offer);
         self.made += 1;
         Some(visible_item)
@@ -68,32 +67,24 @@ impl Publishing {
 
     /// Drops an offer that is no longer shown.
     pub(crate) fn forget(&mut self, item: &Item) {
-        if let Some(signed_offer) = self.signed.remove(item) {
-            self.renewals.remove(&(signed_offer.renew, *item));
-        }
+        self.signed.remove(item);
+        self.renewals.cancel(item);
     }
 
     /// Drops all offers, since no catalogue is connected.
     pub(crate) fn clear(&mut self) {
         self.signed.clear();
-        self.renewals.clear();
+        self.renewals = Timers::default();
     }
 
     /// Returns when the first signature has to be renewed.
     pub(crate) fn due(&self) -> Option<Time> {
-        self.renewals.first().map(|(at, _)| *at)
+        self.renewals.first().map(|(at, _)| at)
     }
 
     /// Returns the items whose signatures have to be renewed, once each.
     pub(crate) fn renewals(&mut self, now: Time) -> Vec<Item> {
-        let mut items = Vec::new();
-        while let Some((at, item)) = self.renewals.first().copied()
-            && at <= now
-        {
-            self.renewals.pop_first();
-            items.push(item);
-        }
-        items
+        std::iter::from_fn(|| self.renewals.due(now)).collect()
     }
 
     /// Returns the number of signatures made.
@@ -102,18 +93,14 @@ impl Publishing {
     }
 }
 
-fn visible_item(now: Time, signed_offer: &SignedOffer, id: FlavourId) -> VisibleItem {
-    VisibleItem {
-        offer: FeedOffer::Signed(Box::new(signed_offer.offer.clone())),
-        id,
-        lifetime: now.until(signed_offer.ends),
-        bytes: size(&signed_offer.offer),
-    }
-}
-
 /// Returns the size of a signed offer on the wire, in bytes.
 pub(crate) fn size(offer: &Signed<Published>) -> usize {
     offer.bytes().len() + SIGNATURE
+}
+
+/// Returns a signed offer as an item of a feed.
+pub(crate) fn visible_item(offer: &Signed<Published>, id: FlavourId, lifetime: Span) -> VisibleItem {
+    VisibleItem { offer: FeedOffer::Signed(Box::new(offer.clone())), id, lifetime, bytes: size(offer) }
 }
 
 /// Returns whether two states of an offer differ at most in the remaining lifetime.

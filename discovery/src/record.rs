@@ -1,12 +1,12 @@
 //! Rows that outlive a restart: candidates and pull subscriptions.
 
-use kernel::{DomainKey, FlavourId, NodeId, Time};
-use rear_proto::{Flavour, Record, RecordError, Row, Selector, Table, record, wire::codec};
+use kernel::{FlavourId, NodeId, Time};
+use rear_proto::{Flavour, Record, RecordError, Row, Table, record, wire::codec};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     index::{Offer, OfferKey, Reception},
-    pulls::{Detail, Interval, Pull, PullId},
+    pulls::{Pull, PullId},
 };
 
 /// The stored form of a candidate.
@@ -46,16 +46,6 @@ struct Subscription {
     answered: Option<Time>,
 }
 
-/// Version 1 of [`Subscription`], in which a query can't name a single offer.
-#[derive(Deserialize)]
-struct SubscriptionV1 {
-    partner: DomainKey,
-    selector: Selector,
-    interval: Interval,
-    detail: Detail,
-    answered: Option<Time>,
-}
-
 impl Record for Subscription {
     const VERSION: u16 = 2;
 
@@ -63,8 +53,8 @@ impl Record for Subscription {
         if version != 1 {
             return Err(format!("unknown version {version}"));
         }
-        let before: SubscriptionV1 = codec::decode(bytes).map_err(|error| error.to_string())?;
-        let SubscriptionV1 { partner, selector, interval, detail, answered } = before;
+        let (partner, selector, interval, detail, answered) =
+            codec::decode(bytes).map_err(|error| error.to_string())?;
         Ok(Self { pull: Pull { partner, selector, interval, detail, flavour: None }, answered })
     }
 }

@@ -21,22 +21,8 @@ pub struct Subscribe {
     /// Name of a partner, or `catalogues` for every catalogue. The first entry that matches a node applies.
     pub to: String,
     /// Filter for the offers; by default all.
-    #[serde(default, with = "text")]
+    #[serde(default, with = "crate::selector_text")]
     pub selector: Selector,
-}
-
-/// Serialises a selector in its text form.
-mod text {
-    use rear_proto::Selector;
-    use serde::{Deserialize as _, Deserializer, Serializer, de::Error as _};
-
-    pub(super) fn serialize<S: Serializer>(selector: &Selector, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(selector)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Selector, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
-    }
 }
 
 /// The active subscriptions.

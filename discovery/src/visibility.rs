@@ -138,13 +138,12 @@ impl VisibilityState {
         let guaranteed_left = |zones: &[OpenZone]| -> Vec<_> {
             zones.iter().flat_map(|zone| zone.viewers.values().map(|terms| terms.guaranteed_left)).collect()
         };
-        let change = match (
-            viewers_of(&self.zones) != viewers_of(&zones),
-            guaranteed_left(&self.zones) != guaranteed_left(&zones),
-        ) {
-            (true, _) => ZoneChange::Offers,
-            (false, true) => ZoneChange::Amounts,
-            (false, false) => ZoneChange::Nothing,
+        let change = if viewers_of(&self.zones) != viewers_of(&zones) {
+            ZoneChange::Offers
+        } else if guaranteed_left(&self.zones) != guaranteed_left(&zones) {
+            ZoneChange::Amounts
+        } else {
+            ZoneChange::Nothing
         };
         self.zones = zones;
         change
@@ -177,10 +176,7 @@ impl VisibilityState {
     /// Returns the name under which this node shows a domain, in tables and selectors. It is this domain's name for itself,
     /// and the local name of a partner. Another domain never gets this domain's name, even if it has the same one.
     pub(crate) fn name_of(&self, domain: &Domain) -> String {
-        let name = match self.partner(&domain.key) {
-            Some(partner) => &partner.name,
-            None => &domain.name,
-        };
+        let name = self.partner(&domain.key).map_or(&domain.name, |partner| &partner.name);
         let is_taken = domain.key != self.own_domain.key && name.eq_ignore_ascii_case(&self.own_domain.name);
         if is_taken { domain.key.to_string() } else { name.clone() }
     }

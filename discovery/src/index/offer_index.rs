@@ -170,23 +170,13 @@ impl Bound {
         (!low.is_zero() || high.is_some()).then_some(Self { low, high })
     }
 
-    fn of(self, set: &BTreeSet<(Quantity, OfferNumber)>) -> Ranged<'_> {
+    fn of(self, set: &BTreeSet<(Quantity, OfferNumber)>) -> btree_set::Range<'_, (Quantity, OfferNumber)> {
         match self.high {
             // An inverted range is empty; `BTreeSet::range` would panic.
-            Some(high) if high < self.low => Ranged(None),
-            Some(high) => Ranged(Some(set.range((self.low, OfferNumber::MIN)..=(high, OfferNumber::MAX)))),
-            None => Ranged(Some(set.range((self.low, OfferNumber::MIN)..))),
+            Some(high) if high < self.low => btree_set::Range::default(),
+            Some(high) => set.range((self.low, OfferNumber::MIN)..=(high, OfferNumber::MAX)),
+            None => set.range((self.low, OfferNumber::MIN)..),
         }
-    }
-}
-
-/// An iterator over a range, which may be empty.
-struct Ranged<'a>(Option<btree_set::Range<'a, (Quantity, OfferNumber)>>);
-
-impl<'a> Iterator for Ranged<'a> {
-    type Item = &'a (Quantity, OfferNumber);
-    fn next(&mut self) -> Option<Self::Item> {
-        self.0.as_mut()?.next()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Answers queries at a catalogue: each domain gets the offers signed for it, and no others.
 
 use kernel::Ticket;
-use rear_proto::{Action, Code, Response, Trace, local::Caller, message::List};
+use rear_proto::{Action, Code, Refusal, Response, Trace, local::Caller, message::List};
 
 use super::{Manager, feeds::domain_of};
 use crate::messages::{Context, Effect};
@@ -15,13 +15,12 @@ impl Manager {
         caller: &Caller,
         list: &List,
         trace: Trace,
-    ) {
-        let Some(viewer) = domain_of(caller, self.visibility.own_domain()) else {
-            return cx.emit(Effect::Reply { ticket, answer: Response::Refused(Code::NotAMember.into()) });
-        };
+    ) -> Result<(), Refusal> {
+        let viewer = domain_of(caller, self.visibility.own_domain()).ok_or(Code::NotAMember)?;
         let listed = self.feed_state.catalogue.list(cx.now, viewer, list, &self.config);
         cx.emit(Effect::StepDone(trace, Action::PublishedLookedUp));
         cx.emit(Effect::StepDone(trace, Action::ListAnswered));
         cx.emit(Effect::Reply { ticket, answer: Response::Published(listed) });
+        Ok(())
     }
 }

@@ -15,7 +15,7 @@ use rear_proto::{
     message::FeedAck,
 };
 
-use super::Manager;
+use super::{Manager, responses::CompleteResponse};
 use crate::{
     answering,
     digests::{OutlineContent, Pace, Rules},
@@ -41,18 +41,8 @@ const MAX_SUMMARISED: usize = 8192;
 /// Partners that are skipped at first because their digests rule out a match.
 #[derive(Debug, Default)]
 pub(super) struct SkippedPartners {
-    domains: BTreeSet<DomainKey>,
+    pub(super) domains: BTreeSet<DomainKey>,
     supernodes: BTreeSet<NodeId>,
-}
-
-impl SkippedPartners {
-    pub(super) fn is_empty(&self) -> bool {
-        self.domains.is_empty()
-    }
-
-    pub(super) fn into_domains(self) -> BTreeSet<DomainKey> {
-        self.domains
-    }
 }
 
 impl Manager {
@@ -88,10 +78,7 @@ impl Manager {
         let Some(endpoint) = self.endpoints.get(node).filter(|endpoint| endpoint.up) else { return };
         let Realm::Partner(domain) = endpoint.realm else { return };
         match self.rules_for(&domain).filter(|_| endpoint.role == Role::Supernode) {
-            Some(rules) => {
-                let to = Party { node: *node, addresses: endpoint.addresses.clone() };
-                self.digests.open(now, to, domain, rules);
-            }
+            Some(rules) => self.digests.open(now, endpoint.party(node), domain, rules),
             None => self.digests.close(node),
         }
     }
@@ -228,7 +215,8 @@ impl Manager {
         let excludes_match = |party: &Party| {
             let received = self.digests.of(now, &party.node);
             received.is_some_and(|received| {
-                !(doubted && now.since(received.at) > MAX_AGE_AFTER_REFUSAL) && received.excludes(wanted)
+                let is_stale = doubted && now.since(received.at) > MAX_AGE_AFTER_REFUSAL;
+                !is_stale && !received.digest.may_have(wanted)
             })
         };
         self.endpoints.all(Endpoints::Partner(domain)).filter(excludes_match).map(|party| party.node).collect()
@@ -277,7 +265,9 @@ impl Manager {
             let Some(Realm::Partner(domain)) = self.endpoints.get(node).map(|endpoint| endpoint.realm) else {
                 continue;
             };
-            self.prune_excluded(cx, node, self.query_for(query, Endpoints::Partner(domain)), at);
+            // The digest counts as a complete response without any offer.
+            let query = self.query_for(query, Endpoints::Partner(domain));
+            self.prune(cx, node, &CompleteResponse { query, own_domain: None, named: BTreeSet::new() }, at);
         }
     }
 
@@ -297,7 +287,7 @@ impl Manager {
         let asked = fan_out.asked.clone();
         fan_out.trusts_digests = false;
         if asked.is_empty() {
-            let here = fan_out.waiters().filter(|waiter| matches!(waiter.receiver, ResultReceiver::Here(_)));
+            let here = fan_out.waiters.iter().filter(|waiter| matches!(waiter.receiver, ResultReceiver::Here(_)));
             cx.emit_all(here.map(|waiter| Effect::StepDone(waiter.trace, Action::ListSent)));
         }
         for domain in skipped {
@@ -328,7 +318,7 @@ impl Manager {
             let is_of_use = |offer: &Offer| usable(offer, max_age) && is_cheap(waiter, offer);
             !self.matching(&waiter.selector, 1, is_of_use).is_empty()
         };
-        fan_out.waiters().any(|waiter| match waiter.receiver {
+        fan_out.waiters.iter().any(|waiter| match waiter.receiver {
             ResultReceiver::Here(LocalCaller::Rear(_)) => !matches(waiter, self.max_age),
             ResultReceiver::Here(LocalCaller::Operator { .. }) => !matches(waiter, Span(u64::MAX)),
             ResultReceiver::Query(query) => {
@@ -340,7 +330,7 @@ impl Manager {
     /// Returns whether all partners that could be queried are skipped, so that waiting for connections is pointless.
     pub(super) fn all_are_skipped(&self, viewer: Viewer, skipped: &SkippedPartners) -> bool {
         let mut others = self.visibility.partners_on().filter(|partner| viewer != Viewer::Partner(partner.domain.key));
-        !skipped.is_empty() && others.all(|partner| skipped.domains.contains(&partner.domain.key))
+        !skipped.domains.is_empty() && others.all(|partner| skipped.domains.contains(&partner.domain.key))
     }
 
     /// Returns a sentence for each partner whose digests rule out a match.

@@ -187,9 +187,8 @@ impl Manager {
         self.digest_visibility_changed(now);
         // A configured subscription may name a partner by its new name.
         let connected = self.endpoints.iter().filter(|(_, endpoint)| endpoint.up);
-        let connected: Vec<(Party, Realm)> = connected
-            .map(|(node, endpoint)| (Party { node: *node, addresses: endpoint.addresses.clone() }, endpoint.realm))
-            .collect();
+        let connected: Vec<(Party, Realm)> =
+            connected.map(|(node, endpoint)| (endpoint.party(node), endpoint.realm)).collect();
         for (party, realm) in connected {
             self.subscribe(now, &party, realm);
         }
@@ -317,13 +316,8 @@ impl Manager {
                 break;
             };
             let deadline = self.config.feed_deadline;
-            cx.emit(Effect::SendRequest {
-                request_id,
-                to,
-                request: Request::Subscribe(message),
-                deadline,
-                trace: Trace::None,
-            });
+            let request = Request::Subscribe(message);
+            cx.emit(Effect::SendRequest { request_id, to, request, deadline, trace: Trace::None });
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kernel::{DomainKey, FlavourId, NodeId, Ticket, Time};
+use kernel::{DomainKey, FlavourId, NodeId, Time};
 use rear_proto::{
     Code, Flavour, Refusal, Request, Response,
     local::{Caller, Realm},
@@ -16,7 +16,7 @@ use crate::{
     config::Config,
     inbox::{MessageOrder, ReceivedOffer},
     index::{OfferKey, Reception},
-    messages::{Context, Effect},
+    messages::Context,
     offer_checks::OfferSource,
 };
 
@@ -53,20 +53,7 @@ enum MessageKind {
 }
 
 impl Manager {
-    /// Responds to a message about offers or to a subscription.
-    pub(super) fn respond_to_offer_message(
-        &mut self,
-        cx: &mut Context<'_>,
-        ticket: Ticket,
-        from: NodeId,
-        caller: Caller,
-        request: Request,
-    ) {
-        let answer = self.handle_offer_message(cx, from, caller, request).unwrap_or_else(Response::from);
-        cx.emit(Effect::Reply { ticket, answer });
-    }
-
-    fn handle_offer_message(
+    pub(super) fn handle_offer_message(
         &mut self,
         cx: &mut Context<'_>,
         from: NodeId,

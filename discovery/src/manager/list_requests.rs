@@ -7,7 +7,7 @@ use kernel::{
     planted::{self, Bug},
 };
 use rear_proto::{
-    Action, Code, Flavour, Refusal, Response, Selector, Trace,
+    Action, Code, Flavour, Refusal, Selector, Trace,
     extensions::{
         Extended as _,
         list_flavours::{ONLY, WITH_DATA},
@@ -22,7 +22,7 @@ use super::{Manager, query_targets::Targets, search::Search};
 use crate::{
     answering::{self, ListResponse, Pending, QueryLookup},
     config::Config,
-    fan_out::{ListQuery, Outcome, QueryRoute, ResultReceiver, Waiter},
+    fan_out::{ListQuery, Outcome, QueryRoute, ResultReceiver, UnsentQuery, Waiter},
     index::{OfferScope, words_of},
     messages::{Context, Effect},
     visibility::Viewer,
@@ -44,38 +44,31 @@ impl Manager {
         caller: Caller,
         list: List,
         trace: Trace,
-    ) {
-        let refuse = |refusal: Refusal, cx: &mut Context<'_>| {
-            cx.emit(Effect::Reply { ticket, answer: Response::Refused(refusal) });
-        };
-        if let Err(refusal) = self.check_limits(cx.now, from, &caller, &list.selector) {
-            return refuse(refusal, cx);
-        }
+    ) -> Result<(), Refusal> {
+        self.check_limits(cx.now, from, &caller, &list.selector)?;
         if self.visibility.role() == Role::Catalogue {
             return self.answer_from_catalogue(cx, ticket, &caller, &list, trace);
         }
         let viewer = match caller {
             Caller::Member(_) => Viewer::Member,
             Caller::Partner { domain, on: true } if self.visibility.is_supernode() => Viewer::Partner(domain),
-            Caller::Partner { .. } | Caller::Visitor { .. } | Caller::Stranger => {
-                return refuse(Code::NotAMember.into(), cx);
-            }
+            Caller::Partner { .. } | Caller::Visitor { .. } | Caller::Stranger => return Err(Code::NotAMember.into()),
         };
+        let pending = |list| Pending { from, viewer, list, tickets: vec![(ticket, trace)] };
         match self.queries.known(cx.now, &list.query, &from, ticket, trace) {
-            QueryLookup::Looped if planted::is(Bug::IgnoreLoop) => {
-                self.answer_or_forward(cx, ticket, from, viewer, list, trace)
-            }
-            QueryLookup::Looped => refuse(answering::looped(&list.query), cx),
+            QueryLookup::Looped if planted::is(Bug::IgnoreLoop) => self.answer_or_forward(cx, pending(list), trace),
+            QueryLookup::Looped => return Err(answering::looped(&list.query)),
             QueryLookup::Pending => {}
             QueryLookup::Answered(listed) => {
                 cx.emit(Effect::StepDone(trace, Action::OffersLookedUp));
                 answer(cx, ticket, trace, &listed);
             }
             QueryLookup::New if list.trail.contains(&answering::trail_mark(&list.query, &self.me)) => {
-                refuse(answering::looped(&list.query), cx);
+                return Err(answering::looped(&list.query));
             }
-            QueryLookup::New => self.answer_or_forward(cx, ticket, from, viewer, list, trace),
+            QueryLookup::New => self.answer_or_forward(cx, pending(list), trace),
         }
+        Ok(())
     }
 
     /// Checks the limits for queries of other domains: their number per minute and their number of words.
@@ -88,26 +81,18 @@ impl Manager {
         has_few_words(selector, WORDS)
     }
 
-    fn answer_or_forward(
-        &mut self,
-        cx: &mut Context<'_>,
-        ticket: Ticket,
-        from: NodeId,
-        viewer: Viewer,
-        list: List,
-        trace: Trace,
-    ) {
+    fn answer_or_forward(&mut self, cx: &mut Context<'_>, pending: Pending, trace: Trace) {
+        let list = &pending.list;
         cx.emit(Effect::StepDone(trace, Action::OffersLookedUp));
-        let most = self.max_offers(&list);
-        let own = self.visible_matches(cx.now, viewer, from, &list, &[OfferScope::Own]);
+        let most = self.max_offers(list);
+        let own = self.visible_matches(cx.now, &pending, &[OfferScope::Own]);
         let needs_more =
             self.visibility.is_supernode() && list.scope != Scope::Own && (own.0.len() < most || list.has(WITH_DATA));
-        let pending = Pending { from, viewer, list, tickets: vec![(ticket, trace)] };
         if !needs_more {
             return self.respond(cx, pending, own, None);
         }
         cx.emit(Effect::StepDone(trace, Action::AdvertisedLookedUp));
-        let matches = self.visible_matches(cx.now, viewer, from, &pending.list, scopes(&pending.list));
+        let matches = self.all_matches(cx.now, &pending);
         let foreign = self.index.count(OfferScope::Foreign);
         let any_will_do = pending.list.exclude.len() < MANY_EXCLUDED && !pending.list.has(WITH_DATA);
         let found = if any_will_do { matches.0.len() } else { 0 };
@@ -116,11 +101,7 @@ impl Manager {
         }
         // Candidates that the partners' digests rule out may have been dropped from the result.
         let is_stale = self.index.count(OfferScope::Foreign) < foreign;
-        let matches = if is_stale {
-            self.visible_matches(cx.now, viewer, from, &pending.list, scopes(&pending.list))
-        } else {
-            matches
-        };
+        let matches = if is_stale { self.all_matches(cx.now, &pending) } else { matches };
         self.respond(cx, pending, matches, None);
     }
 
@@ -154,7 +135,7 @@ impl Manager {
             if to.is_empty() && !waits {
                 let lists = self.partner_queries;
                 self.skip_partners(cx, &query, &skipped);
-                if skipped.is_empty() || !self.has_no_match(now, pending) {
+                if skipped.domains.is_empty() || !self.has_no_match(now, pending) {
                     return false;
                 }
                 // The fan-out skips the same partners again and counts them then.
@@ -172,7 +153,7 @@ impl Manager {
         let route = QueryRoute { query: list.query, trail: list.trail.clone(), trace };
         let deadline = list.deadline.minus(margin).min(self.config.list_deadline);
         let limit = u32::try_from(k).unwrap_or(list.limit);
-        self.ask_or_join(cx, query, limit, waiter, Some(route), deadline);
+        self.ask_or_join(cx, UnsentQuery { query, limit, waiter, route: Some(route) }, deadline);
         true
     }
 
@@ -182,8 +163,7 @@ impl Manager {
             for (_, trace) in &pending.tickets {
                 cx.emit(Effect::StepDone(*trace, Action::CandidatesPopulated));
             }
-            let matches =
-                self.visible_matches(cx.now, pending.viewer, pending.from, &pending.list, scopes(&pending.list));
+            let matches = self.all_matches(cx.now, &pending);
             self.respond(cx, pending, matches, Some(outcome));
         }
     }
@@ -207,14 +187,8 @@ impl Manager {
     }
 
     /// Returns the matching offers in the index, as the sender may see them.
-    fn visible_matches(
-        &self,
-        now: Time,
-        viewer: Viewer,
-        from: NodeId,
-        list: &List,
-        scopes: &[OfferScope],
-    ) -> (Vec<Arc<Flavour>>, bool) {
+    fn visible_matches(&self, now: Time, pending: &Pending, scopes: &[OfferScope]) -> (Vec<Arc<Flavour>>, bool) {
+        let Pending { viewer, from, ref list, .. } = *pending;
         let excluded: BTreeSet<_> = list.exclude.iter().collect();
         // A malformed id matches no flavour.
         let only = list.has(ONLY).then(|| list.get(ONLY));
@@ -231,10 +205,14 @@ impl Manager {
         (offers, more)
     }
 
+    /// Returns the visible matches in all the scopes that a query asks for.
+    fn all_matches(&self, now: Time, pending: &Pending) -> (Vec<Arc<Flavour>>, bool) {
+        self.visible_matches(now, pending, scopes(&pending.list))
+    }
+
     /// Returns whether the index contains no match for a query.
     pub(super) fn has_no_match(&self, now: Time, pending: &Pending) -> bool {
-        let Pending { from, viewer, list, .. } = pending;
-        self.visible_matches(now, *viewer, *from, list, scopes(list)).0.is_empty()
+        self.all_matches(now, pending).0.is_empty()
     }
 
     fn max_offers(&self, list: &List) -> usize {

@@ -72,7 +72,7 @@ impl Manager {
         let has_failed = self.unreachable.contains(now, &owner);
         if named.node != owner {
             let connected = self.endpoints.get(&owner).filter(|it| it.up && it.realm == Realm::Own && !has_failed);
-            let direct = connected.map(|it| Party { node: owner, addresses: it.addresses.clone() });
+            let direct = connected.map(|it| it.party(&owner));
             return direct.filter(|direct| self.addresses.can_reopen(direct)).into_iter().chain([named]).collect();
         }
         let via = offer.reception.map(|reception| reception.via);

@@ -10,7 +10,7 @@ use rear_proto::{
     message::{Flavours, List, Scope},
 };
 
-use super::{Manager, open_runs::OpenRun};
+use super::{Manager, open_runs::OpenRun, responses::CompleteResponse};
 use crate::{
     answering,
     endpoints::Group,
@@ -166,7 +166,8 @@ impl Manager {
             let query = ListQuery { viewer, selector, exclude: Default::default(), with_data: None, hops_left: 0 };
             // A response with a single offer says nothing about the others.
             if is_whole && pull.flavour.is_none() {
-                self.prune_named(cx, &from, self.query_for(&query, group), named, asked_at);
+                let response = CompleteResponse { query: self.query_for(&query, group), own_domain: None, named };
+                self.prune(cx, &from, &response, asked_at);
             }
             for flavour in accepted {
                 self.store_candidate(cx, from, flavour.clone());

@@ -13,7 +13,7 @@ use rear_proto::{
 use super::{Manager, query_targets::Targets, search::Search};
 use crate::{
     deferred::DeferredQuery,
-    fan_out::{DiscoveryRequest, FanOut, ListQuery, Outcome, QueryRoute, ResultReceiver, Waiter},
+    fan_out::{DiscoveryRequest, FanOut, ListQuery, Outcome, QueryRoute, ResultReceiver, UnsentQuery, Waiter},
     index::{Offer, OfferScope},
     messages::{Context, Discovered, Effect, LocalCaller, Why},
     visibility::Viewer,
@@ -32,7 +32,7 @@ impl Manager {
         let most = self.config.answer_limit.clamp(1, MAX_LIST);
         let limit = if explain { most } else { u32::try_from(k).unwrap_or(most).clamp(1, most) };
         let waiter = Waiter { receiver: ResultReceiver::Here(caller), selector, ceiling, k, trace, found: 0 };
-        self.ask_or_join(cx, query, limit, waiter, None, self.config.list_deadline);
+        self.ask_or_join(cx, UnsentQuery { query, limit, waiter, route: None }, self.config.list_deadline);
     }
 
     /// Returns a fan-out with the same query that requests at least as many offers.
@@ -42,19 +42,11 @@ impl Manager {
     }
 
     /// Joins a fan-out with the same query, or starts one.
-    pub(super) fn ask_or_join(
-        &mut self,
-        cx: &mut Context<'_>,
-        query: ListQuery,
-        limit: u32,
-        waiter: Waiter,
-        route: Option<QueryRoute>,
-        deadline: Span,
-    ) {
-        match self.joinable(cx.now, &query, limit) {
-            Some(id) if self.fan_outs.get(&id).is_some_and(|fan_out| fan_out.is_for(&waiter.receiver)) => {}
-            Some(id) => self.join(cx, id, waiter),
-            None => self.fan_out(cx, query, limit, waiter, route, deadline),
+    pub(super) fn ask_or_join(&mut self, cx: &mut Context<'_>, unsent: UnsentQuery, deadline: Span) {
+        match self.joinable(cx.now, &unsent.query, unsent.limit) {
+            Some(id) if self.fan_outs.get(&id).is_some_and(|fan_out| fan_out.is_for(&unsent.waiter.receiver)) => {}
+            Some(id) => self.join(cx, id, unsent.waiter),
+            None => self.fan_out(cx, unsent, deadline),
         }
     }
 
@@ -70,34 +62,27 @@ impl Manager {
             cx.emit(Effect::StepDone(waiter.trace, Action::ListSent));
         }
         if let Some(fan_out) = self.fan_outs.get_mut(&id) {
-            fan_out.join(waiter);
+            fan_out.waiters.push(waiter);
         }
         self.return_results(cx, id);
     }
 
     /// Queries all endpoints in parallel; without endpoints, the result is returned at once.
-    fn fan_out(
-        &mut self,
-        cx: &mut Context<'_>,
-        query: ListQuery,
-        limit: u32,
-        waiter: Waiter,
-        route: Option<QueryRoute>,
-        deadline: Span,
-    ) {
+    fn fan_out(&mut self, cx: &mut Context<'_>, unsent: UnsentQuery, deadline: Span) {
         let now = cx.now;
-        let Targets { to: targets, partial, skipped } = self.targets(now, &query);
-        let may_come = self.deferred.is_open(now) && !self.all_are_skipped(query.viewer, &skipped);
+        let Targets { to: targets, partial, skipped } = self.targets(now, &unsent.query);
+        let may_come = self.deferred.is_open(now) && !self.all_are_skipped(unsent.query.viewer, &skipped);
         if targets.is_empty() && may_come {
-            let (until, reserve) = match waiter.receiver {
+            let (until, reserve) = match unsent.waiter.receiver {
                 ResultReceiver::Here(_) => (now + self.config.first_contact + deadline, deadline),
                 // Another node waits only for its own timeout; half of that is enough for a query after the deferral.
                 ResultReceiver::Query(_) => (now + deadline, deadline.divided(2)),
             };
-            return self.deferred.put(DeferredQuery { query, limit, waiter, route, deadline: until, reserve });
+            return self.deferred.put(DeferredQuery { unsent, deadline: until, reserve });
         }
+        let UnsentQuery { query, limit, waiter, route } = unsent;
         self.skip_partners(cx, &query, &skipped);
-        if targets.is_empty() && skipped.is_empty() {
+        if targets.is_empty() && skipped.domains.is_empty() {
             let nobody = Outcome { asked: 0, silent: 0, partial: false };
             return self.return_result(cx, &waiter, &query.exclude, nobody);
         }
@@ -109,8 +94,8 @@ impl Manager {
         self.next_fan_out += 1;
         let route = route.unwrap_or_else(|| QueryRoute { query: QueryId(self.rng.bytes()), trail: Vec::new(), trace });
         let mut fan_out = FanOut::new(query, route, limit, now, now + deadline, partial);
-        fan_out.join(waiter);
-        fan_out.skipped_partners = skipped.into_domains();
+        fan_out.waiters.push(waiter);
+        fan_out.skipped_partners = skipped.domains;
         if !fan_out.skipped_partners.is_empty() {
             // Slow endpoints must leave time to query the skipped partners.
             self.second_queries.set(id, now + deadline.divided(2));
@@ -123,9 +108,9 @@ impl Manager {
 
     /// Sends the deferred queries.
     pub(super) fn send_deferred(&mut self, cx: &mut Context<'_>) {
-        for DeferredQuery { query, limit, waiter, route, deadline, .. } in self.deferred.take() {
+        for DeferredQuery { unsent, deadline, .. } in self.deferred.take() {
             let left = cx.now.until(deadline).min(self.config.list_deadline);
-            self.fan_out(cx, query, limit, waiter, route, left);
+            self.fan_out(cx, unsent, left);
         }
     }
 

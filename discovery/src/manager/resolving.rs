@@ -56,11 +56,8 @@ impl Manager {
     }
 
     fn route_for_member(&self, now: Time, id: FlavourId) -> Option<OrderRoute> {
-        if self.index.offer(&(self.me, id)).is_some() {
-            return Some(OrderRoute::Here(id));
-        }
-        if !self.visibility.is_supernode() {
-            // A flavour that was added a moment ago may not be in the index yet: REAR decides.
+        // At a plain node, a flavour that was added a moment ago may not be in the index yet: REAR decides.
+        if !self.visibility.is_supernode() || self.index.offer(&(self.me, id)).is_some() {
             return Some(OrderRoute::Here(id));
         }
         // A member orders here if it can't reach the provider. If this node can't either, the member learns that at once.

@@ -48,13 +48,12 @@ impl Manager {
             return;
         }
         let Some((id, asked)) = self.requests.remove(&request_id) else { return };
-        let group = self.fan_outs.get(&id).and_then(|fan_out| fan_out.open.get(&request_id)).copied();
+        let group = self.group_of(id, request_id);
         match (answer, group) {
             (Ok(_), _) if from != asked => self.record_timeout(id, request_id),
             // The offers of an unreachable node are not used, so its response must not count as a complete one.
             (Ok(_), _) if self.endpoints.get(&from).is_none_or(|endpoint| !endpoint.up) => {
-                self.record_timeout(id, request_id);
-                self.query_replacement(cx, id, &from, group);
+                self.replace_silent(cx, id, request_id, &from);
             }
             (Ok(Response::Published(answer)), Some(Group::Catalogue)) => {
                 self.endpoints.answered(now, &from, took);
@@ -66,14 +65,12 @@ impl Manager {
             }
             // The response has the wrong type.
             (Ok(_), _) => {
-                self.record_timeout(id, request_id);
-                self.query_replacement(cx, id, &from, group);
+                self.replace_silent(cx, id, request_id, &from);
                 cx.emit(Effect::Rear(ToRear::PeerObserved { peer: from, outcome: PeerOutcome::Failed }));
             }
             (Err(refusal), _) => match refusal.code() {
                 code @ (Code::Timeout | Code::Unavailable) => {
-                    self.record_timeout(id, request_id);
-                    self.query_replacement(cx, id, &from, group);
+                    self.replace_silent(cx, id, request_id, &from);
                     if code == Code::Timeout {
                         cx.emit(Effect::Rear(ToRear::PeerObserved { peer: from, outcome: PeerOutcome::Silent }));
                     }
@@ -91,8 +88,7 @@ impl Manager {
                 // The endpoint does not know this node. That may change once HELLO is complete.
                 Code::NotAMember => {
                     if !self.schedule_retry(now, id, request_id, &from) {
-                        self.record_timeout(id, request_id);
-                        self.query_replacement(cx, id, &from, group);
+                        self.replace_silent(cx, id, request_id, &from);
                     }
                 }
                 code => {
@@ -132,20 +128,12 @@ impl Manager {
     /// Repeats queries to nodes that did not know this node yet.
     pub(super) fn retry_unknown(&mut self, cx: &mut Context<'_>) {
         while let Some((id, request_id, node)) = self.retries.due(cx.now) {
-            let open = self.fan_outs.get_mut(&id).and_then(|fan_out| fan_out.open.remove(&request_id));
-            let Some(group) = open else { continue };
-            let endpoint = self.endpoints.get(&node).filter(|endpoint| endpoint.up);
-            let party = endpoint.map(|endpoint| Party { node, addresses: endpoint.addresses.clone() });
-            let trace = self.fan_outs.get(&id).map(|fan_out| fan_out.route.trace);
-            match (party, trace) {
-                (Some(party), Some(trace)) => self.send_list(cx, id, party, group, None, trace),
-                (None, _) | (_, None) => {
-                    if let Some(fan_out) = self.fan_outs.get_mut(&id) {
-                        fan_out.open.insert(request_id, group);
-                    }
-                    self.record_timeout(id, request_id);
-                    self.query_replacement(cx, id, &node, Some(group));
-                }
+            if self.group_of(id, request_id).is_none() {
+                continue;
+            }
+            match self.endpoints.get(&node).filter(|endpoint| endpoint.up) {
+                Some(endpoint) => self.repeat_list(cx, id, request_id, endpoint.party(&node)),
+                None => self.replace_silent(cx, id, request_id, &node),
             }
             self.return_results(cx, id);
         }
@@ -155,6 +143,33 @@ impl Manager {
         if let Some(fan_out) = self.fan_outs.get_mut(&id) {
             fan_out.record_timeout(request_id);
         }
+    }
+
+    /// Returns the group of the endpoint that an open request went to.
+    fn group_of(&self, id: u64, request_id: OutgoingRequestId) -> Option<Group> {
+        self.fan_outs.get(&id)?.open.get(&request_id).copied()
+    }
+
+    /// Counts a request as unanswered, and queries another endpoint in the place of `node`.
+    pub(super) fn replace_silent(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: u64,
+        request_id: OutgoingRequestId,
+        node: &NodeId,
+    ) {
+        let group = self.group_of(id, request_id);
+        self.record_timeout(id, request_id);
+        self.query_replacement(cx, id, node, group);
+    }
+
+    /// Replaces an open request with a new one.
+    pub(super) fn repeat_list(&mut self, cx: &mut Context<'_>, id: u64, request_id: OutgoingRequestId, to: Party) {
+        let Some(fan_out) = self.fan_outs.get_mut(&id) else { return };
+        let Some(group) = fan_out.open.remove(&request_id) else { return };
+        let trace = fan_out.route.trace;
+        self.requests.remove(&request_id);
+        self.send_list(cx, id, to, group, None, trace);
     }
 
     /// Stores the acceptable offers of a response.
@@ -203,14 +218,8 @@ impl Manager {
         let is_supernode = |domain: &DomainKey, node: &NodeId| {
             self.visibility.partner(domain).is_some_and(|partner| partner.supernodes.contains(node))
         };
-        offer_checks::rejection_reason(
-            flavour,
-            from,
-            source,
-            &self.visibility.own_domain(),
-            is_supernode,
-            self.config.offer_bytes,
-        )
+        let own_domain = self.visibility.own_domain();
+        offer_checks::rejection_reason(flavour, from, source, &own_domain, is_supernode, self.config.offer_bytes)
     }
 
     /// Stores the acceptable offers of a catalogue's response; each is checked by its signature.
@@ -227,7 +236,7 @@ impl Manager {
         let over = offers.len() > fan_out.limit as usize;
         if !offers.is_empty() && !fan_out.checked {
             fan_out.checked = true;
-            for waiter in fan_out.waiters_mut() {
+            for waiter in &mut fan_out.waiters {
                 cx.emit(Effect::StepDone(waiter.trace, Action::SignaturesChecked));
             }
         }
@@ -269,10 +278,7 @@ impl Manager {
     fn store_and_key(&mut self, cx: &mut Context<'_>, via: NodeId, flavour: Flavour) -> (OfferKey, bool) {
         let now = cx.now;
         let key = (flavour.provider.node, flavour.id);
-        let known = self
-            .index
-            .offer(&key)
-            .is_some_and(|offer| offer.reception.is_some_and(|reception| reception.expires > now));
+        let known = self.index.offer(&key).is_some_and(|offer| offer.outlasts(now));
         self.store_candidate(cx, via, flavour);
         (key, known)
     }
@@ -291,7 +297,7 @@ impl Manager {
                 continue;
             }
             let round_trip = self.endpoints.round_trip_ms(&key.0);
-            for waiter in fan_out.waiters_mut() {
+            for waiter in &mut fan_out.waiters {
                 waiter.found += usize::from(waiter.selector.fit(&seen, round_trip).is_some());
             }
         }
@@ -331,17 +337,13 @@ impl Manager {
         let expires = now + flavour.expires_in.min(self.config.longest_life);
         // An offer received through another node has less lifetime left; it must not shorten the lifetime that the
         // provider stated.
-        let is_longer = |known: &Offer| {
-            known.flavour.epoch == epoch && known.reception.is_some_and(|reception| reception.expires > expires)
-        };
+        let is_longer = |known: &Offer| known.flavour.epoch == epoch && known.outlasts(expires);
         if via != key.0 && self.index.offer(&key).is_some_and(is_longer) {
             return;
         }
         let reception = Reception { seen: now, via, expires };
         let is_same = |known: &Offer| {
-            known.flavour.epoch == epoch
-                && known.flavour.provider == flavour.provider
-                && known.reception.is_some_and(|reception| reception.expires > now)
+            known.flavour.epoch == epoch && known.flavour.provider == flavour.provider && known.outlasts(now)
         };
         if !self.index.offer(&key).is_some_and(is_same) {
             self.feed_state.changed(key);
@@ -353,7 +355,7 @@ impl Manager {
     }
 
     /// Drops a provider's offers that its response should have contained but did not.
-    fn prune(&mut self, cx: &mut Context<'_>, node: &NodeId, response: &CompleteResponse, asked_at: Time) {
+    pub(super) fn prune(&mut self, cx: &mut Context<'_>, node: &NodeId, response: &CompleteResponse, asked_at: Time) {
         let CompleteResponse { query, own_domain, named } = response;
         // Offers beyond the scan budget expire by themselves.
         let mut budget = ScanBudget::of(&query.selector);
@@ -373,29 +375,12 @@ impl Manager {
             .collect();
         self.drop_all(cx, stale);
     }
-
-    /// Drops a provider's offers that are missing in its complete response to a query.
-    pub(super) fn prune_named(
-        &mut self,
-        cx: &mut Context<'_>,
-        node: &NodeId,
-        query: ListQuery,
-        named: BTreeSet<OfferKey>,
-        asked_at: Time,
-    ) {
-        self.prune(cx, node, &CompleteResponse { query, own_domain: None, named }, asked_at);
-    }
-
-    /// Drops a provider's offers that its digest has ruled out, if they are older than the digest.
-    pub(super) fn prune_excluded(&mut self, cx: &mut Context<'_>, node: &NodeId, query: ListQuery, at: Time) {
-        self.prune(cx, node, &CompleteResponse { query, own_domain: None, named: BTreeSet::new() }, at);
-    }
 }
 
 /// The query of a complete response, and the offers in it.
-struct CompleteResponse {
-    query: ListQuery,
+pub(super) struct CompleteResponse {
+    pub(super) query: ListQuery,
     /// The domain whose offers are complete; `None` for all domains.
-    own_domain: Option<DomainKey>,
-    named: BTreeSet<OfferKey>,
+    pub(super) own_domain: Option<DomainKey>,
+    pub(super) named: BTreeSet<OfferKey>,
 }

@@ -107,11 +107,8 @@ impl Manager {
             }
             let origin = view.origin;
             let hit = SearchHit { visible, price, distance: self.distance(scope, offer), position };
-            match best.get(&origin) {
-                Some(known) if !hit.is_better(known) => {}
-                Some(_) | None => {
-                    best.insert(origin, hit);
-                }
+            if best.get(&origin).is_none_or(|known| hit.is_better(known)) {
+                best.insert(origin, hit);
             }
         }
         let mut hits: Vec<_> = best.into_values().collect();
