@@ -40,9 +40,9 @@ use crate::{
     messages::{Context, Effect, Input},
     offer::Offer,
     operator_order::OperatorOrder,
-    rank::Ranked,
+    rank::{self, Ranked},
     rating::{Rating, Ratings},
-    request::Request,
+    request::{Request, Search},
     setbacks::{Setbacks, Source},
 };
 
@@ -158,9 +158,7 @@ impl Manager {
     pub fn start(&mut self, now: Time, starts: u32, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
         self.starts = starts;
-        let offers = std::mem::take(&mut self.config.offers);
-        self.capacity.start(cx, starts, &offers);
-        self.config.offers = offers;
+        self.capacity.start(cx, starts, &self.config.offers);
         let stored: Vec<Allocation> = self.capacity.live_allocations().cloned().collect();
         for allocation in stored {
             match (&allocation.role, allocation.status) {
@@ -222,7 +220,8 @@ impl Manager {
 
     /// Ranks candidates as a request would, best first; leaves out those that don't match the selector.
     pub fn rank(&self, selector: &Selector, candidates: Vec<Candidate>) -> Vec<Ranked> {
-        self.ranked(selector, candidates)
+        let is_own = |flavour: &Flavour| self.capacity.is_own(flavour);
+        rank::rank(&self.me, is_own, selector, candidates, &self.ratings, &self.config.ranking)
     }
 
     /// Returns the account of each own flavour, for checking invariants.
@@ -262,7 +261,7 @@ impl Manager {
                 self.look_up(cx, request, &selector, data, origin, trace);
             }
             ToRear::Acquire { request, selector, mode, term, away, data, ceiling, origin, trace } => {
-                self.acquire(cx, request, acquire::Need { selector, mode, term, away, data, ceiling }, origin, trace);
+                self.acquire(cx, request, Search::new(selector, mode, term, away, data, ceiling), origin, trace);
             }
             ToRear::Use { request, contract, trace } => self.use_contract(cx, request, contract, trace),
             ToRear::Adopt { request, on: Placement::Local(allocation), origin } => {
@@ -336,7 +335,15 @@ impl kernel::Manager for Manager {
             Input::Vacated { allocation } => self.vacated(cx, allocation),
             Input::Drain { ticket, on } => self.drain(cx, ticket, on),
             Input::OperatorReserve { ticket, flavour, provider, need, exactly, mode, term, activate_within, key } => {
-                let order = OperatorOrder::new(ticket, flavour, need, exactly, mode, term, activate_within, key);
+                let order = OperatorOrder {
+                    flavour,
+                    need,
+                    exactly,
+                    mode,
+                    term,
+                    activate_within,
+                    ..OperatorOrder::new(ticket, key)
+                };
                 self.reserve_for_operator(cx, order, provider);
             }
             Input::OperatorPurchase { ticket, key } => self.purchase_for_operator(cx, ticket, key),

@@ -40,25 +40,16 @@ pub(crate) enum OperatorOrderStage {
 }
 
 impl OperatorOrder {
-    #[allow(clippy::too_many_arguments, reason = "they are the fields of one input")]
-    pub(crate) const fn new(
-        ticket: Ticket,
-        flavour: FlavourId,
-        need: Resources,
-        exactly: bool,
-        mode: Mode,
-        term: Span,
-        activate_within: Span,
-        key: Key,
-    ) -> Self {
+    /// Returns an order that asks for nothing yet.
+    pub(crate) fn new(ticket: Ticket, key: Key) -> Self {
         Self {
             ticket: Some(ticket),
-            flavour,
-            need,
-            exactly,
-            mode,
-            term,
-            activate_within,
+            flavour: FlavourId([0; 16]),
+            need: Resources::default(),
+            exactly: true,
+            mode: Mode::Hold,
+            term: Span::ZERO,
+            activate_within: Span::ZERO,
             key,
             stage: OperatorOrderStage::Finding,
             attempts: VecDeque::new(),

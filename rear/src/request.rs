@@ -17,7 +17,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, Quantity, Resource, Resources, Span, Time};
 use manager_messages::{DataPlace, OfferQuery, RemoteData};
 use rear_proto::{
-    Code, Epoch, Mode, Refusal, Selector, Trace, flavour::Party, local::Candidate, price::Rate, story::Action,
+    Code, Epoch, Mode, Refusal, Selector, Trace, flavour::Party, local::Candidate, price::Rate, selector::Filter,
+    story::Action,
 };
 
 use crate::{
@@ -259,14 +260,27 @@ impl Request {
 }
 
 impl Search {
-    pub(crate) const fn new(selector: Selector, mode: Mode, term: Span, away: Span, ceiling: Option<Rate>) -> Self {
+    pub(crate) fn new(
+        mut selector: Selector,
+        mode: Mode,
+        term: Span,
+        away: Span,
+        data: Option<RemoteData>,
+        ceiling: Option<Rate>,
+    ) -> Self {
+        let ceiling = lower(ceiling, selector.ceiling());
+        let storage = selector.need().storage;
+        if data.is_some() {
+            // Its provider may have no storage left for others.
+            selector.filters.retain(|filter| !matches!(filter, Filter::Amount(Resource::Storage, _)));
+        }
         Self {
             selector,
             mode,
             term,
             away,
-            data: None,
-            storage: Quantity::ZERO,
+            data,
+            storage,
             ceiling,
             queue: VecDeque::new(),
             postponed: VecDeque::new(),
@@ -424,6 +438,16 @@ fn explained(refusal: Refusal, need: &Resources, ordered: &Resources) -> Refusal
     let mut explained = Refusal::new(refusal.code(), text);
     explained.retry_after = refusal.retry_after;
     explained
+}
+
+/// Returns the lower of two ceilings; with different currencies the first, so that prices in the other one are too
+/// high.
+fn lower(a: Option<Rate>, b: Option<Rate>) -> Option<Rate> {
+    match (a, b) {
+        (Some(a), Some(b)) if b.within(&a) == Some(true) => Some(b),
+        (Some(a), _) => Some(a),
+        (None, b) => b,
+    }
 }
 
 /// Returns whether a refusal concerns the seller or the path to it, not the offer.

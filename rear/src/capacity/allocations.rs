@@ -210,24 +210,19 @@ pub(crate) fn report_step(cx: &mut Context<'_>, trace: Trace, action: Action) {
 fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer<'_>) -> Result<Rate, Refusal> {
     let price = flavour.price_of(part).ok_or_else(|| {
         Refusal::new(Code::TooLarge, format!("flavour {}: the price of {part} is too large", flavour.id))
-    });
-    match consumer {
-        Consumer::Local { .. } => price,
-        Consumer::Remote { ceiling, .. } => {
-            let price = price?;
-            match price.within(&ceiling) {
-                Some(true) => Ok(price),
-                Some(false) if planted::is(Bug::IgnoreCeiling) => Ok(price),
-                Some(false) => Err(Refusal::new(
-                    Code::PriceTooLow,
-                    format!("flavour {}: {price} for {part} exceeds the ceiling of {ceiling}", flavour.id),
-                )),
-                None => Err(Refusal::new(
-                    Code::CurrencyMismatch,
-                    format!("flavour {} is priced in {}, not in {}", flavour.id, price.currency, ceiling.currency),
-                )),
-            }
-        }
+    })?;
+    let Consumer::Remote { ceiling, .. } = consumer else { return Ok(price) };
+    match price.within(&ceiling) {
+        Some(true) => Ok(price),
+        Some(false) if planted::is(Bug::IgnoreCeiling) => Ok(price),
+        Some(false) => Err(Refusal::new(
+            Code::PriceTooLow,
+            format!("flavour {}: {price} for {part} exceeds the ceiling of {ceiling}", flavour.id),
+        )),
+        None => Err(Refusal::new(
+            Code::CurrencyMismatch,
+            format!("flavour {} is priced in {}, not in {}", flavour.id, price.currency, ceiling.currency),
+        )),
     }
 }
 

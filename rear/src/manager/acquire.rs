@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{
-    AllocationId, FlavourId, Key, NodeId, RequestId, Resource, Resources, Span, Time,
+    AllocationId, FlavourId, Key, NodeId, RequestId, Resources, Span, Time,
     planted::{self, Bug},
 };
-use manager_messages::{OfferQuery, OrderPlan, RemoteData, ToContract, ToDiscovery, ToOrchestrator};
+use manager_messages::{OfferQuery, OrderPlan, ToContract, ToDiscovery, ToOrchestrator};
 use rear_proto::{
-    Code, Mode, Refusal, Selector, Trace,
+    Code, Refusal, Selector, Trace,
     flavour::{Flavour, Partitionable, Party},
     limits::MAX_LIST,
     local::Candidate,
@@ -22,7 +22,7 @@ use crate::{
     allocation::{Role, Status},
     capacity::Consumer,
     messages::{Context, Effect},
-    rank::{self, Ranked},
+    rank::Ranked,
     request::{Attempt, Request, Search, Stage},
     setbacks::Fault,
 };
@@ -35,16 +35,6 @@ const MAX_REMOVED: usize = 1024;
 const MAX_AVOIDED: usize = 1024;
 
 type Detours = BTreeMap<(NodeId, FlavourId), VecDeque<Party>>;
-
-/// The capacity that a request needs from another node, and its terms.
-pub(super) struct Need {
-    pub(super) selector: Selector,
-    pub(super) mode: Mode,
-    pub(super) term: Span,
-    pub(super) away: Span,
-    pub(super) data: Option<RemoteData>,
-    pub(super) ceiling: Option<Rate>,
-}
 
 impl Manager {
     // -- own capacity -----------------------------------------------------------------------------------
@@ -114,25 +104,16 @@ impl Manager {
 
     // -- other nodes ------------------------------------------------------------------------------------
 
-    pub(super) fn acquire(&mut self, cx: &mut Context<'_>, id: RequestId, need: Need, origin: Key, trace: Trace) {
-        let Need { mut selector, mode, term, away, data, ceiling } = need;
+    pub(super) fn acquire(&mut self, cx: &mut Context<'_>, id: RequestId, search: Search, origin: Key, trace: Trace) {
         let ending = match self.requests.get_mut(&id) {
             None => Default::default(),
             // The request tries again, while its former contracts are still ending.
             Some(known) if known.stage == Stage::Over && !known.releasing => std::mem::take(&mut known.ending),
             Some(_) => return,
         };
-        let ceiling = lower(ceiling, selector.ceiling());
         let mut request = Request::new(Some(origin), trace, Stage::Finding);
         request.ending = ending;
         request.report_once(cx, Action::CandidatesLookedUp);
-        let storage = selector.need().storage;
-        if data.is_some() {
-            // Its provider may have no storage left for others.
-            selector.filters.retain(|filter| !matches!(filter, Filter::Amount(Resource::Storage, _)));
-        }
-        let mut search = Search::new(selector, mode, term, away, ceiling);
-        (search.data, search.storage) = (data, storage);
         cx.emit(self.find(id, search.query(), 0));
         request.search = Some(search);
         self.requests.insert(id, request);
@@ -148,12 +129,6 @@ impl Manager {
         })
     }
 
-    /// Ranks candidates for a request.
-    pub(crate) fn ranked(&self, selector: &Selector, candidates: Vec<Candidate>) -> Vec<Ranked> {
-        let is_own = |flavour: &Flavour| self.capacity.is_own(flavour);
-        rank::rank(&self.me, is_own, selector, candidates, &self.ratings, &self.config.ranking)
-    }
-
     pub(crate) fn found(&mut self, cx: &mut Context<'_>, id: RequestId, candidates: Vec<Candidate>) {
         if self.operator_orders.contains_key(&id) {
             return self.found_for_operator(cx, id, candidates);
@@ -164,7 +139,7 @@ impl Manager {
         let (candidates, mut detours) = self.split_detours(candidates);
         let ranked = match search.data {
             Some(_) => self.paths_to_data(search, candidates),
-            None => self.ranked(&search.selector, candidates),
+            None => self.rank(&search.selector, candidates),
         };
         let attempts: Vec<_> = ranked
             .into_iter()
@@ -427,16 +402,6 @@ impl Manager {
         self.capacity
             .allocation(id)
             .is_some_and(|a| matches!(a.role, Role::VirtualNode { .. }) && a.status != Status::Released)
-    }
-}
-
-/// Returns the lower of two ceilings; with different currencies the first, so that prices in the other one are too
-/// high.
-fn lower(a: Option<Rate>, b: Option<Rate>) -> Option<Rate> {
-    match (a, b) {
-        (Some(a), Some(b)) if b.within(&a) == Some(true) => Some(b),
-        (Some(a), _) => Some(a),
-        (None, b) => b,
     }
 }
 

@@ -31,7 +31,7 @@ impl Manager {
     }
 
     fn is_local(&self, id: AllocationId) -> bool {
-        self.capacity.allocation(&id).is_some_and(|allocation| matches!(allocation.role, Role::Local { .. }))
+        self.capacity.allocation(&id).is_some_and(Allocation::is_local)
     }
 
     /// Ends an allocation in an orderly way. Its workers go first, because their results travel under its contract.

@@ -3,9 +3,9 @@
 //! An operator's order takes the same steps as a request, with a request id of a separate range, and ends with the
 //! contract: its virtual node is peered when an intent uses it.
 
-use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, RequestId, Resources, Span, Ticket};
+use kernel::{AllocationId, ContractId, Key, NodeId, RequestId, Span, Ticket};
 use manager_messages::{BoughtContract, OfferQuery, OrderPlan, ToContract};
-use rear_proto::{Code, Flavour, Mode, Refusal, Trace, local::Candidate, message::EndReason, price::Rate};
+use rear_proto::{Code, Flavour, Refusal, Trace, local::Candidate, message::EndReason, price::Rate};
 
 use super::Manager;
 use crate::{
@@ -55,13 +55,13 @@ impl Manager {
         for candidate in candidates.into_iter().filter(|candidate| is_usable(&candidate.flavour)) {
             let is_of_domain = capacity.is_of_domain(&candidate.flavour);
             match order.attempt(candidate, is_of_domain) {
-                Ok(attempt) => attempts.push((!attempt.direct, attempt.price.amount, attempt.seller.node, attempt)),
+                Ok(attempt) => attempts.push(attempt),
                 Err(why) => refusal = why,
             }
         }
         // The owner comes first, then relays by price.
-        attempts.sort_by_key(|(relayed, amount, node, _)| (*relayed, *amount, *node));
-        order.attempts = attempts.into_iter().map(|(_, _, _, attempt)| attempt).collect();
+        attempts.sort_by_key(|attempt| (!attempt.direct, attempt.price.amount, attempt.seller.node));
+        order.attempts = attempts.into();
         self.try_next_for_operator(cx, id, refusal);
     }
 
@@ -139,9 +139,7 @@ impl Manager {
             // The reservation may be older than the last restart: the Contract Manager knows.
             None => {
                 let id = self.next_operator_id();
-                let none = Resources::default();
-                let order =
-                    OperatorOrder::new(ticket, FlavourId([0; 16]), none, true, Mode::Hold, Span::ZERO, Span::ZERO, key);
+                let order = OperatorOrder::new(ticket, key);
                 self.operator_orders.insert(id, OperatorOrder { stage: OperatorOrderStage::Held(key), ..order });
                 self.orders.insert(key, id);
                 id

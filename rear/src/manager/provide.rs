@@ -23,16 +23,15 @@ use crate::{
 
 impl Manager {
     pub(crate) fn offer_for_operator(&mut self, cx: &mut Context<'_>, ticket: Ticket, offer: Offer) {
-        let checked = offer.check().map_err(|wrong| Refusal::new(Code::Malformed, wrong.to_string()));
-        let checked = checked.and_then(|()| self.capacity.check_for_others(&offer));
-        let checked = checked.and_then(|()| match self.capacity.gpu_shortage(&offer) {
-            Some(shortage) => {
-                Err(Refusal::new(Code::Malformed, format!("offer '{}' {shortage}: {}", offer.name, shortage.remedy())))
-            }
-            None => Ok(()),
-        });
-        let result = checked.map(|()| CommandResponse::Offered(self.capacity.offer(cx, offer, true)));
+        let result = self.check_offer(&offer).map(|()| CommandResponse::Offered(self.capacity.offer(cx, offer, true)));
         cx.emit(Effect::Respond { ticket, result });
+    }
+
+    fn check_offer(&self, offer: &Offer) -> Result<(), Refusal> {
+        offer.check().map_err(|wrong| Refusal::new(Code::Malformed, wrong.to_string()))?;
+        self.capacity.check_for_others(offer)?;
+        let Some(shortage) = self.capacity.gpu_shortage(offer) else { return Ok(()) };
+        Err(Refusal::new(Code::Malformed, format!("offer '{}' {shortage}: {}", offer.name, shortage.remedy())))
     }
 
     pub(crate) fn withdraw_for_operator(&mut self, cx: &mut Context<'_>, ticket: Ticket, flavour: FlavourId) {

@@ -23,7 +23,7 @@ impl Manager {
             let fit = fits.remove(&(ranked.candidate.flavour.provider.node, ranked.candidate.flavour.id))?;
             Some(Ranked { fit, ..ranked })
         };
-        self.ranked(&search.selector, candidates).into_iter().filter_map(with_fit).collect()
+        self.rank(&search.selector, candidates).into_iter().filter_map(with_fit).collect()
     }
 }
 

@@ -68,16 +68,11 @@ impl Manager {
         }
         let Some(allocation) = self.by_contract.get(&contract).copied().filter(|a| self.is_virtual_node(a)) else {
             let refusal = Refusal::new(Code::NotFound, format!("this node has no contract {contract} as a buyer"));
-            cx.emit(Effect::Orchestrator(ToOrchestrator::Failed { request: id, refusal }));
-            return;
+            return self.fail(cx, id, refusal);
         };
         if self.origin_of(&allocation).is_some() {
             let text = format!("contract {contract} belongs to another intent");
-            cx.emit(Effect::Orchestrator(ToOrchestrator::Failed {
-                request: id,
-                refusal: Refusal::new(Code::Unavailable, text),
-            }));
-            return;
+            return self.fail(cx, id, Refusal::new(Code::Unavailable, text));
         }
         self.requests.insert(id, Request::new(None, trace, Stage::Peering(allocation)));
         self.peer(cx, id, allocation);
