@@ -3,7 +3,7 @@
 use kernel::{Resource, Resources};
 use rear_proto::{
     Code, Refusal,
-    limits::{MAX_ARGUMENTS, MAX_LABEL, MAX_PORTS},
+    limits::{MAX_ARGUMENTS, MAX_LABEL, MAX_PORTS, port_name},
     workload::{Image, Workload},
 };
 
@@ -21,7 +21,8 @@ const MAX_TEXT: usize = 64 << 10;
 pub(crate) fn well_formed(workload: &Workload) -> Result<(), Refusal> {
     let Workload { name, image, resources: _, ports, args, env, restart: _, wall: _, reach } = workload;
     let malformed = |text: String| Err(Refusal::new(Code::Malformed, text));
-    if !is_label(name) {
+    // Workloads are named by the same rule as ports.
+    if port_name(name).is_err() {
         let name: String = name.chars().take(MAX_LABEL).collect();
         return malformed(format!(
             "invalid workload name '{name}': use at most {MAX_LABEL} lower-case letters, digits and '-'"
@@ -57,7 +58,7 @@ pub(crate) fn well_formed(workload: &Workload) -> Result<(), Refusal> {
     }
     for (at, port) in ports.iter().enumerate() {
         let again = ports[..at].iter().any(|other| other.name == port.name);
-        if again || port.port == 0 || !is_label(&port.name) {
+        if again || port.port == 0 || port_name(&port.name).is_err() {
             return malformed(format!(
                 "port {} of workload '{name}' needs a valid number and a valid, unique name",
                 at + 1
@@ -65,15 +66,6 @@ pub(crate) fn well_formed(workload: &Workload) -> Result<(), Refusal> {
         }
     }
     Ok(())
-}
-
-fn is_label(name: &str) -> bool {
-    let inside = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
-    !name.is_empty()
-        && name.len() <= MAX_LABEL
-        && name.bytes().all(|byte| inside(byte) || byte == b'-')
-        && !name.starts_with('-')
-        && !name.ends_with('-')
 }
 
 /// Checks that a workload fits into a partition beside the others there. `most` is the limit for their number if the

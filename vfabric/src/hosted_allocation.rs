@@ -160,10 +160,7 @@ impl HostedAllocation {
 
     /// Returns whether a workload was undeployed after the Deploy with this version was sent.
     pub(crate) fn undeployed_since(&self, name: &str, version: Option<Epoch>) -> bool {
-        match (self.undeploy_versions.get(name), version) {
-            (Some(undeployed), Some(version)) => version < *undeployed,
-            (None, _) | (_, None) => false,
-        }
+        self.undeploy_versions.get(name).zip(version).is_some_and(|(undeployed, version)| version < *undeployed)
     }
 }
 

@@ -23,7 +23,10 @@ use std::collections::BTreeMap;
 
 use kernel::{AllocationId, ClockCorrection, ContractId, NodeId, Rebase as _, RequestId, Rng, Time, Timers, Wake};
 use manager_messages::{DataTerms, ToVfabric};
-use rear_proto::{Code, RecordError, Refusal, Table, fabric::FabricResponseMessage};
+use rear_proto::{
+    Code, RecordError, Refusal, Table,
+    fabric::{FabricResponse, FabricResponseMessage},
+};
 
 use self::{
     dormant::Dormant, logs::Reader, restart_notice::RestartNotice, serve::ContractLookup, stopping::StoppingReplica,
@@ -36,6 +39,7 @@ use crate::{
     pending_requests::{PendingRequests, Purpose, RequestResult},
     record,
     replicas::Replicas,
+    responses::{plain, response},
     timers::Timer,
     version_clock::VersionClock,
 };
@@ -178,7 +182,9 @@ impl Manager {
             ToVfabric::Expose { request, ports } => self.expose_again(cx, request, &ports),
             ToVfabric::Undeploy { request, on, workload, keep } => self.undeploy(cx, request, on, workload, keep),
             ToVfabric::Received { ticket, contract, peer, message, trace } => {
-                self.handle_request(cx, ticket, contract, peer, *message, trace);
+                if let Err(refusal) = self.handle_request(cx, ticket, contract, peer, *message, trace) {
+                    cx.emit(response(ticket, plain(FabricResponse::Refused(refusal))));
+                }
             }
             ToVfabric::Response { id, response } => self.handle_response(cx, id, response),
             ToVfabric::PeerUp { node } => self.peer_up(cx, node),

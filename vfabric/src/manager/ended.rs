@@ -139,8 +139,7 @@ impl Manager {
             from: reading.from(),
             wait: Span::ZERO,
         });
-        let before = replica.attempt.pending.take();
-        self.pending_requests.forget(before);
+        self.pending_requests.forget(replica.attempt.pending.take());
         let deadline = self.config.answer_within;
         let id = self.pending_requests.send(cx, contract, Purpose::LastLines(request), message, deadline, Trace::None);
         self.set_pending(request, id, lost_at(cx.now, deadline));

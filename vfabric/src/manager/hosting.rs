@@ -16,7 +16,7 @@ use rear_proto::{
 use super::{Manager, dormant::Dormant, ended};
 use crate::{
     config::Config,
-    hosted_allocation::{AllocationUser, ClearingState, HostedWorkload, push_waiting},
+    hosted_allocation::{AllocationUser, ClearingState, HostedWorkload},
     hosted_data::HostedData,
     last_lines::{LogTail, Part, TailReader},
     messages::{Context, Effect, Instance, RuntimeCommand},
@@ -322,15 +322,6 @@ impl HostedWorkload {
             log: LogTail::Open,
             stored: false,
             restored: false,
-        }
-    }
-}
-
-impl Manager {
-    /// Lets a Deploy wait for the runtime's first report.
-    pub(crate) fn wait_for_status(cx: &mut Context<'_>, hosted: &mut HostedWorkload, ticket: kernel::Ticket) {
-        if let Some(displaced) = push_waiting(&mut hosted.waiting, ticket) {
-            cx.emit(refuse(displaced, Code::Overloaded, "replaced by a newer request"));
         }
     }
 }

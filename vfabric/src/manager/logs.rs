@@ -91,20 +91,16 @@ impl Manager {
         workload: String,
         from: u64,
         wait: Span,
-    ) {
-        let allocation = match self.open_allocation(contract) {
-            Ok(allocation) => allocation,
-            Err(refusal) => return cx.emit(response(ticket, plain(FabricResponse::Refused(refusal)))),
-        };
-        let instance = Instance { allocation, workload };
+    ) -> Result<(), Refusal> {
+        let instance = Instance { allocation: self.open_allocation(contract)?, workload };
         if self.hosted(&instance).is_none() {
-            cx.emit(refuse(ticket, Code::NotFound, "no such workload runs under this contract"));
-            return;
+            return Err(Refusal::new(Code::NotFound, "no such workload runs under this contract"));
         }
         // The end of the log, if it ended before this node restarted and has no line for this response.
         let end = match self.lines_from_disk(&instance, from) {
             Some((lines, next)) if !lines.is_empty() || wait == Span::ZERO => {
-                return cx.emit(response(ticket, plain(FabricResponse::Logs { lines, next })));
+                cx.emit(response(ticket, plain(FabricResponse::Logs { lines, next })));
+                return Ok(());
             }
             Some((_, next)) => Some(next),
             None => None,
@@ -112,9 +108,7 @@ impl Manager {
         let following = |reader: &&Reader| matches!(reader, Reader::Customer(_, of) if *of == contract);
         if self.log_readers.values().filter(following).count() >= self.config.followers_per_contract as usize {
             let text = "too many log requests are pending under this contract";
-            let refusal = Refusal::new(Code::Overloaded, text).retry_after(Span::secs(1));
-            cx.emit(response(ticket, plain(FabricResponse::Refused(refusal))));
-            return;
+            return Err(Refusal::new(Code::Overloaded, text).retry_after(Span::secs(1)));
         }
         let wait = wait.min(self.config.longest_wait);
         let reader = Reader::Customer(ticket, contract);
@@ -123,9 +117,11 @@ impl Manager {
             // request at once.
             let inquiry = self.pending_requests.number();
             self.log_readers.insert(inquiry, reader);
-            return self.timers.set(Timer::EmptyLog { inquiry, next }, cx.now + wait);
+            self.timers.set(Timer::EmptyLog { inquiry, next }, cx.now + wait);
+        } else {
+            self.read(cx, reader, instance, from, wait);
         }
-        self.read(cx, reader, instance, from, wait);
+        Ok(())
     }
 
     /// Handles lines from the runtime.

@@ -73,22 +73,25 @@ impl Manager {
         self.request(cx, contract);
     }
 
+    /// Returns the peering that a provider's request refers to.
+    pub(super) fn peering_of(&self, contract: ContractId) -> Result<&Peering, Refusal> {
+        let unknown = || Refusal::new(Code::Closed, format!("contract {contract} has no peering on this node"));
+        self.peerings.get(&contract).ok_or_else(unknown)
+    }
+
     /// Sends the provider a request to open the peering.
     fn request(&mut self, cx: &mut Context<'_>, contract: ContractId) {
-        let Some(peering) = self.peerings.get(&contract) else { return };
+        let Some(peering) = self.peerings.get_mut(&contract) else { return };
         let is_check = matches!(peering.phase, Phase::Open);
         let timeout = if is_check { self.config.check_timeout() } else { self.config.answer_within };
         let Some((trace, deadline)) = peering.next_request(cx.now, timeout) else { return };
-        let before = peering.attempt.pending;
-        self.pending_requests.forget(before);
+        self.pending_requests.forget(peering.attempt.pending);
         let request = FabricRequest::ResourceRequest { contract };
         let message =
             FabricRequestMessage { request, tell: matches!(trace, Trace::Own(_)), extensions: Default::default() };
         let id = self.pending_requests.send(cx, contract, Purpose::Peering(contract), message, deadline, trace);
-        if let Some(peering) = self.peerings.get_mut(&contract) {
-            peering.attempt.pending = Some(id);
-            peering.silence.record_sent(cx.now);
-        }
+        peering.attempt.pending = Some(id);
+        peering.silence.record_sent(cx.now);
         self.timers.set(Timer::Peering(contract), lost_at(cx.now, deadline));
     }
 
@@ -190,10 +193,9 @@ impl Manager {
     /// Gives up a peering; the end of its contract will follow.
     pub(crate) fn give_up(&mut self, cx: &mut Context<'_>, contract: ContractId, refusal: Refusal) {
         let Some(peering) = self.peerings.get_mut(&contract) else { return };
-        let waiting = peering.attempt.pending.take();
+        self.pending_requests.forget(peering.attempt.pending.take());
         peering.phase = Phase::Lost;
         cx.emit(Effect::Rear(ToRear::Unpeered { allocation: peering.allocation, refusal }));
-        self.pending_requests.forget(waiting);
         self.timers.cancel(&Timer::Peering(contract));
     }
 
@@ -231,9 +233,8 @@ impl Manager {
         let Some(peering) = self.peerings.get_mut(&contract) else { return };
         if peering.phase == Phase::Open {
             peering.phase = Phase::Reopening(0);
-            let check = peering.attempt.pending;
+            self.pending_requests.forget(peering.attempt.pending);
             let wait = peering.attempt.failed(&self.config, &mut self.rng);
-            self.pending_requests.forget(check);
             self.timers.set(Timer::Peering(contract), now + wait);
         }
     }

@@ -107,10 +107,9 @@ impl Manager {
             return self.request_last_lines(cx, request);
         }
         replica.accepted = false;
-        let before = replica.attempt.pending.take();
+        self.pending_requests.forget(replica.attempt.pending.take());
         let (on, workload, deploy_version) = (replica.on, replica.workload.clone(), replica.deploy_version);
         let options = replica.options;
-        self.pending_requests.forget(before);
         let contract = match on {
             Placement::Local(allocation) => return self.start_here(cx, request, allocation, workload, options),
             Placement::Remote(contract) => contract,
@@ -163,9 +162,7 @@ impl Manager {
             return self.last_lines_due(cx, request);
         }
         if let Some(lost) = replica.attempt.pending.take() {
-            if self.pending_requests.is_sending_component(lost)
-                && let Some(replica) = self.replicas.get_mut(&request)
-            {
+            if self.pending_requests.is_sending_component(lost) {
                 replica.shipments = replica.shipments.saturating_sub(1);
             }
             self.pending_requests.forget(Some(lost));

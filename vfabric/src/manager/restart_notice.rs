@@ -10,7 +10,7 @@
 
 use kernel::{ContractId, NodeId, Time};
 use rear_proto::{
-    Trace,
+    Refusal, Trace,
     extensions::{Extended as _, fabric_request::VERSION},
     fabric::{FabricRequest, FabricResponse},
 };
@@ -20,7 +20,7 @@ use crate::{
     messages::Context,
     peerings::Phase,
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
-    responses::{plain, refuse, response},
+    responses::{plain, response},
     timers::{Timer, Tries},
 };
 
@@ -38,27 +38,23 @@ impl Manager {
         if self.allocations.contains_key(&contract) {
             return;
         }
-        let mut notice = RestartNotice { customer, attempt: Tries::default() };
+        self.restart_notices.insert(contract, RestartNotice { customer, attempt: Tries::default() });
         // Peers that see this node reconnect ask within this delay.
-        let wait = notice.attempt.failed(&self.config, &mut self.rng);
-        self.restart_notices.insert(contract, notice);
-        self.timers.set(Timer::RestartNotice(contract), now + wait);
+        self.delay_notice(now, contract);
     }
 
     pub(crate) fn notice_due(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         let Some(notice) = self.restart_notices.get_mut(&contract) else { return };
         if let Some(lost) = notice.attempt.pending.take() {
             self.pending_requests.forget(Some(lost));
-            return self.notice_failed(cx.now, contract);
+            return self.delay_notice(cx.now, contract);
         }
         let mut message = request_message(FabricRequest::Returned);
         message.set(VERSION, &self.versions.next());
         let deadline = self.config.answer_within;
         let id =
             self.pending_requests.send(cx, contract, Purpose::RestartNotice(contract), message, deadline, Trace::None);
-        if let Some(notice) = self.restart_notices.get_mut(&contract) {
-            notice.attempt.pending = Some(id);
-        }
+        notice.attempt.pending = Some(id);
         self.timers.set(Timer::RestartNotice(contract), lost_at(cx.now, deadline));
     }
 
@@ -67,11 +63,11 @@ impl Manager {
             RequestResult::Answer(..) => self.stop_notices(contract),
             // The consumer, or a relay in between, may have restarted too. Retries go on for as long as the contract
             // lives.
-            RequestResult::Refused(_) | RequestResult::NoResponse(_) => self.notice_failed(now, contract),
+            RequestResult::Refused(_) | RequestResult::NoResponse(_) => self.delay_notice(now, contract),
         }
     }
 
-    fn notice_failed(&mut self, now: Time, contract: ContractId) {
+    fn delay_notice(&mut self, now: Time, contract: ContractId) {
         let Some(notice) = self.restart_notices.get_mut(&contract) else { return };
         let wait = notice.attempt.failed(&self.config, &mut self.rng);
         self.timers.set(Timer::RestartNotice(contract), now + wait);
@@ -79,14 +75,10 @@ impl Manager {
 
     /// Restarts the notices for a node that can be reached again: to itself, or to consumers behind it.
     pub(crate) fn repeat_notices(&mut self, now: Time, node: NodeId) {
-        let waiting: Vec<_> =
-            self.restart_notices.iter().filter(|(_, it)| it.customer == node).map(|(id, _)| *id).collect();
-        for contract in waiting {
-            let Some(notice) = self.restart_notices.get_mut(&contract) else { continue };
-            let before = notice.attempt.pending;
+        for (contract, notice) in self.restart_notices.iter_mut().filter(|(_, it)| it.customer == node) {
+            self.pending_requests.forget(notice.attempt.pending);
             notice.attempt.succeeded();
-            self.pending_requests.forget(before);
-            self.notice_failed(now, contract);
+            self.timers.set(Timer::RestartNotice(*contract), now + notice.attempt.failed(&self.config, &mut self.rng));
         }
     }
 
@@ -106,22 +98,20 @@ impl Manager {
         ticket: kernel::Ticket,
         contract: ContractId,
         start_count: Option<u32>,
-    ) {
+    ) -> Result<(), Refusal> {
         let now = cx.now;
-        let Some(peering) = self.peerings.get(&contract) else {
-            let text = format!("contract {contract} has no peering on this node");
-            return cx.emit(refuse(ticket, rear_proto::Code::Closed, text));
-        };
+        let peering = self.peering_of(contract)?;
         let known = peering.phase == Phase::Open && start_count.is_some() && peering.start_count == start_count;
         let reopens = !known && peering.phase != Phase::Lost;
         // Each notice causes a request, and another for each replica. The sender repeats it anyway, and must not set
         // the pace.
         if reopens && peering.restart_request_at.is_some_and(|at| now < at + self.config.first_retry) {
-            return cx.emit(refuse(ticket, rear_proto::Code::Overloaded, "the same notice arrived a moment ago"));
+            return Err(Refusal::new(rear_proto::Code::Overloaded, "the same notice arrived a moment ago"));
         }
         cx.emit(response(ticket, plain(FabricResponse::Done)));
         if reopens {
             self.reopen_now(cx, contract);
         }
+        Ok(())
     }
 }

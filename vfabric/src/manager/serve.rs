@@ -41,7 +41,7 @@ impl Manager {
         peer: NodeId,
         message: FabricRequestMessage,
         trace: Trace,
-    ) {
+    ) -> Result<(), Refusal> {
         self.heard(cx, contract);
         let version = message.get(fabric_request::VERSION);
         let keep = match (message.has(fabric_request::KEEP_DATA), message.has(fabric_request::WANTED)) {
@@ -58,24 +58,23 @@ impl Manager {
             }
             FabricRequest::Deploy(workload) => {
                 let options = DataOptions::read(&message.extensions);
-                if let Err(refusal) = self.serve_deploy(cx, ticket, contract, workload, options, version) {
-                    cx.emit(response(ticket, plain(FabricResponse::Refused(refusal))));
-                }
+                self.serve_deploy(cx, ticket, contract, workload, options, version)?;
             }
             FabricRequest::Undeploy { workload } => {
-                self.serve_undeploy(cx, ticket, contract, &workload, keep, version);
+                self.serve_undeploy(cx, ticket, contract, &workload, keep, version)?
             }
             FabricRequest::Status { workload, status } => {
-                self.handle_provider_status(cx, ticket, contract, workload, status, &message.extensions);
+                self.handle_provider_status(cx, ticket, contract, workload, status, &message.extensions)?;
             }
             FabricRequest::Logs { workload, from, wait } => {
-                self.serve_logs(cx, ticket, contract, workload, from, wait);
+                self.serve_logs(cx, ticket, contract, workload, from, wait)?
             }
             FabricRequest::Close => self.handle_close(cx, ticket, contract),
             FabricRequest::Returned => {
-                self.handle_restart_notice(cx, ticket, contract, version.map(|version| version.starts));
+                self.handle_restart_notice(cx, ticket, contract, version.map(|version| version.starts))?;
             }
         }
+        Ok(())
     }
 
     /// Handles Contract's response to a look-up.
@@ -118,11 +117,9 @@ impl Manager {
         }
         self.allocations.insert(contract, allocation);
         if tenant.open {
-            cx.emit(Effect::StepDone(trace, Action::ResourceOfferSent));
             let terms = tenant.terms;
-            let offer = self.offer(allocation, partition, terms);
-            cx.emit(response(ticket, offer));
-            return;
+            cx.emit(Effect::StepDone(trace, Action::ResourceOfferSent));
+            return cx.emit(response(ticket, self.offer(allocation, partition, terms)));
         }
         if let Some((displaced, _)) = push_waiting(&mut tenant.waiting, (ticket, trace)) {
             cx.emit(refuse(displaced, Code::Overloaded, "replaced by a newer request"));
@@ -233,7 +230,7 @@ impl Manager {
             let (is_latest, volumes) = (hosted.deploy_version == version, hosted.data.state);
             match hosted.status.clone() {
                 Some(status) => self.reply_deployed(cx, ticket, status, volumes),
-                None => Self::wait_for_status(cx, hosted, ticket),
+                None => add_waiting(cx, &mut hosted.waiting, ticket),
             }
             if is_latest {
                 self.change_options(cx, &Instance { allocation, workload: name }, options);
@@ -283,13 +280,10 @@ impl Manager {
         name: &str,
         keep: Keep,
         version: Option<Epoch>,
-    ) {
-        let allocation = match self.open_allocation(contract) {
-            Ok(allocation) => allocation,
-            Err(refusal) => return cx.emit(response(ticket, plain(FabricResponse::Refused(refusal)))),
-        };
+    ) -> Result<(), Refusal> {
+        let allocation = self.open_allocation(contract)?;
         let instance = Instance { allocation, workload: name.to_owned() };
-        let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return };
+        let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return Ok(()) };
         let hosted = hosted_allocation.workloads.get(name);
         // A Deploy that was sent after this Undeploy, but arrived before it, stays in effect.
         let overtaken = version.is_some() && hosted.is_some_and(|hosted| hosted.deploy_version > version);
@@ -298,12 +292,10 @@ impl Manager {
         }
         if overtaken || !self.stop_here(cx, &instance, keep) {
             cx.emit(response(ticket, plain(FabricResponse::Done)));
-            return;
+        } else if let Some(stopping) = self.hosted(&instance).and_then(|hosted| hosted.stopping.as_mut()) {
+            add_waiting(cx, stopping, ticket);
         }
-        let Some(stopping) = self.hosted(&instance).and_then(|hosted| hosted.stopping.as_mut()) else { return };
-        if let Some(displaced) = push_waiting(stopping, ticket) {
-            cx.emit(refuse(displaced, Code::Overloaded, "replaced by a newer request"));
-        }
+        Ok(())
     }
 
     /// At the consumer: handles a provider's report of a replica's status.
@@ -315,20 +307,15 @@ impl Manager {
         workload: String,
         status: Status,
         extensions: &Extensions,
-    ) {
-        if !self.peerings.contains_key(&contract) {
-            cx.emit(refuse(ticket, Code::Closed, format!("contract {contract} has no peering on this node")));
-            return;
-        }
-        match self.replicas.named(Placement::Remote(contract), &workload) {
-            Some(request) => {
-                let (volumes, version) =
-                    (fabric_request::VOLUMES.read(extensions), fabric_request::VERSION.read(extensions));
-                self.handle_report(cx, request, status.read_cause(extensions), volumes, version);
-                cx.emit(response(ticket, plain(FabricResponse::Done)));
-            }
-            None => cx.emit(refuse(ticket, Code::NotFound, "no such workload is deployed under this contract")),
-        }
+    ) -> Result<(), Refusal> {
+        self.peering_of(contract)?;
+        let unknown = || Refusal::new(Code::NotFound, "no such workload is deployed under this contract");
+        let request = self.replicas.named(Placement::Remote(contract), &workload).ok_or_else(unknown)?;
+        let volumes = fabric_request::VOLUMES.read(extensions);
+        let version = fabric_request::VERSION.read(extensions);
+        self.handle_report(cx, request, status.read_cause(extensions), volumes, version);
+        cx.emit(response(ticket, plain(FabricResponse::Done)));
+        Ok(())
     }
 
     /// Handles the remote party's Close, on either side; the contract itself ends by RELEASE.
@@ -340,5 +327,12 @@ impl Manager {
             self.stop_all(cx, allocation, Keep::Wanted);
         }
         cx.emit(response(ticket, plain(FabricResponse::Done)));
+    }
+}
+
+/// Lets a request wait, and refuses the oldest one if too many do.
+fn add_waiting(cx: &mut Context<'_>, waiting: &mut Vec<Ticket>, ticket: Ticket) {
+    if let Some(displaced) = push_waiting(waiting, ticket) {
+        cx.emit(refuse(displaced, Code::Overloaded, "replaced by a newer request"));
     }
 }

@@ -110,10 +110,9 @@ impl Manager {
     /// Stops a replica here, or sends an Undeploy to its provider.
     pub(crate) fn send_undeploy(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
-        let before = replica.attempt.pending.take();
+        self.pending_requests.forget(replica.attempt.pending.take());
         let (on, workload, keep) = (replica.on, replica.workload.clone(), replica.keep);
         let (undeploy_version, until) = (replica.undeploy_version, replica.until);
-        self.pending_requests.forget(before);
         match on {
             Placement::Local(allocation) => {
                 if self.stop_here(cx, &Instance { allocation, workload }, keep) {
@@ -134,17 +133,9 @@ impl Manager {
                     message.mark(WANTED);
                 }
                 let deadline = self.config.answer_within;
-                let id = self.pending_requests.send(
-                    cx,
-                    contract,
-                    Purpose::Undeploying(request),
-                    message,
-                    deadline,
-                    Trace::None,
-                );
-                if let Some(replica) = self.stopping_replicas.get_mut(&request) {
-                    replica.attempt.pending = Some(id);
-                }
+                let purpose = Purpose::Undeploying(request);
+                let id = self.pending_requests.send(cx, contract, purpose, message, deadline, Trace::None);
+                replica.attempt.pending = Some(id);
                 self.schedule_undeploy(cx.now, request, lost_at(cx.now, deadline));
             }
             Placement::Remote(_) => self.report_stopped(cx, request, false),
