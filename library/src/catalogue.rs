@@ -80,7 +80,7 @@ impl Revision {
     }
 
     /// Returns whether it has a blob or a manifest.
-    fn has(&self, digest: Digest) -> bool {
+    pub(crate) fn has(&self, digest: Digest) -> bool {
         self.blobs.iter().any(|blob| blob.digest == digest)
     }
 

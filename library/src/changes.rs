@@ -63,7 +63,7 @@ impl Manager {
     /// Returns the partner that has published the revision with a blob.
     pub fn publisher(&self, item: &ItemName, digest: &Digest) -> Option<DomainKey> {
         let mut revisions = self.item(item)?.revisions.values().filter(|revision| revision.exists());
-        revisions.find(|revision| revision.blobs.iter().any(|blob| blob.digest == *digest))?.from
+        revisions.find(|revision| revision.has(*digest))?.from
     }
 
     /// Returns the partner that has published the revision with a blob, if this library also has the blob from elsewhere: the
@@ -72,7 +72,7 @@ impl Manager {
         let partner = self.publisher(item, digest)?;
         let others = self.items().flat_map(|(_, item)| item.revisions.values());
         let mut others = others.filter(|revision| revision.exists() && revision.from != Some(partner));
-        others.any(|revision| revision.blobs.iter().any(|blob| blob.digest == *digest)).then_some(partner)
+        others.any(|revision| revision.has(*digest)).then_some(partner)
     }
 
     /// Returns the size of a blob if a partner may read it as a part of an item. To know a digest is no permission.
