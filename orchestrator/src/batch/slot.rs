@@ -7,6 +7,9 @@ use rear_proto::tasks::{Attempt, Share};
 
 use crate::messages::Transfer;
 
+/// The time after which a quiet worker is assumed to have read its latest orders, which it doesn't acknowledge.
+pub(super) const SETTLING: Span = Span::secs(3);
+
 /// Something that holds up a slot, in the order of importance to the user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Wait {

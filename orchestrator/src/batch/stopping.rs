@@ -12,15 +12,16 @@ use rear_proto::{
     workload::{Cause, LogLine, Reason, Status},
 };
 
-use super::{slot::Slot, state::Batch, workers::start_worker};
+use super::{
+    slot::{SETTLING, Slot},
+    state::Batch,
+    workers::start_worker,
+};
 use crate::{
     context::Context,
     messages::{Effect, JobOrder, Transfer},
     replica::{placer::Placer, set::ReplicaSet, state::State},
 };
-
-/// The time after which a quiet worker is assumed to have read its latest orders, which it doesn't acknowledge.
-const SETTLING: Span = Span::secs(3);
 
 /// How long a stopping job waits for a connected worker that makes no progress: enough to pack a very large result.
 const CONNECTED_TIMEOUT: Span = Span::secs(600);
@@ -147,13 +148,5 @@ fn interrupt_instance(cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) 
     {
         let reason = Reason::new(Cause::Lost, "its job was stopped");
         cx.emit(Effect::Vfabric(ToVfabric::GiveUp { request, reason }));
-    }
-}
-
-/// Closes the slots whose provider has stopped their worker. A worker exits as soon as its results are confirmed.
-pub(super) fn close_interrupted(cx: &mut Context<'_>, set: &mut ReplicaSet) {
-    let has_left = |slot: &Slot| slot.connection.is_none() || slot.waited >= SETTLING;
-    for index in set.slots_with(|slot| !slot.interrupted.is_empty() && slot.is_idle() && has_left(slot)) {
-        set.close_slot(cx, index);
     }
 }

@@ -9,7 +9,10 @@ use rear_proto::{
     workload::{Cause, Status},
 };
 
-use super::{slot::Slot, state::Batch, stopping::close_interrupted};
+use super::{
+    slot::{SETTLING, Slot},
+    state::Batch,
+};
 use crate::{
     context::{Context, TimerKind},
     messages::{Effect, JobOrder, SlotNews, Transfer, WorkerPlace},
@@ -290,4 +293,12 @@ fn lanes(set: &ReplicaSet) -> Vec<usize> {
 /// Returns whether a task runs at a worker, or has finished there.
 fn names(progress: &Progress, task: u32) -> bool {
     progress.finished.iter().chain(&progress.running).any(|attempt| attempt.task == task)
+}
+
+/// Closes the slots whose provider has stopped their worker. A worker exits as soon as its results are confirmed.
+fn close_interrupted(cx: &mut Context<'_>, set: &mut ReplicaSet) {
+    let has_left = |slot: &Slot| slot.connection.is_none() || slot.waited >= SETTLING;
+    for index in set.slots_with(|slot| !slot.interrupted.is_empty() && slot.is_idle() && has_left(slot)) {
+        set.close_slot(cx, index);
+    }
 }

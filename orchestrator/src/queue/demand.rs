@@ -32,7 +32,8 @@ pub(super) fn need(set: &ReplicaSet, index: usize) -> Key {
     let of = |index: usize| {
         let selector = set.intent().selector(set[index].component(), set[index].workload());
         let pinned = set.local_build(index).map(|build| build.name).unwrap_or_default();
-        format!("{selector}; {:?}; {};{pinned}", set.ceiling(index), set.intent().term)
+        let ceiling = set.ceiling(index).map(|rate| rate.to_string()).unwrap_or_default();
+        format!("{selector}; {ceiling}; {};{pinned}", set.intent().term)
     };
     let together = (0..set.replicas().len()).filter(|other| !set[*other].is_slot());
     let text: String = if set.was_placed() { of(index) } else { together.map(of).collect() };
