@@ -15,6 +15,24 @@
 //! | `init.rs`, `recreate.rs`, `backup.rs` | the data directory: creation, repair and copies |
 //! | `old_files.rs` | imports the files in which earlier versions kept the state of contracts |
 //! | `audit.rs`, `archive.rs` | verifies and compares ledgers; moves ended contracts to files |
+//!
+//! Each of the other crates only uses those above it in this table.
+//!
+//! | part | subject |
+//! |---|---|
+//! | `schema` | the JSON of the local API |
+//! | `files` | settings and their explanations in `config.toml` (`config.rs`, beside that of each manager); the data directory, all its files (`inventory.rs`) and how they are repaired (`repairs.rs`); users' text files |
+//! | `host` | the event loop (`host.rs`), the clock, and the checks of received messages (`decode.rs`) |
+//! | `views` | the agent's tables as JSON; warnings |
+//! | `http` | errors, bodies and listeners of all HTTP servers; TLS and the client for partners (`partners/`) |
+//! | `library` | requests of partners (`serve.rs`), copies, subscriptions (`follow.rs`), revisions in intents (`pin.rs`), the registry, and the Hugging Face hub at its port (`registry/hub.rs`) |
+//! | `gateway` | calls of partners that use HTTP (`served.rs`, `peers.rs`), and calls to them (`notification.rs`) |
+//! | `channels` | executors for messages (`net.rs`), contracts' channels (`tunnel.rs`), local ports (`expose.rs`), services and accounts |
+//! | `jobs` | the connections to workers, and the results of tasks |
+//! | `virtual-nodes` | connects the crate `virtual-node` with the agent; `buyer.rs` submits every purchase of a node |
+//! | `fluidos` | sells virtual nodes to FLUIDOS: its calls (`served.rs`), the parts on offer (`parts.rs`), and its transactions (`book.rs`) |
+//! | `metrics` | metrics for Prometheus; traces |
+//! | `api` | the local API: its calls (`calls.rs`), their description (`openapi.rs`), tokens (`tokens.rs`), logins (`tokens/sessions.rs`), an hour of measurements (`usage.rs`, `history.rs`), and the dashboard (`ui/`) |
 
 pub mod archive;
 pub mod audit;

@@ -1,7 +1,7 @@
 //! Parses the YAML form of an intent. Errors are one sentence with the position.
 //!
 //! This module opens no files: it returns the paths of components to its caller, who uploads them and passes the result
-//! to [`Parsed::resolve`]. It checks the syntax only; `intent/check.rs` validates the values.
+//! to [`Parsed::resolve`]. It checks the syntax only; `check.rs` validates the values.
 
 mod ports;
 mod reader;

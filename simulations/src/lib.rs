@@ -21,10 +21,6 @@
 //! | simulated job workers, whose tasks only take up time | `world/jobs.rs` |
 //! | checks of invariants | `audit.rs`, `audit/` |
 //! | planted bugs | `kernel/src/planted.rs`, `simulations/tests/mutations.rs` |
-//!
-//! - Observers can stop a run, but not influence it.
-//! - Each part of a plan has its own random generator. Faults and intents keep their numbers when shrinking removes others.
-//! - A new check needs a planted bug that only it finds.
 #![warn(missing_docs)]
 
 pub mod audit;
