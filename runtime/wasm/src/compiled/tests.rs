@@ -150,7 +150,8 @@ async fn damaged_code_is_compiled_again() {
         assert_eq!(fs::read(&file).unwrap(), whole);
     }
     let compiler = bench.start(|_| {});
-    fs::remove_dir_all(bench.directory.path().join("compiled")).unwrap();
+    // Removing the folder would race with the thread that maintains the cache.
+    fs::rename(bench.directory.path().join("compiled"), bench.directory.path().join("gone")).unwrap();
     program(&compiler, "ada", digest).await.unwrap();
 }
 
