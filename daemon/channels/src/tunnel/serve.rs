@@ -108,11 +108,8 @@ async fn admit(state: &Arc<TunnelState>, router: Arc<Router>, stream: Box<dyn St
     let metered = router.metered(stream, None);
     metered.has_read(secure::HEADER);
     let mut stream = secure::respond(metered, &router.keys).await?;
-    // It may be a spare stream.
-    stream.get_mut().rest();
     let opening = messages::read(&mut stream, MAX_MESSAGE);
     let opening: Opening = standby::watch_first(state, &router, opening).await?;
-    stream.get_mut().resume(None);
     direct::compare(state, &router, &opening, &mut stream);
     let keeps = opening.keeps();
     stream.get_mut().cut_at(router.remote.record_run(opening.run_number()));

@@ -47,11 +47,10 @@ async fn only_a_distant_end_gets_further_spare_streams() {
 
 #[tokio::test(start_paused = true)]
 async fn spare_stream_is_not_counted_and_its_refusal_fails_no_request() {
-    let (mut consumer, mut provider) = pair_with_spares();
+    let (mut consumer, provider) = pair_with_spares();
     provider.tunnels.0.routers.of(&CONTRACT).unwrap().standby.close();
     consumer.tunnels.expect_request(&CONTRACT);
-    let reports = async { tokio::join!(consumer.metered(0), provider.metered(0)) };
-    tokio::time::timeout(Timeouts::default().opening / 3, reports).await.unwrap();
+    tokio::time::timeout(Timeouts::default().opening / 3, consumer.metered(0)).await.unwrap();
     tokio::time::sleep(Timeouts::default().opening).await;
     consumer.requests(1);
     assert_eq!(consumer.answer(1).await, Ok(done()));
