@@ -210,3 +210,17 @@ fn unused_network_causes_no_requests() {
     lab.streams.run(20);
     assert_eq!(lab.streams.sent, sent);
 }
+
+#[test]
+fn name_has_another_key_after_its_node_has_restarted() {
+    let key = |lab: &mut Lab| {
+        let path = lab.connect(1);
+        let Reply::Deliver { secret, .. } = lab.streams.replies[&path[3]].1 else { panic!() };
+        secret
+    };
+    let mut lab = Lab::new(7, 0);
+    let before = key(&mut lab);
+    lab.streams.world.crash(TRAINER, CrashKind::Seen);
+    lab.streams.run(20);
+    assert_ne!(key(&mut lab), before);
+}
