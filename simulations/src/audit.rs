@@ -193,7 +193,7 @@ impl Auditor {
                     self.liveness.record_submission(world, *node, *intent);
                 }
             }
-            WorldEvent::Deleted { node, intent } => self.liveness.record_deletion(world, *node, *intent),
+            WorldEvent::Deleted { intent, .. } => self.liveness.record_deletion(world, *intent),
             WorldEvent::Born { node, .. } => {
                 self.promises.record_restart(world, *node);
                 self.parties.record_restart(world, *node);
@@ -257,7 +257,7 @@ impl Auditor {
     /// Checks the node that handled an event, as far as the event changed it.
     fn check_event(&mut self, world: &World, node: NodeNo, batch: &Batch) -> Checked {
         self.promises.check_decisions(world, node, batch)?;
-        self.liveness.check_batch(world, node, batch)?;
+        self.liveness.check_batch(world, batch)?;
         self.removals.check_batch(world, node, batch)?;
         self.schedules.record_batch(world, node, batch);
         self.tasks.check_batch(world, node, batch)?;

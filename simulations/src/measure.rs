@@ -35,7 +35,7 @@ use self::{
 use crate::{
     observe::{Observer, WorldEvent},
     outcome::{DomainMeasures, Measures, Tally, Violation},
-    plan::{DomainNo, NodeNo, Plan},
+    plan::{NodeNo, Plan},
     world::World,
 };
 
@@ -282,12 +282,10 @@ impl Meter {
 
     /// Reads a node's accounts again after a possible change.
     fn update_account(&mut self, world: &World, node: NodeNo) {
-        let Some(plan) = world.plan().nodes.get(node as usize) else { return };
-        let account = world.managers(node).map(|it| NodeAccount::of(it, |other| is_foreign(world, plan.domain, other)));
-        self.replace_account(world.age().0, node, plan.domain, account.unwrap_or_default());
-    }
-
-    fn replace_account(&mut self, now: u64, node: NodeNo, domain: DomainNo, account: NodeAccount) {
+        let now = world.age().0;
+        let domain = world.domain(node);
+        let is_foreign = |other: &NodeId| world.index(other).is_some_and(|other| world.domain(other) != domain);
+        let account = world.managers(node).map(|it| NodeAccount::of(it, is_foreign)).unwrap_or_default();
         let Some(before) = self.accounts.get_mut(node as usize) else { return };
         let before = std::mem::replace(before, account);
         self.base.add(now, account.base - before.base);
@@ -367,7 +365,7 @@ impl Meter {
 
 /// Returns the number of decided proposals, as counted by the node that knows the most.
 fn decided(world: &World) -> u32 {
-    let governances = (0..world.count()).filter_map(|node| world.managers(node)?.federation.governance());
+    let governances = (0..world.count()).filter_map(|node| world.governance(node));
     let known = governances
         .map(|governance| governance.federations().map(|(id, _)| governance.record(&id).len()).sum::<usize>());
     known.max().and_then(|most| u32::try_from(most).ok()).unwrap_or(0)
@@ -418,12 +416,6 @@ impl Observer for Rc<RefCell<Meter>> {
     fn see(&mut self, world: &World, event: &WorldEvent<'_>) -> Option<Violation> {
         self.borrow_mut().see(world, event)
     }
-}
-
-/// Returns whether a node belongs to another domain.
-fn is_foreign(world: &World, domain: DomainNo, node: &NodeId) -> bool {
-    let of = world.index(node).and_then(|at| world.plan().nodes.get(at as usize));
-    of.is_some_and(|of| of.domain != domain)
 }
 
 /// Adds a value to a bucket, and creates the bucket if necessary.

@@ -142,7 +142,7 @@ pub fn search_with(
         let progress = shared.lock().progress(of);
         on_progress(&progress)
     });
-    let shared = shared.into_inner();
+    let mut shared = shared.into_inner();
     let (until, failed) = match failed {
         Some((_, Err(error))) => return Err(error),
         Some((number, Ok(failure))) => (number, Some(failure)),
@@ -152,12 +152,7 @@ pub fn search_with(
     let passed = shared.passed.iter().filter(|number| **number < until).count();
     Ok(Found {
         passed: u64::try_from(passed).unwrap_or(u64::MAX),
-        outcomes: shared
-            .outcomes
-            .into_iter()
-            .filter(|(number, _)| *number < until)
-            .map(|(_, outcome)| outcome)
-            .collect(),
+        outcomes: shared.outcomes.extract_if(..until, |_, _| true).map(|(_, outcome)| outcome).collect(),
         stopped: shared.stopped.filter(|_| of == 1 && failed.is_none()),
         failed,
     })

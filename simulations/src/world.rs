@@ -222,7 +222,7 @@ impl World {
             recent_responses: VecDeque::new(),
             observers: Vec::new(),
             violations: Vec::new(),
-            trace: Trace::new(),
+            trace: Trace::default(),
             events: 0,
             last_wake: (START, 0, 0),
             controls: TestControls::default(),
@@ -294,12 +294,12 @@ impl World {
             ScheduledEvent::Wake { node } => self.wake(node),
             ScheduledEvent::Message(message) => self.deliver(*message),
             ScheduledEvent::Local { node, run, event } => {
-                if self.node(node).agent.is_some() && self.node(node).starts == run {
+                if self.is_in_run(node, run) {
                     self.deliver_local(node, *event);
                 }
             }
             ScheduledEvent::Stopped { node, run, instance, keep } => {
-                if self.node(node).agent.is_some() && self.node(node).starts == run {
+                if self.is_in_run(node, run) {
                     self.instance_stopped(node, *instance, keep);
                 }
             }
@@ -310,7 +310,7 @@ impl World {
             },
             ScheduledEvent::Synced { node, run } => self.synced(node, run),
             ScheduledEvent::Deadline { waiter, inside } => self.fail_request(waiter, inside, Code::Timeout),
-            ScheduledEvent::Refused { waiter, inside } => self.fail_unsent(waiter, inside),
+            ScheduledEvent::Refused { waiter, inside } => self.fail_request(waiter, inside, Code::Unavailable),
             ScheduledEvent::Birth { node } => self.start_node(node),
             ScheduledEvent::Connected(connected) => self.connected(*connected),
             ScheduledEvent::Broken { at, of, conn } => self.connection_lost(at, of, conn),
@@ -342,9 +342,9 @@ impl World {
         self.queue.push(self.now + span, event);
     }
 
-    fn is_waiting(&self, waiter: Waiter) -> bool {
-        let node = self.node(waiter.node);
-        node.agent.is_some() && node.starts == waiter.start
+    /// Returns whether a node is up, and has not restarted since this start.
+    fn is_in_run(&self, node: NodeNo, run: u32) -> bool {
+        self.node(node).agent.is_some() && self.node(node).starts == run
     }
 
     fn node(&self, node: NodeNo) -> &Node {
@@ -371,11 +371,6 @@ impl World {
             }
         }
         self.observers = observers;
-    }
-
-    /// Shows the observers the bytes of a message that a node reads.
-    fn notify_bytes(&mut self, from: NodeNo, at: NodeNo, bytes: &[u8]) {
-        self.ask_observers(|world, observer| observer.read(world, from, at, bytes));
     }
 
     /// Records a violation.

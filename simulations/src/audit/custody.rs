@@ -117,7 +117,7 @@ impl Custody {
             Kind::Slot | Kind::OfCluster => return None,
         };
         // A node's own users read its settings.
-        let config = &world.plan().domains[world.domain(node) as usize].config.rear;
+        let config = &world.config(node).rear;
         let own = Terms { kept_for: config.keep_data, becomes_overdue: config.becomes_overdue() };
         let Terms { kept_for, becomes_overdue } = self.told.get(&(node, instance.allocation)).copied().unwrap_or(own);
         let unused = world.now().since(*self.used.get(&(node, instance.clone()))?);

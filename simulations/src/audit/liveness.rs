@@ -41,6 +41,16 @@ struct TrackedIntent {
     due: Option<Time>,
 }
 
+impl TrackedIntent {
+    /// Replaces its deadline, also among those of all intents.
+    fn set_deadline(&mut self, all: &mut BTreeSet<(Time, IntentId)>, intent: IntentId, due: Option<Time>) {
+        if let Some(before) = std::mem::replace(&mut self.due, due) {
+            all.remove(&(before, intent));
+        }
+        all.extend(due.map(|due| (due, intent)));
+    }
+}
+
 impl Liveness {
     pub(super) fn new(scenario: &Scenario) -> Self {
         let stated_within = scenario.hold.stated_within.unwrap_or(STATED_WITHIN);
@@ -65,30 +75,18 @@ impl Liveness {
         }
     }
 
-    pub(super) fn record_deletion(&mut self, world: &World, _node: NodeNo, intent: IntentId) {
+    pub(super) fn record_deletion(&mut self, world: &World, intent: IntentId) {
         if let Some(tracked) = self.intents.get_mut(&intent) {
             tracked.deleted = true;
             let due = world.now() + DELETED_WITHIN;
-            Self::set_deadline(&mut self.due, tracked, intent, Some(due));
+            tracked.set_deadline(&mut self.due, intent, Some(due));
         }
-    }
-
-    fn set_deadline(
-        all: &mut BTreeSet<(Time, IntentId)>,
-        tracked: &mut TrackedIntent,
-        intent: IntentId,
-        due: Option<Time>,
-    ) {
-        if let Some(before) = std::mem::replace(&mut tracked.due, due) {
-            all.remove(&(before, intent));
-        }
-        all.extend(due.map(|due| (due, intent)));
     }
 
     pub(super) fn record_stop(&mut self, node: NodeNo) {
         for (intent, tracked) in self.intents.iter_mut().filter(|(_, it)| it.node == node) {
             tracked.known = false;
-            Self::set_deadline(&mut self.due, tracked, *intent, None);
+            tracked.set_deadline(&mut self.due, *intent, None);
         }
     }
 
@@ -103,7 +101,7 @@ impl Liveness {
     }
 
     /// Checks the intents that an event changed.
-    pub(super) fn check_batch(&mut self, world: &World, _node: NodeNo, batch: &Batch) -> Checked {
+    pub(super) fn check_batch(&mut self, world: &World, batch: &Batch) -> Checked {
         for output in &batch.outputs {
             if let Output::Changed(Watch::Intent(intent)) = output {
                 self.check_intent(world, *intent)?;
@@ -142,12 +140,12 @@ impl Liveness {
         tracked.known |= phase.is_some();
         let (now, within) = (world.now(), if tracked.deleted { DELETED_WITHIN } else { self.stated_within });
         if is_stated(phase, tracked.deleted) {
-            Self::set_deadline(&mut self.due, tracked, intent, None);
+            tracked.set_deadline(&mut self.due, intent, None);
             if matches!(phase, None | Some(Phase::Deleted)) {
                 self.intents.remove(&intent);
             }
         } else if tracked.due.is_none() {
-            Self::set_deadline(&mut self.due, tracked, intent, Some(now + within));
+            tracked.set_deadline(&mut self.due, intent, Some(now + within));
         }
         Ok(())
     }
@@ -179,7 +177,7 @@ impl Liveness {
             let waits = waits || is_patient && managers.orchestrator.positions().contains_key(&intent);
             if world.is_asleep(node) || !tracked.deleted && waits {
                 let due = world.now() + self.stated_within;
-                Self::set_deadline(&mut self.due, tracked, intent, Some(due));
+                tracked.set_deadline(&mut self.due, intent, Some(due));
             } else if !is_stated(phase, tracked.deleted) {
                 let what = if tracked.deleted { "its deletion" } else { "its submission or the loss of its provider" };
                 let phase = phase.map_or("unknown", Phase::name);

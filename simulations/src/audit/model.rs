@@ -177,7 +177,7 @@ impl Model {
 
     /// Checks that unpurchased holds end at their deadline, unless the node's clock has jumped recently.
     fn check_holds(&self, world: &World, node: NodeNo) -> Checked {
-        let (now, config) = (world.clock(node), &world.plan().domains[world.domain(node) as usize].config.contract);
+        let (now, config) = (world.clock(node), &world.config(node).contract);
         if now.since(world.jumped(node)) <= config.lease.times(2) {
             return Ok(());
         }

@@ -53,7 +53,7 @@ impl Operators {
 
     /// Returns the supernode that manages a domain's partner links; `None` if it is down or has lost its disk.
     fn managing_node(&self, world: &World, domain: DomainNo) -> Option<NodeNo> {
-        let node = (0..world.count()).find(|node| world.domain(*node) == domain)?;
+        let node = world.issuer(domain)?;
         let is_one = world.plan().nodes[node as usize].role == Role::Supernode && !self.lost_disks.contains(&node);
         (is_one && world.managers(node).is_some()).then_some(node)
     }

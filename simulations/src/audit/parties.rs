@@ -183,7 +183,7 @@ impl Parties {
         let Some(front) = front else { return Ok(()) };
         let back = front.backed_by.and_then(|back| managers.contract.contract(&back.into()));
         let is_live = back.as_ref().is_some_and(|back| back.state.is_live());
-        if front.state.is_live() != is_live && (is_live || front.state.is_live()) {
+        if front.state.is_live() != is_live {
             let (ended, remaining) = if is_live {
                 ("the sold one", "its backing contract")
             } else {
@@ -241,7 +241,7 @@ impl Parties {
         }
         for (&(node, contract, kind), &since) in &self.one_sided {
             let own = world.managers(node).and_then(|managers| managers.contract.contract(&contract));
-            let lease = world.plan().domains[world.domain(node) as usize].config.contract.lease;
+            let lease = world.config(node).contract.lease;
             // Both have been in contact for long enough to agree.
             let both = own.iter().flat_map(|own| [&own.buyer, &own.seller]).map(|party| world.index(party));
             let is_well = |party: Option<NodeNo>| {
@@ -281,14 +281,13 @@ impl Parties {
             }
             let other = if contract.role == Side::Consumer { contract.seller } else { contract.buyer };
             let peer = world.index(&other).and_then(|other| world.managers(other));
-            let Some(peer) = peer else {
-                one_sided.insert((node, *id, OneSided::Lives));
-                continue;
-            };
-            if !peer.contract.contract(id).is_some_and(|it| it.state.is_live()) {
+            if !peer.and_then(|peer| peer.contract.contract(id)).is_some_and(|it| it.state.is_live()) {
                 one_sided.insert((node, *id, OneSided::Lives));
             }
-            if contract.role == Side::Consumer && is_active(managers, id) && !is_active(peer, id) {
+            if contract.role == Side::Consumer
+                && is_active(managers, id)
+                && peer.is_some_and(|peer| !is_active(peer, id))
+            {
                 one_sided.insert((node, *id, OneSided::Active));
             }
         }
@@ -319,7 +318,7 @@ impl Parties {
 
     /// Checks that a contract ends with its term by the seller's clock, unless that clock has jumped recently.
     fn check_term(&self, world: &World, node: NodeNo, managers: &Managers, contract: &ContractView) -> Checked {
-        let (now, lease) = (world.clock(node), world.plan().domains[world.domain(node) as usize].config.contract.lease);
+        let (now, lease) = (world.clock(node), world.config(node).contract.lease);
         let overdue = contract.role == Side::Provider && now > contract.end + SLACK.plus(world.was_set(node));
         if overdue && now.since(world.jumped(node)) > lease.times(2).plus(SLACK) && managers.contract.unsettled() == 0 {
             return failed("term", node, format!("contract {} is live after the end of its term", contract.id));

@@ -101,7 +101,7 @@ impl Promises {
         for output in &batch.outputs {
             let Output::Reply { response, .. } = output else { continue };
             let mut returns = false;
-            let before = match &response.answer {
+            let (before, now) = match &response.answer {
                 Response::Contract(signed) => {
                     let Some(contract) = signed.claimed() else { continue };
                     let Some(order) = contract.order.claimed() else { continue };
@@ -114,7 +114,7 @@ impl Promises {
                     let ends = contract.start + contract.term;
                     self.terms.or_insert(signed.digest(), (ends, BTreeMap::new()));
                     if self.signed.get(&order_key(order)).is_none() {
-                        let lease = world.plan().domains[world.domain(node) as usize].config.contract.lease;
+                        let lease = world.config(node).contract.lease;
                         let checked_from = self.restarted.get(&node).map_or(Time(0), |restarted| *restarted + lease);
                         let due = checked_from.max(world.now() + contract.activate_within) + USED_WITHIN;
                         self.unused.insert((due, signed.digest().into(), node));
@@ -138,21 +138,19 @@ impl Promises {
                 }
                 _ => continue,
             };
-            if let (Some(before), now) = before
-                && before != now
-            {
+            if let Some(before) = before.filter(|before| *before != now) {
                 return failed(
                     "idempotency",
                     node,
                     format!("two different promises for one order: {before} and {now}"),
                 );
             }
-            if before.0.is_none() {
-                self.unsent.insert((node, before.1));
+            if before.is_none() {
+                self.unsent.insert((node, now));
             }
             // A customer can always come back to its data, if only to delete it.
-            if before.0.is_none() && world.is_full(node) && !returns {
-                return failed("full disk", node, format!("promise {} was made although the disk is full", before.1));
+            if before.is_none() && world.is_full(node) && !returns {
+                return failed("full disk", node, format!("promise {now} was made although the disk is full"));
             }
         }
         Ok(())
@@ -195,7 +193,7 @@ impl Promises {
         while let Some(&(due, id, node)) = self.unused.first().filter(|(due, ..)| *due <= world.now()) {
             self.unused.remove(&(due, id, node));
             // A suspended node ends nothing, and for a lease after that neither.
-            let lease = world.plan().domains[world.domain(node) as usize].config.contract.lease;
+            let lease = world.config(node).contract.lease;
             if world.clock(node).since(world.jumped(node)) <= lease.times(2) && world.jumped(node) > world.begun() {
                 self.unused.insert((world.now() + lease, id, node));
                 continue;

@@ -44,7 +44,7 @@ impl Victims {
         check: impl Fn(&mut Watch, NodeNo, &agent::Managers, &agent::Config) -> Result<(), String>,
     ) -> Option<Violation> {
         (0..world.count()).find_map(|node| {
-            let config = &world.plan().domains[world.domain(node) as usize].config;
+            let config = world.config(node);
             let detail = check(&mut self.watch, node, world.managers(node)?, config).err()?;
             Some(world.violation("allowance", Some(node), detail))
         })

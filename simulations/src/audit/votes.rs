@@ -50,9 +50,7 @@ impl Votes {
 pub(super) fn check_quiet(world: &World) -> Checked {
     let mut known: BTreeMap<FederationId, Vec<(NodeNo, &GovernanceState, Membership)>> = BTreeMap::new();
     for node in 0..world.count() {
-        let Some(governance) = world.managers(node).and_then(|managers| managers.federation.governance()) else {
-            continue;
-        };
+        let Some(governance) = world.governance(node) else { continue };
         for (id, _) in governance.federations() {
             let is_late = |it: &Proposal| it.teller == world.id(node) && it.ends + COUNTED_WITHIN < world.clock(node);
             if governance.open(&id).any(|(_, proposal, ..)| is_late(proposal)) {
@@ -78,10 +76,7 @@ pub(super) fn check_quiet(world: &World) -> Checked {
             }
             let nodes = (0..world.count()).filter(|node| group.contains(&world.domain(*node)));
             for node in nodes {
-                let Some(own_governance) = world.managers(node).and_then(|managers| managers.federation.governance())
-                else {
-                    continue;
-                };
+                let Some(own_governance) = world.governance(node) else { continue };
                 let own_governance = own_governance.chronicle(&id).ok().map(|chronicle| chronicle.membership());
                 if own_governance != Some(&membership) {
                     let own_governance = own_governance

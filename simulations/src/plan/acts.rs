@@ -78,14 +78,12 @@ fn possible_targets(scenario: &Scenario, fault: &Fault, whole: &FullPlan) -> Vec
     let needs_offer = matches!(fault.trouble, FaultKind::Reprice(_) | FaultKind::Withdraw);
     let mut candidates = Vec::new();
     let mut domains: BTreeMap<usize, Vec<NodeNo>> = BTreeMap::new();
-    let whole_domains =
-        matches!(fault.trouble, FaultKind::Partition | FaultKind::Hold) && fault.who.takes_whole_domains();
     for (at, node) in (0..).zip(&whole.nodes) {
         let domain = &whole.domains[node.domain];
         if !can_target(scenario, fault, domain, node) || needs_offer && !node.offers {
             continue;
         }
-        if whole_domains {
+        if fault.cuts_whole_domains() {
             domains.entry(node.domain).or_default().push(at);
         } else {
             candidates.push(vec![at]);
@@ -97,43 +95,21 @@ fn possible_targets(scenario: &Scenario, fault: &Fault, whole: &FullPlan) -> Vec
 
 /// Creates the acts of a fault for the drawn targets.
 fn make(fault: &Fault, targets: &[&[NodeNo]], rng: &mut Rng) -> Vec<FaultAct> {
-    if targets.is_empty() {
-        return Vec::new();
+    let nodes = targets.concat();
+    if matches!(fault.trouble, FaultKind::Partition | FaultKind::Hold | FaultKind::Line(_)) {
+        return act_on(fault, &nodes, rng).into_iter().collect();
     }
-    let all = || -> Vec<NodeNo> { targets.concat() };
-    match &fault.trouble {
-        FaultKind::Partition => return vec![FaultAct::Partition { side: all(), lasts: fault.lasts.draw(rng) }],
-        FaultKind::Hold => return vec![FaultAct::Hold { side: all(), lasts: fault.lasts.draw(rng) }],
-        FaultKind::Line(line) => {
-            return vec![FaultAct::Line { nodes: all(), line: *line, lasts: fault.lasts.draw(rng) }];
-        }
-        FaultKind::Crash
-        | FaultKind::Bounce
-        | FaultKind::Churn
-        | FaultKind::Sleep
-        | FaultKind::Return
-        | FaultKind::Skew(_)
-        | FaultKind::FullDisk
-        | FaultKind::SlowDisk(_)
-        | FaultKind::LostDisk
-        | FaultKind::Lie(_)
-        | FaultKind::Upgrade
-        | FaultKind::Reprice(_)
-        | FaultKind::Withdraw
-        | FaultKind::Remove
-        | FaultKind::Deal
-        | FaultKind::Propose
-        | FaultKind::Publish
-        | FaultKind::HttpOutage => {}
-    }
-    targets.iter().flat_map(|nodes| nodes.iter()).filter_map(|node| act_on_node(fault, *node, rng)).collect()
+    nodes.into_iter().filter_map(|node| act_on(fault, &[node], rng)).collect()
 }
 
-/// Creates the act for one node, if the fault concerns nodes one by one.
-fn act_on_node(fault: &Fault, node: NodeNo, rng: &mut Rng) -> Option<FaultAct> {
+/// Creates one act, unless there are no nodes. Only faults of the network take more than one.
+fn act_on(fault: &Fault, nodes: &[NodeNo], rng: &mut Rng) -> Option<FaultAct> {
+    let node = *nodes.first()?;
     let lasts = fault.lasts.draw(rng);
     Some(match &fault.trouble {
-        FaultKind::Partition | FaultKind::Hold | FaultKind::Line(_) => return None,
+        FaultKind::Partition => FaultAct::Partition { side: nodes.to_vec(), lasts },
+        FaultKind::Hold => FaultAct::Hold { side: nodes.to_vec(), lasts },
+        FaultKind::Line(line) => FaultAct::Line { nodes: nodes.to_vec(), line: *line, lasts },
         FaultKind::Crash => FaultAct::Crash { node, back_after: lasts },
         FaultKind::Bounce => FaultAct::Bounce { node },
         FaultKind::Churn => FaultAct::Leave { node, back_after: lasts },

@@ -182,9 +182,7 @@ fn substitutes(planned: &PlannedAct, scenario: &Scenario, whole: &FullPlan, kept
     // Any of them will do, but it must be the same one each time.
     let drawn = nodes.first().and_then(|node| usize::try_from(*node).ok()).unwrap_or(0) % similar.len().max(1);
     let Some((domain, number)) = similar.get(drawn) else { return Vec::new() };
-    let cuts =
-        matches!(planned.act, FaultAct::Partition { .. } | FaultAct::Hold { .. }) && fault.who.takes_whole_domains();
-    if !cuts {
+    if !fault.cuts_whole_domains() {
         return vec![*number];
     }
     let of_domain = whole.nodes.iter().enumerate().filter(|(_, node)| node.domain == *domain);

@@ -60,27 +60,14 @@ pub(super) fn figures(outcome: &Outcome) -> Result<Vec<Figure>, PlotError> {
 fn to_running(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let title = "Time to running";
     let note = "from submission until all replicas run, by time of submission".to_owned();
-    percentiles(
-        measures,
-        title,
-        note,
-        &measures.to_running,
-        [50, 95, 99],
-        Axis { label: text::seconds, most: None, by_factors: true },
-    )
+    let axis = Axis { label: text::seconds, most: None, by_factors: true };
+    percentiles(measures, title, note, &measures.to_running, [50, 95, 99], axis)
 }
 
 fn price(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let title = "Price paid";
     let note = "per core and hour, by time of the contract".to_owned();
-    percentiles(
-        measures,
-        title,
-        note,
-        &measures.prices,
-        [10, 50, 90],
-        Axis { label: text::euros, most: None, by_factors: false },
-    )
+    percentiles(measures, title, note, &measures.prices, [10, 50, 90], Axis::linear(text::euros))
 }
 
 /// Draws three percentiles of values over time.
@@ -131,7 +118,7 @@ fn intents(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     if lines.is_empty() {
         return Ok(None);
     }
-    let svg = over_time(measures, title, Axis { label: text::number, most: None, by_factors: false }, lines)?;
+    let svg = over_time(measures, title, Axis::linear(text::number), lines)?;
     Ok(Some(Figure { title, note: "submitted per minute, by outcome".to_owned(), legend, svg }))
 }
 
@@ -150,18 +137,18 @@ fn per_minute(measures: &Measures, counts: &[f64]) -> Vec<(f64, f64)> {
 fn utilisation(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let axis = Axis { label: text::percent, most: Some(1.0), by_factors: false };
     let note = "allocated share of the offered processors".to_owned();
-    one_curve(measures, "Utilisation", note, "utilisation", 1.0, axis, Colour::Blue)
+    one_curve(measures, "Utilisation", note, "utilisation", axis, Colour::Blue)
 }
 
 fn contracts(measures: &Measures) -> Result<Option<Figure>, PlotError> {
-    let axis = Axis { label: text::number, most: None, by_factors: false };
-    one_curve(measures, "Contracts", "in use at the same time".to_owned(), "contracts", 1.0, axis, Colour::Blue)
+    let axis = Axis::linear(text::number);
+    one_curve(measures, "Contracts", "in use at the same time".to_owned(), "contracts", axis, Colour::Blue)
 }
 
 fn interrupted(measures: &Measures) -> Result<Option<Figure>, PlotError> {
-    let axis = Axis { label: text::number, most: None, by_factors: false };
+    let axis = Axis::linear(text::number);
     let note = "intents that have run, and wait to run again".to_owned();
-    one_curve(measures, "Outages", note, "interrupted", 1.0, axis, Colour::Red)
+    one_curve(measures, "Outages", note, "interrupted", axis, Colour::Red)
 }
 
 fn one_curve(
@@ -169,26 +156,25 @@ fn one_curve(
     title: &'static str,
     note: String,
     name: &str,
-    factor: f64,
     axis: Axis,
     colour: Colour,
 ) -> Result<Option<Figure>, PlotError> {
-    let values: Vec<f64> = series(measures, name).iter().map(|value| value * factor).collect();
+    let values = series(measures, name);
     if values.iter().all(|value| *value <= 0.0) {
         return Ok(None);
     }
-    let svg = over_time(measures, title, axis, vec![curve(measures, colour, &values, true)])?;
+    let svg = over_time(measures, title, axis, vec![curve(measures, colour, values, true)])?;
     Ok(Some(Figure { title, note, legend: Vec::new(), svg }))
 }
 
 fn traffic(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let title = "Messages";
-    let (all, lists) = (per_second(measures, "messages", 1.0), per_second(measures, "lists", 1.0));
+    let (all, lists) = (per_second(measures, "messages"), per_second(measures, "lists"));
     if all.iter().all(|value| *value <= 0.0) {
         return Ok(None);
     }
     let lines = vec![curve(measures, Colour::Blue, &all, false), curve(measures, Colour::Orange, &lists, false)];
-    let svg = over_time(measures, title, Axis { label: text::number, most: None, by_factors: false }, lines)?;
+    let svg = over_time(measures, title, Axis::linear(text::number), lines)?;
     let legend = vec![(Colour::Blue, "all".to_owned()), (Colour::Orange, "LIST_FLAVOURS".to_owned())];
     Ok(Some(Figure { title, note: "per second, between all nodes".to_owned(), legend, svg }))
 }
@@ -217,10 +203,10 @@ fn series<'a>(measures: &'a Measures, name: &str) -> &'a [f64] {
     measures.series.get(name).map_or(&[], Vec::as_slice)
 }
 
-/// Returns the counts of a series per this many seconds.
-fn per_second(measures: &Measures, name: &str, seconds: f64) -> Vec<f64> {
+/// Returns the counts of a series per second.
+fn per_second(measures: &Measures, name: &str) -> Vec<f64> {
     let bucket = to_f64(measures.bucket.0.max(1)) / 1000.0;
-    series(measures, name).iter().map(|value| value / bucket * seconds).collect()
+    series(measures, name).iter().map(|value| value / bucket).collect()
 }
 
 /// Creates a curve with one value for each bucket, at the bucket's middle.

@@ -77,11 +77,13 @@ impl Page<'_> {
             return;
         }
         html.push_str("<h2>Violations</h2>\n");
-        let rows = violations.iter().take(VIOLATIONS).map(|it| {
-            let what = format!("{} — {}", text::escape(&it.what), text::escape(&it.detail));
-            vec![text::millis(to_f64(it.at_ms)), text::escape(&it.node), what]
-        });
-        table(&[("At", Side::Number), ("Node", Side::Text), ("What", Side::Long)], rows, html);
+        Table::new(violations.iter().take(VIOLATIONS))
+            .number("At", |it| text::millis(to_f64(it.at_ms)))
+            .text("Node", |it| text::escape(&it.node))
+            .column("What", " class=\"what\"", |it| {
+                format!("{} — {}", text::escape(&it.what), text::escape(&it.detail))
+            })
+            .write(html);
         if violations.len() > VIOLATIONS {
             html.push_str(&format!("<p>And {} more.</p>\n", text::whole((violations.len() - VIOLATIONS) as u64)));
         }
@@ -91,29 +93,16 @@ impl Page<'_> {
         let Some(costs) = &self.shown.measures.misbehaviour else { return };
         html.push_str(&format!("<h2>Misbehaviour</h2>\n<p>{}.</p>\n", text::escape(&costs.to_string())));
         let count = |count: usize| text::whole(count as u64);
-        let rows = costs.nodes.iter().map(|it| {
-            vec![
-                text::escape(&it.node),
-                it.kinds.join(", "),
-                it.rating.map_or_else(|| "—".to_owned(), text::three),
-                count(it.tried_last_by),
-                count(it.offers),
-                count(it.unused),
-                text::percent(it.unused_share),
-                count(it.rows),
-            ]
-        });
-        let columns = [
-            ("Node", Side::Text),
-            ("Misbehaviour", Side::Text),
-            ("Lowest rating", Side::Number),
-            ("Tried last by", Side::Number),
-            ("Offers kept", Side::Number),
-            ("Unused orders", Side::Number),
-            ("Their capacity", Side::Number),
-            ("Rows", Side::Number),
-        ];
-        table(&columns, rows, html);
+        Table::new(&costs.nodes)
+            .text("Node", |it| text::escape(&it.node))
+            .text("Misbehaviour", |it| it.kinds.join(", "))
+            .number("Lowest rating", |it| it.rating.map_or_else(|| "—".to_owned(), text::three))
+            .number("Tried last by", |it| count(it.tried_last_by))
+            .number("Offers kept", |it| count(it.offers))
+            .number("Unused orders", |it| count(it.unused))
+            .number("Their capacity", |it| text::percent(it.unused_share))
+            .number("Rows", |it| count(it.rows))
+            .write(html);
     }
 
     fn plots(&self, html: &mut String) {
@@ -141,7 +130,7 @@ impl Page<'_> {
         let row = |name: &str, of: fn(&Figures) -> f64, show: fn(f64) -> String| {
             let (with, without) = (of(&one), of(&other));
             let change = if without > 0.0 { signed(with / without - 1.0) } else { "—".to_owned() };
-            vec![name.to_owned(), show(with), show(without), change]
+            (name.to_owned(), show(with), show(without), change)
         };
         let ran = |outcome: &Outcome| ratio(outcome.intents.running, outcome.intents.total);
         let rows = [
@@ -149,16 +138,14 @@ impl Page<'_> {
             row("Messages per intent", |it| it.messages_per_intent, text::number),
             row("Bytes per intent", |it| it.bytes_per_intent, text::bytes),
             row("Time to running, median", |it| it.to_running.p50.map_or(0.0, |it| to_f64(it.0)), text::millis),
-            vec![
-                "Intents that ran".to_owned(),
-                text::percent(ran(self.shown)),
-                text::percent(ran(without)),
-                String::new(),
-            ],
+            ("Intents that ran".to_owned(), text::percent(ran(self.shown)), text::percent(ran(without)), String::new()),
         ];
-        let columns =
-            [("", Side::Text), ("With", Side::Number), ("Without", Side::Number), ("Difference", Side::Number)];
-        table(&columns, rows.into_iter(), html);
+        Table::new(rows)
+            .text("", |(name, ..)| name.clone())
+            .number("With", |(_, with, ..)| with.clone())
+            .number("Without", |(.., without, _)| without.clone())
+            .number("Difference", |(.., change)| change.clone())
+            .write(html);
     }
 
     fn runs(&self, html: &mut String) {
@@ -171,39 +158,22 @@ impl Page<'_> {
             text::whole(held),
             text::whole(self.runs.len() as u64)
         ));
-        let row = |run: &Outcome| {
-            let figures = run.figures();
-            let time = |time: Option<kernel::Span>| time.map_or_else(|| "—".to_owned(), text::span);
-            let held = match run.violations.first() {
-                None => "<span class=\"good\">passed</span>".to_owned(),
-                Some(first) => format!("<span class=\"bad\">{}</span>", text::escape(&first.what)),
-            };
-            vec![
-                run.seed.to_string(),
-                held,
-                text::whole(run.intents.total),
-                text::whole(run.intents.running),
-                text::whole(run.intents.refused),
-                text::whole(run.intents.failed),
-                time(figures.to_running.p50),
-                time(figures.to_running.p99),
-                text::number(figures.messages_per_intent),
-                text::millis(run.wall_s * 1000.0),
-            ]
+        let verdict = |run: &Outcome| match run.violations.first() {
+            None => "<span class=\"good\">passed</span>".to_owned(),
+            Some(first) => format!("<span class=\"bad\">{}</span>", text::escape(&first.what)),
         };
-        let columns = [
-            ("Seed", Side::Number),
-            ("Invariants", Side::Text),
-            ("Intents", Side::Number),
-            ("Ran", Side::Number),
-            ("Refused", Side::Number),
-            ("Failed", Side::Number),
-            ("p50", Side::Number),
-            ("p99", Side::Number),
-            ("Messages per intent", Side::Number),
-            ("Wall time", Side::Number),
-        ];
-        table(&columns, self.runs.iter().map(row), html);
+        Table::new(self.runs.iter().map(|run| (run, run.figures())))
+            .number("Seed", |(run, _)| run.seed.to_string())
+            .text("Invariants", |(run, _)| verdict(run))
+            .number("Intents", |(run, _)| text::whole(run.intents.total))
+            .number("Ran", |(run, _)| text::whole(run.intents.running))
+            .number("Refused", |(run, _)| text::whole(run.intents.refused))
+            .number("Failed", |(run, _)| text::whole(run.intents.failed))
+            .number("p50", |(_, figures)| text::span(figures.to_running.p50))
+            .number("p99", |(_, figures)| text::span(figures.to_running.p99))
+            .number("Messages per intent", |(_, figures)| text::number(figures.messages_per_intent))
+            .number("Wall time", |(run, _)| text::millis(run.wall_s * 1000.0))
+            .write(html);
     }
 
     fn messages(&self, html: &mut String) {
@@ -213,47 +183,26 @@ impl Page<'_> {
         }
         html.push_str("<details>\n<summary>Messages by kind</summary>\n");
         let total = self.shown.intents.total.max(1);
-        let rows = measures.messages.iter().map(|(name, (count, bytes))| {
-            vec![
-                text::escape(name),
-                text::whole(*count),
-                text::number(ratio(*count, total)),
-                text::bytes(to_f64(*bytes)),
-                text::bytes(ratio(*bytes, (*count).max(1))),
-            ]
-        });
-        let columns = [
-            ("Message", Side::Text),
-            ("Sent", Side::Number),
-            ("Per intent", Side::Number),
-            ("Bytes", Side::Number),
-            ("Each", Side::Number),
-        ];
-        table(&columns, rows, html);
+        Table::new(&measures.messages)
+            .text("Message", |(name, _)| text::escape(name))
+            .number("Sent", |(_, (count, _))| text::whole(*count))
+            .number("Per intent", |(_, (count, _))| text::number(ratio(*count, total)))
+            .number("Bytes", |(_, (_, bytes))| text::bytes(to_f64(*bytes)))
+            .number("Each", |(_, (count, bytes))| text::bytes(ratio(*bytes, (*count).max(1))))
+            .write(html);
         html.push_str("</details>\n");
     }
 
     fn domains(&self, html: &mut String) {
         html.push_str("<details>\n<summary>Domains</summary>\n");
-        let rows = self.shown.measures.domains.iter().map(|it| {
-            vec![
-                text::escape(&it.name),
-                text::whole(it.nodes.into()),
-                text::whole(it.intents),
-                text::whole(it.ran),
-                text::three(it.sold / 3600.0),
-                text::three(it.bought / 3600.0),
-            ]
-        });
-        let columns = [
-            ("Domain", Side::Text),
-            ("Nodes", Side::Number),
-            ("Intents", Side::Number),
-            ("Ran", Side::Number),
-            ("Core-hours sold", Side::Number),
-            ("Core-hours bought", Side::Number),
-        ];
-        table(&columns, rows, html);
+        Table::new(&self.shown.measures.domains)
+            .text("Domain", |it| text::escape(&it.name))
+            .number("Nodes", |it| text::whole(it.nodes.into()))
+            .number("Intents", |it| text::whole(it.intents))
+            .number("Ran", |it| text::whole(it.ran))
+            .number("Core-hours sold", |it| text::three(it.sold / 3600.0))
+            .number("Core-hours bought", |it| text::three(it.bought / 3600.0))
+            .write(html);
         html.push_str("</details>\n");
     }
 }
@@ -261,7 +210,6 @@ impl Page<'_> {
 /// Returns the figures at the top of a page.
 fn figures(outcome: &Outcome) -> Vec<(&'static str, String)> {
     let figures = outcome.figures();
-    let time = |time: Option<kernel::Span>| time.map_or_else(|| "—".to_owned(), text::span);
     let intents = &outcome.intents;
     let of_all = |count: u64| {
         let share = text::percent(ratio(count, intents.total));
@@ -278,9 +226,9 @@ fn figures(outcome: &Outcome) -> Vec<(&'static str, String)> {
         ("Ran", of_all(intents.running)),
         ("Refused", of_all(intents.refused)),
         ("Failed", of_all(intents.failed)),
-        ("Time to running, p50", time(figures.to_running.p50)),
-        ("p95", time(figures.to_running.p95)),
-        ("p99", time(figures.to_running.p99)),
+        ("Time to running, p50", text::span(figures.to_running.p50)),
+        ("p95", text::span(figures.to_running.p95)),
+        ("p99", text::span(figures.to_running.p99)),
         ("Messages per intent", text::number(figures.messages_per_intent)),
         ("Bytes per intent", text::bytes(figures.bytes_per_intent)),
         ("LIST_FLAVOURS per intent", text::number(figures.lists_per_intent)),
@@ -299,34 +247,40 @@ fn figures(outcome: &Outcome) -> Vec<(&'static str, String)> {
     all
 }
 
-/// The layout of a column.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Side {
-    Text,
-    Long,
-    Number,
+/// A table with one row for each item, built column by column. The cells must be valid HTML.
+struct Table<T> {
+    head: String,
+    rows: Vec<(T, String)>,
 }
 
-/// Writes a table; the cells must be valid HTML.
-fn table(columns: &[(&str, Side)], rows: impl Iterator<Item = Vec<String>>, html: &mut String) {
-    let class = |side: Side| match side {
-        Side::Text => "",
-        Side::Long => " class=\"what\"",
-        Side::Number => " class=\"n\"",
-    };
-    html.push_str("<div class=\"wide\"><table>\n<thead><tr>");
-    for (name, side) in columns {
-        let _ = write!(html, "<th{}>{name}</th>", class(*side));
+impl<T> Table<T> {
+    fn new(items: impl IntoIterator<Item = T>) -> Self {
+        Self { head: String::new(), rows: items.into_iter().map(|item| (item, String::new())).collect() }
     }
-    html.push_str("</tr></thead>\n<tbody>\n");
-    for row in rows {
-        html.push_str("<tr>");
-        for (cell, (_, side)) in row.iter().zip(columns) {
-            let _ = write!(html, "<td{}>{cell}</td>", class(*side));
+
+    fn text(self, name: &str, cell: impl Fn(&T) -> String) -> Self {
+        self.column(name, "", cell)
+    }
+
+    fn number(self, name: &str, cell: impl Fn(&T) -> String) -> Self {
+        self.column(name, " class=\"n\"", cell)
+    }
+
+    fn column(mut self, name: &str, attributes: &str, cell: impl Fn(&T) -> String) -> Self {
+        let _ = write!(self.head, "<th{attributes}>{name}</th>");
+        for (item, row) in &mut self.rows {
+            let _ = write!(row, "<td{attributes}>{}</td>", cell(item));
         }
-        html.push_str("</tr>\n");
+        self
     }
-    html.push_str("</tbody>\n</table></div>\n");
+
+    fn write(self, html: &mut String) {
+        let _ = writeln!(html, "<div class=\"wide\"><table>\n<thead><tr>{}</tr></thead>\n<tbody>", self.head);
+        for (_, row) in self.rows {
+            let _ = writeln!(html, "<tr>{row}</tr>");
+        }
+        html.push_str("</tbody>\n</table></div>\n");
+    }
 }
 
 /// Returns a change in per cent, with its sign.

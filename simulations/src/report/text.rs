@@ -101,9 +101,9 @@ pub(super) fn seconds(value: f64) -> String {
     if value < 999.5 { millis(value) } else { format!("{} s", three(value / 1000.0)) }
 }
 
-/// Formats a time in a suitable unit.
-pub(super) fn span(span: Span) -> String {
-    millis(crate::measure::to_f64(span.0))
+/// Formats a duration, or a dash if there is none.
+pub(super) fn span(span: Option<Span>) -> String {
+    span.map_or_else(|| "—".to_owned(), |span| millis(crate::measure::to_f64(span.0)))
 }
 
 /// Formats millionths of a euro as euros.

@@ -67,6 +67,10 @@ fn share(path: &str, what: f64) -> Checked {
     ensure((0.0..=1.0).contains(&what), path, || format!("{what} is not a share from 0 to 1"))
 }
 
+fn percentage(percent: u64, most: u64) -> Checked {
+    ensure((1..=most).contains(&percent), "percent", || format!("{percent} is not in the range 1 to {most}"))
+}
+
 impl Scenario {
     /// Checks that the scenario is valid.
     ///
@@ -202,29 +206,15 @@ impl Scenario {
             format!("{} exceeds {}, the number of nodes", fault.count, self.nodes())
         })?;
         let (target_count, largest) = self.count_targets(&fault.who)?;
-        let (whole, cuts) = match &fault.trouble {
-            FaultKind::Partition | FaultKind::Hold => (fault.who.takes_whole_domains(), true),
-            FaultKind::Line(line) => {
-                line.check()?;
-                (false, false)
-            }
-            FaultKind::Skew(by) => {
-                within("by", by, Span::ZERO, MAX_LENGTH)?;
-                (false, false)
-            }
-            FaultKind::SlowDisk(sync) => {
-                within("sync", sync, Span::ZERO, MAX_LENGTH)?;
-                (false, false)
-            }
-            FaultKind::Lie(percent) => {
-                ensure((1..=100).contains(percent), "percent", || format!("{percent} is not in the range 1 to 100"))?;
-                (false, false)
-            }
-            FaultKind::Reprice(percent) => {
-                ensure((1..=99).contains(percent), "percent", || format!("{percent} is not in the range 1 to 99"))?;
-                (false, false)
-            }
-            FaultKind::Crash
+        match &fault.trouble {
+            FaultKind::Line(line) => line.check()?,
+            FaultKind::Skew(by) => within("by", by, Span::ZERO, MAX_LENGTH)?,
+            FaultKind::SlowDisk(sync) => within("sync", sync, Span::ZERO, MAX_LENGTH)?,
+            FaultKind::Lie(percent) => percentage(*percent, 100)?,
+            FaultKind::Reprice(percent) => percentage(*percent, 99)?,
+            FaultKind::Partition
+            | FaultKind::Hold
+            | FaultKind::Crash
             | FaultKind::Bounce
             | FaultKind::Churn
             | FaultKind::Sleep
@@ -232,21 +222,20 @@ impl Scenario {
             | FaultKind::FullDisk
             | FaultKind::LostDisk
             | FaultKind::Upgrade
-            | FaultKind::Withdraw => (false, false),
+            | FaultKind::Withdraw => {}
             FaultKind::Deal | FaultKind::Propose | FaultKind::Publish | FaultKind::HttpOutage => {
                 ensure(self.has_operator(&fault.who), "who", || {
                     "none of these domains has a supernode as its first node, which this fault needs".to_owned()
                 })?;
-                (false, false)
             }
             FaultKind::Remove => {
                 ensure(self.removes(&fault.who), "who", || {
                     "only issuers match, and an issuer cannot remove itself".to_owned()
                 })?;
-                (false, false)
             }
-        };
-        ensure(!cuts || !whole || self.domain_count() > 1, "who", || {
+        }
+        let whole = fault.cuts_whole_domains();
+        ensure(!whole || self.domain_count() > 1, "who", || {
             "the only domain cannot be cut off from others; use 'nodes', 'supernodes' or a single node".to_owned()
         })?;
         let times = match &fault.when {
@@ -378,10 +367,7 @@ impl Pattern {
                 ensure(*times >= 0.0 && times.is_finite(), "burst.times", || format!("{times} is not a valid factor"))
             }
             Self::Hotspot { share: of } => share("hotspot.share", *of),
-            Self::Diurnal { day } => {
-                at_least("diurnal.day", *day, Span::millis(1))?;
-                at_most("diurnal.day", *day, MAX_LENGTH)
-            }
+            Self::Diurnal { day } => within("diurnal.day", &Range::just(*day), Span::millis(1), MAX_LENGTH),
         }
     }
 }

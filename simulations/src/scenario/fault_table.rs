@@ -7,6 +7,8 @@ use super::{Fault, FaultKind, FaultTarget, LinkSpec, Range, Schedule, invalid::I
 
 /// The duration of a fault without an end: a year exceeds the length of any run.
 const FOR_GOOD: Span = Span::secs(365 * 86_400);
+/// The keys for the properties of a link.
+const LINK_KEYS: [&str; 5] = ["latency", "lost", "twice", "late", "bandwidth"];
 
 /// A `[[faults]]` table.
 #[derive(Debug, Deserialize)]
@@ -74,14 +76,6 @@ enum Kind {
     HttpOutage,
 }
 
-/// Whether a kind of fault needs, allows or refuses a key.
-#[derive(PartialEq, Eq)]
-enum KeyUse {
-    Needed,
-    Allowed,
-    Refused,
-}
-
 impl Kind {
     const fn name(self) -> &'static str {
         match self {
@@ -113,77 +107,38 @@ impl Kind {
         }
     }
 
-    /// Returns the key of the link's property that this kind of fault changes.
-    const fn of_line(self) -> Option<&'static str> {
+    /// Returns the keys that this kind of fault can't do without.
+    const fn required_keys(self) -> &'static [&'static str] {
         match self {
-            Self::Slow => Some("latency"),
-            Self::Lossy => Some("lost"),
-            Self::Duplicate => Some("twice"),
-            Self::Reorder => Some("late"),
-            Self::Narrow => Some("bandwidth"),
+            Self::Bounce | Self::Churn | Self::Return | Self::Upgrade | Self::Remove | Self::Deal | Self::Publish => {
+                &[]
+            }
             Self::Partition
             | Self::Hold
             | Self::Crash
-            | Self::Bounce
-            | Self::Churn
             | Self::Sleep
-            | Self::Return
-            | Self::SkewedClock
             | Self::FullDisk
-            | Self::SlowDisk
             | Self::LostDisk
-            | Self::Liar
-            | Self::Upgrade
-            | Self::Reprice
             | Self::Withdraw
-            | Self::Remove
-            | Self::Deal
             | Self::Propose
-            | Self::Publish
-            | Self::HttpOutage => None,
+            | Self::HttpOutage => &["lasts"],
+            Self::Slow => &["lasts", "latency"],
+            Self::Lossy => &["lasts", "lost"],
+            Self::Duplicate => &["lasts", "twice"],
+            Self::Reorder => &["lasts", "late"],
+            Self::Narrow => &["lasts", "bandwidth"],
+            Self::SkewedClock => &["lasts", "by"],
+            Self::SlowDisk => &["lasts", "sync"],
+            Self::Liar => &["lasts", "percent"],
+            Self::Reprice => &["percent"],
         }
     }
 
-    fn key_use(self, key: &str) -> KeyUse {
-        let needed = |is: bool| if is { KeyUse::Needed } else { KeyUse::Refused };
-        match key {
-            "lasts" => match self {
-                Self::Bounce
-                | Self::Return
-                | Self::Upgrade
-                | Self::Reprice
-                | Self::Remove
-                | Self::Deal
-                | Self::Publish => KeyUse::Refused,
-                Self::Churn => KeyUse::Allowed,
-                Self::Partition
-                | Self::Hold
-                | Self::Crash
-                | Self::Sleep
-                | Self::Slow
-                | Self::Lossy
-                | Self::Duplicate
-                | Self::Reorder
-                | Self::Narrow
-                | Self::SkewedClock
-                | Self::FullDisk
-                | Self::SlowDisk
-                | Self::LostDisk
-                | Self::Liar
-                | Self::Withdraw
-                | Self::Propose
-                | Self::HttpOutage => KeyUse::Needed,
-            },
-            "by" => needed(self == Self::SkewedClock),
-            "sync" => needed(self == Self::SlowDisk),
-            "percent" => needed(matches!(self, Self::Liar | Self::Reprice)),
-            // A fault of a link may also change the link's other properties.
-            line => match self.of_line() {
-                Some(own) if own == line => KeyUse::Needed,
-                Some(_) => KeyUse::Allowed,
-                None => KeyUse::Refused,
-            },
-        }
+    fn supports(self, key: &str) -> bool {
+        let required = self.required_keys();
+        // A fault of a link may also change the link's other properties.
+        let changes_link = required.iter().any(|key| LINK_KEYS.contains(key));
+        required.contains(&key) || changes_link && LINK_KEYS.contains(&key) || self == Self::Churn && key == "lasts"
     }
 }
 
@@ -263,14 +218,11 @@ impl FaultTable {
         ];
         let kind = self.kind.name();
         for (key, is_there) in keys {
-            match self.kind.key_use(key) {
-                KeyUse::Needed if !is_there => {
-                    return Err(Invalid::new("kind", format!("'{kind}' requires '{key}', which is missing")));
-                }
-                KeyUse::Refused if is_there => {
-                    return Err(Invalid::new(key, format!("'{kind}' does not support '{key}'")));
-                }
-                KeyUse::Needed | KeyUse::Allowed | KeyUse::Refused => {}
+            if !is_there && self.kind.required_keys().contains(&key) {
+                return Err(Invalid::new("kind", format!("'{kind}' requires '{key}', which is missing")));
+            }
+            if is_there && !self.kind.supports(key) {
+                return Err(Invalid::new(key, format!("'{kind}' does not support '{key}'")));
             }
         }
         Ok(())

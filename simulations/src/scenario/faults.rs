@@ -19,6 +19,13 @@ pub struct Fault {
     pub trouble: FaultKind,
 }
 
+impl Fault {
+    /// Returns whether it cuts off whole domains instead of striking single nodes.
+    pub(crate) const fn cuts_whole_domains(&self) -> bool {
+        matches!(self.trouble, FaultKind::Partition | FaultKind::Hold) && self.who.takes_whole_domains()
+    }
+}
+
 /// The time of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Schedule {

@@ -59,9 +59,7 @@ impl DomainSpec {
             Role::Node => self.nodes,
         }
     }
-}
 
-impl DomainSpec {
     /// Returns whether it lends its machines, including that of its issuer.
     pub(crate) const fn lends(&self) -> bool {
         !self.exposes && self.price.most == 0

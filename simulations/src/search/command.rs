@@ -6,12 +6,7 @@ use crate::plan::Trim;
 /// Returns the command that repeats a run; `scenario` is its name or path, as the user types it.
 pub fn command(scenario: &str, seed: u64, trim: &Trim) -> String {
     let mut command = format!("tombolo sim {} --seed {seed}", quoted(scenario));
-    let mut add = |flag: &str, value: String| {
-        command.push_str(" --");
-        command.push_str(flag);
-        command.push(' ');
-        command.push_str(&value);
-    };
+    let mut add = |flag: &str, value: String| command.push_str(&format!(" --{flag} {value}"));
     if let Some(nodes) = trim.nodes {
         add("nodes", nodes.to_string());
     }

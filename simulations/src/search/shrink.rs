@@ -164,9 +164,8 @@ where
             .into_iter()
             .enumerate()
             .filter(|(_, trim)| !self.passed.contains(trim))
-            .filter_map(|(index, trim)| Some((index, (self.shape)(&trim)?, trim)))
-            .filter(|(_, shape, _)| is_smaller(&shape.size(), &size))
-            .map(|(index, shape, trim)| (index, trim, shape))
+            .filter_map(|(index, trim)| (self.shape)(&trim).map(|shape| (index, trim, shape)))
+            .filter(|(_, _, shape)| is_smaller(&shape.size(), &size))
             .collect();
         for batch in smaller.chunks(self.budget.threads.max(1)) {
             let remaining_runs = self.budget.runs.saturating_sub(self.runs);

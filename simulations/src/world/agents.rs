@@ -120,7 +120,7 @@ impl World {
     }
 
     pub(super) fn synced(&mut self, node: NodeNo, run: u32) {
-        if self.node(node).agent.is_none() || self.node(node).starts != run {
+        if !self.is_in_run(node, run) {
             return;
         }
         if self.node(node).sleep.is_some() {

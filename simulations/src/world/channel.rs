@@ -18,7 +18,7 @@ use rear_proto::{
 
 use super::{
     ScheduledEvent, World,
-    message::{Body, ChannelPath, ChannelRequest, Message, MessageKind, RelayHop, Waiter},
+    message::{Body, ChannelPath, ChannelRequest, Message, MessageKind, RelayHop, ReturnPath, Waiter},
 };
 use crate::plan::NodeNo;
 
@@ -37,28 +37,27 @@ impl World {
     pub(super) fn forward_request(
         &mut self,
         at: NodeNo,
-        from: NodeNo,
         contract: ContractId,
-        waiter: Waiter,
         request: ChannelRequest,
-        mut path: ChannelPath,
+        back: ReturnPath,
     ) {
-        let peer = self.node(from).id;
+        let peer = self.id(back.from);
         if let Some(route) = self.node(at).running.routes.get(&contract).filter(|route| route.peer.node == peer) {
             let keys = (route.remote_key, self.node(at).identity.signer.public(&route.secret));
-            if path.keys.is_some_and(|known_keys| known_keys != keys) {
+            if back.path.keys.is_some_and(|known_keys| known_keys != keys) {
                 self.controls.wrong_keys += 1;
                 let refusal = Refusal::new(Code::Closed, "cannot open the channel: its ends have different keys");
-                return self.respond_in_channel(at, from, waiter, path, FabricResponse::Refused(refusal));
+                return self.respond_in_channel(at, back, FabricResponse::Refused(refusal));
             }
-            self.report_traffic(&path);
-            return self.deliver_in_channel(at, from, contract, waiter, request, path);
+            self.report_traffic(&back.path);
+            return self.deliver_in_channel(at, contract, request, back);
         }
         let junction = self.node(at).running.junctions.get(&contract);
         let Some((next, name, front)) = junction.and_then(|junction| next_hop(junction, contract, &peer)) else {
             let refusal = Refusal::new(Code::Closed, "the remote party does not know this contract");
-            return self.respond_in_channel(at, from, waiter, path, FabricResponse::Refused(refusal));
+            return self.respond_in_channel(at, back, FabricResponse::Refused(refusal));
         };
+        let ReturnPath { waiter, mut path, from } = back;
         if path.relays.iter().any(|hop| hop.relay == at && hop.front == front) {
             return self.record_violation("channel", at, format!("the channel of contract {contract} has a loop"));
         }
@@ -90,15 +89,13 @@ impl World {
         if let Some(hop) = path.relays.pop() {
             // The relay's streams end with its router.
             let node = self.node(at);
-            let is_valid = node.starts == hop.run && node.running.junctions.contains_key(&hop.front);
-            let link = node.running.peers.get(&hop.from).map(|link| link.conn);
-            if let Some(conn) = link.filter(|_| is_valid) {
-                let kind = MessageKind::ChannelResponse(body, path);
-                self.post_in_channel(Span::ZERO, Message { from: at, to: hop.from, conn, waiter, kind });
+            if node.starts == hop.run && node.running.junctions.contains_key(&hop.front) {
+                self.send_channel_response(at, ReturnPath { waiter, path, from: hop.from }, body);
             }
             return;
         }
-        if !self.is_waiting(waiter) || self.node_mut(at).running.sent_channel_requests.remove(&waiter.request).is_none()
+        if !self.is_in_run(waiter.node, waiter.start)
+            || self.node_mut(at).running.sent_channel_requests.remove(&waiter.request).is_none()
         {
             return;
         }

@@ -13,7 +13,7 @@ use rear_proto::{
 
 use super::{
     ScheduledEvent, World,
-    message::{ChannelPath, ChannelRequest, Waiter},
+    message::{ChannelPath, ChannelRequest, ReturnPath, Waiter},
     observe::WorldEvent,
     retries::PendingStep,
     users::components,
@@ -107,7 +107,7 @@ impl World {
             node,
             back_after: back_after.unwrap_or(UNTIL_ENDED),
         }));
-        self.crash_with_notice(node, is_noticed, back_after);
+        self.crash(node, Some(is_noticed), back_after);
     }
 
     /// Restarts a node that was gone for good.
@@ -233,14 +233,8 @@ impl World {
         }
         let lets_in = self.accepts(to, from, &contract);
         let (body, _) = self.body(message);
-        self.forward_request(
-            to,
-            from,
-            contract,
-            no_waiter(from),
-            ChannelRequest::Request(body),
-            ChannelPath::default(),
-        );
+        let back = ReturnPath { waiter: no_waiter(from), path: ChannelPath::default(), from };
+        self.forward_request(to, contract, ChannelRequest::Request(body), back);
         lets_in
     }
 

@@ -12,7 +12,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     ScheduledEvent, World,
-    message::{Body, ChannelPath, ChannelRequest, Message, MessageKind, Waiter},
+    message::{Body, ChannelRequest, Message, MessageKind, ReturnPath, Waiter},
     observe::WorldEvent,
     trace::Mark,
 };
@@ -159,7 +159,9 @@ impl World {
         match message.kind {
             MessageKind::Request(body) => self.deliver_request(from, to, conn, waiter, body),
             MessageKind::Reply(body) => {
-                if !self.is_waiting(waiter) || self.node_mut(to).take_request(waiter.request).is_none() {
+                if !self.is_in_run(waiter.node, waiter.start)
+                    || self.node_mut(to).take_request(waiter.request).is_none()
+                {
                     return;
                 }
                 let Some(response) = self.decode(from, to, body, ResponseMessage::validate) else { return };
@@ -169,7 +171,7 @@ impl World {
                 );
             }
             MessageKind::ChannelRequest(contract, channel_request, path) => {
-                self.forward_request(to, from, contract, waiter, channel_request, path)
+                self.forward_request(to, contract, channel_request, ReturnPath { waiter, path, from })
             }
             MessageKind::ChannelResponse(body, path) => self.forward_response(to, from, waiter, body, path),
         }
@@ -197,60 +199,38 @@ impl World {
     pub(super) fn deliver_in_channel(
         &mut self,
         at: NodeNo,
-        from: NodeNo,
         contract: ContractId,
-        waiter: Waiter,
-        channel_request: ChannelRequest,
-        path: ChannelPath,
+        request: ChannelRequest,
+        back: ReturnPath,
     ) {
-        match channel_request {
+        match request {
             ChannelRequest::Request(body) => {
-                let Some(request) = self.decode(waiter.node, at, body, FabricRequestMessage::validate) else { return };
+                let Some(request) = self.decode(back.waiter.node, at, body, FabricRequestMessage::validate) else {
+                    return;
+                };
                 let node = self.node_mut(at);
                 let ticket = node.ticket();
-                node.running.channel_requests.insert(ticket, (waiter, path, from));
+                node.running.channel_requests.insert(ticket, back);
                 self.handle_event(at, Event::ContractRequest { ticket, contract, message: request });
             }
             ChannelRequest::Component(digest) => {
                 self.node_mut(at).modules.insert(digest);
-                self.respond_in_channel(at, from, waiter, path, FabricResponse::Done);
+                self.respond_in_channel(at, back, FabricResponse::Done);
             }
         }
     }
 
     /// Responds inside a channel without the agent.
-    pub(super) fn respond_in_channel(
-        &mut self,
-        at: NodeNo,
-        to: NodeNo,
-        waiter: Waiter,
-        path: ChannelPath,
-        response: FabricResponse,
-    ) {
-        self.send_channel_response(
-            at,
-            to,
-            waiter,
-            path,
-            FabricResponseMessage { answer: response, steps: Vec::new(), extensions: Default::default() },
-        );
+    pub(super) fn respond_in_channel(&mut self, at: NodeNo, back: ReturnPath, answer: FabricResponse) {
+        let (body, _) = self.body(FabricResponseMessage { answer, steps: Vec::new(), extensions: Default::default() });
+        self.send_channel_response(at, back, body);
     }
 
     /// Sends a response back through a channel.
-    pub(super) fn send_channel_response(
-        &mut self,
-        at: NodeNo,
-        to: NodeNo,
-        waiter: Waiter,
-        path: ChannelPath,
-        response: FabricResponseMessage,
-    ) {
-        let (body, _) = self.body(response);
-        let Some(conn) = self.node(at).running.peers.get(&to).map(|link| link.conn) else { return };
-        self.post_in_channel(
-            Span::ZERO,
-            Message { from: at, to, conn, waiter, kind: MessageKind::ChannelResponse(body, path) },
-        );
+    pub(super) fn send_channel_response(&mut self, at: NodeNo, back: ReturnPath, body: Body<FabricResponseMessage>) {
+        let Some(conn) = self.node(at).running.peers.get(&back.from).map(|link| link.conn) else { return };
+        let kind = MessageKind::ChannelResponse(body, back.path);
+        self.post_in_channel(Span::ZERO, Message { from: at, to: back.from, conn, waiter: back.waiter, kind });
     }
 
     /// Decodes and validates a message as the daemon does; the messages of simulated nodes must be valid.
@@ -264,7 +244,7 @@ impl World {
         let value = match body {
             Body::Value(value) => value,
             Body::Bytes(bytes) => {
-                self.notify_bytes(from, at, &bytes);
+                self.ask_observers(|world, observer| observer.read(world, from, at, &bytes));
                 match codec::decode(&bytes) {
                     Ok(value) => Box::new(value),
                     Err(error) => {
@@ -289,7 +269,7 @@ impl World {
 
     /// Reports a timeout or a failed connection to the waiting node.
     pub(super) fn fail_request(&mut self, waiter: Waiter, inside: bool, code: Code) {
-        if !self.is_waiting(waiter) {
+        if !self.is_in_run(waiter.node, waiter.start) {
             return;
         }
         let (node, id) = (waiter.node, waiter.request);

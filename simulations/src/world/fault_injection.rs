@@ -31,7 +31,7 @@ impl World {
                 nodes.iter().for_each(|node| self.node_mut(*node).link_spec = Some((number, link)));
                 schedule_end(self, lasts);
             }
-            FaultAct::Crash { node, back_after } => self.crash(node, Some(back_after)),
+            FaultAct::Crash { node, back_after } => self.crash(node, None, Some(back_after)),
             FaultAct::Bounce { node } => self.stop_in_order(node, Some(Span::millis(500))),
             FaultAct::Leave { node, back_after } => self.stop_in_order(node, Some(back_after)),
             FaultAct::Sleep { node, lasts } => {
@@ -60,7 +60,7 @@ impl World {
                 schedule_end(self, lasts);
             }
             FaultAct::LostDisk { node, back_after } => {
-                self.crash(node, Some(back_after));
+                self.crash(node, None, Some(back_after));
                 self.replace_disk(node);
             }
             FaultAct::Lie { node, percent, lasts } => {
@@ -177,31 +177,15 @@ impl World {
         self.plan_wake(node);
     }
 
-    /// Crashes a node, which loses unsynced rows. In three of four crashes, its peers see its connections break.
-    pub(super) fn crash(&mut self, node: NodeNo, back_after: Option<Span>) {
-        if self.node(node).agent.is_some() {
-            let kept = self.draw_kept(node);
-            let is_noticed = self.rng.below(4) > 0;
-            self.end_at_once(node, kept, is_noticed, back_after);
+    /// Crashes a node, which loses unsynced rows. Unless `is_noticed` decides it, its peers see its connections break in
+    /// three of four crashes.
+    pub(super) fn crash(&mut self, node: NodeNo, is_noticed: Option<bool>, back_after: Option<Span>) {
+        if self.node(node).agent.is_none() {
+            return;
         }
-    }
-
-    /// Crashes a node; `seen` determines whether its peers see its connections break.
-    pub(super) fn crash_with_notice(&mut self, node: NodeNo, is_noticed: bool, back_after: Option<Span>) {
-        if self.node(node).agent.is_some() {
-            let kept = self.draw_kept(node);
-            self.end_at_once(node, kept, is_noticed, back_after);
-        }
-    }
-
-    /// Draws the number of waiting batches that reach the disk before a crash.
-    fn draw_kept(&mut self, node: NodeNo) -> usize {
-        let waiting = self.node(node).disk.waiting.len() as u64;
-        self.rng.below(waiting + 1) as usize
-    }
-
-    fn end_at_once(&mut self, node: NodeNo, kept: usize, is_noticed: bool, back_after: Option<Span>) {
         let waiting = self.node(node).disk.waiting.len();
+        let kept = self.rng.below(waiting as u64 + 1) as usize;
+        let is_noticed = is_noticed.unwrap_or_else(|| self.rng.below(4) > 0);
         self.note(|world| format!("{} crashes; {kept} of {waiting} pending batches are on its disk", world.name(node)));
         self.break_connections(node, is_noticed);
         self.finish_stop(node, kept, back_after);
@@ -251,7 +235,7 @@ impl World {
         self.node_mut(node).disk.full = full;
         self.handle_event(node, Event::Storage { ok: !full });
         // A container engine uses the same disk.
-        if self.plan.domains[self.domain(node) as usize].config.vfabric.runtimes.iter().any(|it| it == "oci") {
+        if self.config(node).vfabric.runtimes.iter().any(|it| it == "oci") {
             self.handle_event(node, Event::Runtime(RuntimeEvent::EngineDisk { has_room: !full }));
         }
     }

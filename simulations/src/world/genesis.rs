@@ -33,9 +33,9 @@ pub(super) fn nodes(
         let addresses = if node.dials_only { Vec::new() } else { vec![address(number)] };
         let name = &plan.domains[node.domain as usize].name;
         let failed = |what: String| PlanError(format!("cannot create node {}: {what}", node.name));
-        let rows = match &mut issuer {
+        let (domain, rows) = match &mut issuer {
             Some((domain, issuer)) if *domain == node.domain => {
-                issuer.join_node(&signer, node.role, shared).map_err(failed)?
+                (issuer.domain, issuer.join_node(&signer, node.role, shared).map_err(failed)?)
             }
             _ => {
                 let domain = make(rng.bytes());
@@ -43,21 +43,16 @@ pub(super) fn nodes(
                 let config = &plan.domains[node.domain as usize].config;
                 let rows =
                     federation::genesis::found(name, &domain, &signer, node.role, START, &config.federation, secret);
-                let me = Identity { signer: signer.clone(), domain: DomainKey(domain.id().0), role: node.role };
+                let key = DomainKey(domain.id().0);
+                let me = Identity { signer: signer.clone(), domain: key, role: node.role };
                 if let Some((_, issuer)) = issuer.take() {
                     issuer.store_disk(&mut nodes);
                 }
-                issuer = Some((
-                    node.domain,
-                    Issuer::new(number, me, config, &rows, &addresses, rng.number(), shared).map_err(failed)?,
-                ));
-                rows
+                let next = Issuer::new(number, me, config, &rows, &addresses, rng.number(), shared).map_err(failed)?;
+                issuer = Some((node.domain, next));
+                (key, rows)
             }
         };
-        let domain = issuer
-            .as_ref()
-            .map(|(_, issuer)| issuer.domain)
-            .ok_or_else(|| failed("the node has no domain".to_owned()))?;
         nodes.push(Node::new(Identity { signer, domain, role: node.role }, addresses, &rows, shared));
     }
     if let Some((_, issuer)) = issuer {
@@ -124,10 +119,8 @@ impl Issuer {
     /// Admits a new node; returns its rows.
     fn join_node(&mut self, newcomer: &Signer, role: Role, shared: &mut SharedRows) -> Result<Vec<Row>, String> {
         let command = Command::Invite { role, ttl: INVITED };
-        let outputs = {
-            let ticket = self.ticket();
-            self.send_event(Event::Command { ticket, command: Box::new(command) }, shared)
-        };
+        let ticket = self.ticket();
+        let outputs = self.send_event(Event::Command { ticket, command: Box::new(command) }, shared);
         let token: Token = outputs
             .into_iter()
             .find_map(|output| match output {

@@ -1,6 +1,7 @@
 //! Read access to a world, for observers and tests. Nothing here changes the world.
 
 use agent::{Agent, Managers};
+use federation::governance::GovernanceState;
 use kernel::{ContractId, Digest, DomainKey, IntentId, NodeId, Rng, Span, Ticket, Time};
 use network::messages::RelayRoute;
 
@@ -82,6 +83,16 @@ impl World {
         self.node(node).agent.as_ref().map(|agent| agent.managers())
     }
 
+    /// Returns the settings of a node's domain.
+    pub(crate) fn config(&self, node: NodeNo) -> &agent::Config {
+        &self.plan.domains[self.domain(node) as usize].config
+    }
+
+    /// Returns what a node knows about federations, if it is up and takes part in their governance.
+    pub(crate) fn governance(&self, node: NodeNo) -> Option<&GovernanceState> {
+        self.managers(node)?.federation.governance()
+    }
+
     /// Returns a node's agent while it is up.
     pub fn agent(&self, node: NodeNo) -> Option<&Agent> {
         self.node(node).agent.as_deref()
@@ -130,7 +141,7 @@ impl World {
     /// Returns the node that waits for the response to a request, inside a channel or not.
     pub fn waiting_node(&self, node: NodeNo, ticket: Ticket) -> Option<NodeNo> {
         let now = &self.node(node).running;
-        let inside = || now.channel_requests.get(&ticket).map(|(waiter, ..)| waiter.node);
+        let inside = || now.channel_requests.get(&ticket).map(|back| back.waiter.node);
         now.requests.get(&ticket).map(|(waiter, _)| waiter.node).or_else(inside)
     }
 

@@ -5,9 +5,9 @@
 
 use agent::Event;
 use kernel::{NodeId, Span, Time};
-use rear_proto::{Code, flavour::Party};
+use rear_proto::flavour::Party;
 
-use super::{ScheduledEvent, World, message::Waiter};
+use super::{ScheduledEvent, World};
 use crate::{plan::NodeNo, scenario::LinkSpec};
 
 /// The first and the longest back-off before dialling again in milliseconds, as in the transport.
@@ -93,8 +93,7 @@ impl World {
         if self.node(from).starts == starts.0 {
             self.node_mut(from).dialled(to);
         }
-        let same = |world: &Self, node, run| world.node(node).agent.is_some() && world.node(node).starts == run;
-        let is_valid = same(self, from, starts.0) && same(self, to, starts.1);
+        let is_valid = self.is_in_run(from, starts.0) && self.is_in_run(to, starts.1);
         if !is_valid || self.is_cut(from, to) || self.is_blocked(from, to) {
             return;
         }
@@ -108,11 +107,7 @@ impl World {
             }
             let party = Party { node: self.node(of).id, addresses: self.node(of).addresses.clone() };
             self.handle_event(at, Event::PeerUp { party });
-            let (peer, run) = (self.node(of).id, self.node(at).starts);
-            self.schedule_after(
-                round_trip,
-                ScheduledEvent::Local { node: at, run, event: Box::new(Event::RoundTrip { peer, span: round_trip }) },
-            );
+            self.send_event_after(round_trip, at, Event::RoundTrip { peer: self.id(of), span: round_trip });
         }
         if !self.is_wanted(from, to) {
             self.schedule_after(IDLE, ScheduledEvent::Idle { a: from, b: to, conn });
@@ -227,10 +222,5 @@ impl World {
         if let Some(conn) = now.peers.get(&other).map(|link| link.conn) {
             self.connection_lost(node, other, conn);
         }
-    }
-
-    /// Fails a request that could not be sent.
-    pub(super) fn fail_unsent(&mut self, waiter: Waiter, inside: bool) {
-        self.fail_request(waiter, inside, Code::Unavailable);
     }
 }

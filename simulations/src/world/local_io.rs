@@ -48,14 +48,15 @@ impl World {
                 self.send_in_channel(node, id, contract, ChannelRequest::Request(body), deadline);
             }
             Output::FabricReply { ticket, response } => {
-                let Some((waiter, path, from)) = self.node_mut(node).running.channel_requests.remove(&ticket) else {
+                let Some(back) = self.node_mut(node).running.channel_requests.remove(&ticket) else {
                     return self.record_violation(
                         "answers",
                         node,
                         format!("second channel response: {:?}", response.answer),
                     );
                 };
-                self.send_channel_response(node, from, waiter, path, *response);
+                let (body, _) = self.body(*response);
+                self.send_channel_response(node, back, body);
             }
             Output::SendComponent { id, contract, digest } => {
                 let within = self.controls.ship_within.unwrap_or(TRANSFER_TIMEOUT);
@@ -133,8 +134,7 @@ impl World {
 
     /// Passes a local event to a node's agent after a random delay.
     pub(super) fn send_local(&mut self, node: NodeNo, least: u64, most: u64, event: Event) {
-        let run = self.node(node).starts;
         let delay = least + self.rng.below(most.saturating_sub(least) + 1);
-        self.schedule_after(Span::millis(delay), ScheduledEvent::Local { node, run, event: Box::new(event) });
+        self.send_event_after(Span::millis(delay), node, event);
     }
 }

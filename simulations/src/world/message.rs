@@ -18,6 +18,15 @@ pub(crate) struct Waiter {
     pub(crate) request: u64,
 }
 
+/// The way back for the response to a request inside a channel.
+#[derive(Debug)]
+pub(crate) struct ReturnPath {
+    pub(crate) waiter: Waiter,
+    pub(crate) path: ChannelPath,
+    /// The neighbour that delivered the request.
+    pub(crate) from: NodeNo,
+}
+
 /// A message in transit.
 #[derive(Debug, Clone)]
 pub(crate) struct Message {

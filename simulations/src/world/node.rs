@@ -10,7 +10,7 @@ use vfabric::messages::Instance;
 
 use super::{
     links::Link,
-    message::{ChannelPath, Waiter},
+    message::{ReturnPath, Waiter},
     retries::PendingStep,
     rows::{Rows, SharedRows},
 };
@@ -72,8 +72,8 @@ pub(crate) struct RunState {
     pub(crate) sent_channel_requests: BTreeMap<u64, NodeNo>,
     /// Pending requests of other nodes, with their connections.
     pub(crate) requests: BTreeMap<Ticket, (Waiter, u64)>,
-    /// Pending requests inside channels, with their paths and the neighbours that delivered them.
-    pub(crate) channel_requests: BTreeMap<Ticket, (Waiter, ChannelPath, NodeNo)>,
+    /// Pending requests inside channels.
+    pub(crate) channel_requests: BTreeMap<Ticket, ReturnPath>,
     /// Pending commands of operators, with the setup steps that wait for them.
     pub(crate) commands: BTreeMap<Ticket, Option<PendingStep>>,
     pub(crate) routes: BTreeMap<ContractId, Route>,

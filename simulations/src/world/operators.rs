@@ -70,9 +70,7 @@ impl World {
     /// federation if it has one.
     pub(super) fn propose(&mut self, node: NodeNo, drawn: u64, lasts: Span) {
         let me = self.node(node).identity.domain;
-        let Some(governance) = self.managers(node).and_then(|managers| managers.federation.governance()) else {
-            return;
-        };
+        let Some(governance) = self.governance(node) else { return };
         let mut rng = Rng::from_number(drawn);
         let active = governance.federations().filter(|(_, state)| *state == State::Activated);
         let active = active.filter_map(|(id, _)| Some((id, governance.chronicle(&id).ok()?.membership())));
@@ -133,9 +131,7 @@ impl World {
         self.schedule_after(pause, ScheduledEvent::Votes { domain });
         let Some(node) = self.issuer(domain) else { return };
         let me = self.node(node).identity.domain;
-        let Some(governance) = self.managers(node).and_then(|managers| managers.federation.governance()) else {
-            return;
-        };
+        let Some(governance) = self.governance(node) else { return };
         let mut votes: Vec<(Digest, bool)> = Vec::new();
         for (id, _) in governance.federations() {
             let open = governance.open(&id);

@@ -121,7 +121,7 @@ impl World {
     }
 
     /// Returns a domain's first node, which admits and removes the others.
-    pub(super) fn issuer(&self, domain: DomainNo) -> Option<NodeNo> {
+    pub(crate) fn issuer(&self, domain: DomainNo) -> Option<NodeNo> {
         self.plan.nodes.iter().position(|node| node.domain == domain).and_then(|at| NodeNo::try_from(at).ok())
     }
 

@@ -1,7 +1,5 @@
 //! The trace: a digest of all events, and their text on demand.
 
-use std::fmt;
-
 use kernel::Time;
 use sha2::{Digest as _, Sha256};
 
@@ -12,15 +10,10 @@ pub type Reader = Box<dyn FnMut(&str) + Send>;
 pub(super) const MAX_EVENT_TEXT: usize = 400;
 
 /// The trace of a run.
+#[derive(Default)]
 pub(crate) struct Trace {
     digest: Sha256,
     reader: Option<Reader>,
-}
-
-impl fmt::Debug for Trace {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Trace").field("read", &self.reader.is_some()).finish_non_exhaustive()
-    }
 }
 
 /// The kinds of records in the digest. New ones are only appended, so that hashes can be compared between versions.
@@ -44,10 +37,6 @@ pub(crate) enum Mark {
 }
 
 impl Trace {
-    pub(crate) fn new() -> Self {
-        Self { digest: Sha256::new(), reader: None }
-    }
-
     pub(crate) fn set_reader(&mut self, reader: Reader) {
         self.reader = Some(reader);
     }

@@ -47,9 +47,7 @@ impl World {
         self.notify_observers(&WorldEvent::Deleted { node, intent });
         self.command(node, command, Some(PendingStep::Deleted { number }));
     }
-}
 
-impl World {
     /// Deletes the intents of a node that has come back, whose users gave up while it was gone.
     pub(super) fn delete_late(&mut self, node: NodeNo) {
         let its = (0..).zip(&self.plan.arrivals).filter(|(_, arrival)| arrival.node == node);

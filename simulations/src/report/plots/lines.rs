@@ -37,6 +37,13 @@ pub(crate) struct Axis {
     pub(crate) by_factors: bool,
 }
 
+impl Axis {
+    /// Returns a linear axis that fits its values.
+    pub(crate) const fn linear(label: fn(f64) -> String) -> Self {
+        Self { label, most: None, by_factors: false }
+    }
+}
+
 /// A curve.
 #[derive(Debug)]
 pub(crate) struct Line {
@@ -144,17 +151,8 @@ fn paint(area: &Area<'_>, plot: &Lines) -> Result<(), DrawError> {
 
 /// Returns the sections of a curve between its gaps.
 fn parts(line: &Line) -> Vec<Vec<(f64, f64)>> {
-    let mut parts = Vec::new();
-    let mut part = Vec::new();
-    for (time, value) in &line.points {
-        match value {
-            Some(value) => part.push((*time, *value)),
-            None => parts.push(std::mem::take(&mut part)),
-        }
-    }
-    parts.push(part);
-    parts.retain(|part| !part.is_empty());
-    parts
+    let parts = line.points.split(|(_, value)| value.is_none()).filter(|part| !part.is_empty());
+    parts.map(|part| part.iter().filter_map(|&(time, value)| Some((time, value?))).collect()).collect()
 }
 
 #[allow(clippy::float_cmp, reason = "stacked curves have exactly the same times")]
