@@ -26,7 +26,6 @@ use rear_proto::{Response, Table};
 
 use self::{
     accounts::NodeAccount,
-    faults::Faults,
     gauge::{Gauge, MOST},
     intent_outcomes::{IntentOutcome, IntentOutcomes, Reason, Submission},
     interruptions::Interruptions,
@@ -34,7 +33,7 @@ use self::{
 };
 use crate::{
     observe::{Observer, WorldEvent},
-    outcome::{DomainMeasures, Measures, Tally, Violation},
+    outcome::{DomainMeasures, FaultMeasures, Measures, Tally, Violation},
     plan::{NodeNo, Plan},
     world::World,
 };
@@ -69,7 +68,7 @@ pub struct Meter {
     contracts: Gauge,
     up: Gauge,
     domains: Vec<Domain>,
-    faults: Faults,
+    faults: Vec<FaultMeasures>,
 }
 
 /// The counts of a bucket.
@@ -119,7 +118,7 @@ impl Meter {
             contracts: gauge(),
             up: gauge(),
             domains: plan.domains.iter().map(domain).collect(),
-            faults: Faults::default(),
+            faults: Vec::new(),
         }
     }
 
@@ -180,7 +179,7 @@ impl Meter {
             bytes_per_node: 0,
             partners: plan.partners.clone(),
             decided: decided(world),
-            faults: self.faults.into_vec(),
+            faults: self.faults,
             misbehaviour: None,
         };
         (self.outcomes.tally(), measures)
@@ -399,7 +398,7 @@ impl Observer for Meter {
                 self.update_account(world, *node);
                 self.pending_submission = self.pending_submission.filter(|(at, _)| at != node);
             }
-            WorldEvent::Struck(act) => self.faults.add(world, act),
+            WorldEvent::Struck(act) => faults::add(&mut self.faults, world, act),
             WorldEvent::Sent { .. }
             | WorldEvent::Coming { .. }
             | WorldEvent::Request { .. }

@@ -8,7 +8,7 @@ use kernel::Span;
 use serde::{Deserialize, Serialize, de};
 
 pub use crate::renamed::regressions::*;
-use crate::{outcome::Violation, plan::Trim, search::Indices};
+use crate::{outcome::Violation, plan::Trim, scenario::yes, search::Indices};
 
 const TEXT: &str = include_str!("../regressions.toml");
 
@@ -53,10 +53,6 @@ pub struct Regression {
     /// one is a guess, or the order of events had changed.
     #[serde(default = "yes", skip_serializing_if = "is_so")]
     pub repeats: bool,
-}
-
-const fn yes() -> bool {
-    true
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]

@@ -163,7 +163,7 @@ const fn one() -> u32 {
 const fn whole() -> f64 {
     1.0
 }
-const fn yes() -> bool {
+pub(crate) const fn yes() -> bool {
     true
 }
 fn default_cpu() -> Range<kernel::Quantity> {

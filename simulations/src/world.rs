@@ -388,8 +388,8 @@ impl World {
 
     fn note(&mut self, what: impl FnOnce(&Self) -> String) {
         if self.trace.is_read() {
-            let (age, text) = (self.now.since(START), what(self));
-            self.trace.note(age, || text);
+            let text = what(self);
+            self.trace.note(self.now.since(START), &text);
         }
     }
 }

@@ -145,10 +145,9 @@ impl Borders {
             self.exposure.clear();
         }
         let exposure = self.exposure.entry(own_domain).or_insert_with(|| exposure_of(world, own_domain));
-        if exposure.contains(&(world.domain(node), viewer)) {
-            return Ok(());
-        }
-        if self.is_open(world.now(), own_domain, viewer, owner, world) {
+        if exposure.contains(&(world.domain(node), viewer))
+            || self.is_open(world.now(), own_domain, viewer, owner, world)
+        {
             return Ok(());
         }
         let (name, to) = (world.name(owner), &world.plan().domains[viewer as usize].name);

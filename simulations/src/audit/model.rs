@@ -177,8 +177,8 @@ impl Model {
 
     /// Checks that unpurchased holds end at their deadline, unless the node's clock has jumped recently.
     fn check_holds(&self, world: &World, node: NodeNo) -> Checked {
-        let (now, config) = (world.clock(node), &world.config(node).contract);
-        if now.since(world.jumped(node)) <= config.lease.times(2) {
+        let now = world.clock(node);
+        if now.since(world.jumped(node)) <= world.config(node).contract.lease.times(2) {
             return Ok(());
         }
         let mut holds = self.nodes[node as usize].values().filter(|it| it.contract.is_none() && it.ended.is_none());

@@ -284,10 +284,8 @@ impl Parties {
             if !peer.and_then(|peer| peer.contract.contract(id)).is_some_and(|it| it.state.is_live()) {
                 one_sided.insert((node, *id, OneSided::Lives));
             }
-            if contract.role == Side::Consumer
-                && is_active(managers, id)
-                && peer.is_some_and(|peer| !is_active(peer, id))
-            {
+            let is_inactive_there = || peer.is_some_and(|peer| !is_active(peer, id));
+            if contract.role == Side::Consumer && is_active(managers, id) && is_inactive_there() {
                 one_sided.insert((node, *id, OneSided::Active));
             }
         }
@@ -295,10 +293,9 @@ impl Parties {
 
     /// Checks the contracts whose terms may be over.
     fn check_terms(&mut self, world: &World) -> Checked {
-        let mut due: Vec<(Time, ContractId, NodeNo)> = Vec::new();
         // A clock that was never wrong shows the world's time.
-        due.extend(self.ends.iter().take_while(|(end, ..)| self.clocks_off || *end + SLACK < world.now()));
-        for at @ (end, id, node) in due {
+        let due = self.ends.iter().take_while(|(end, ..)| self.clocks_off || *end + SLACK < world.now());
+        for at @ (end, id, node) in due.copied().collect::<Vec<_>>() {
             let contract = world.managers(node).and_then(|managers| Some((managers, managers.contract.contract(&id)?)));
             match contract.filter(|(_, contract)| contract.state.is_live()) {
                 // The node is down, and may or may not restore the contract on its return.
@@ -318,7 +315,8 @@ impl Parties {
 
     /// Checks that a contract ends with its term by the seller's clock, unless that clock has jumped recently.
     fn check_term(&self, world: &World, node: NodeNo, managers: &Managers, contract: &ContractView) -> Checked {
-        let (now, lease) = (world.clock(node), world.config(node).contract.lease);
+        let now = world.clock(node);
+        let lease = world.config(node).contract.lease;
         let overdue = contract.role == Side::Provider && now > contract.end + SLACK.plus(world.was_set(node));
         if overdue && now.since(world.jumped(node)) > lease.times(2).plus(SLACK) && managers.contract.unsettled() == 0 {
             return failed("term", node, format!("contract {} is live after the end of its term", contract.id));

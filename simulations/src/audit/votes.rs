@@ -124,8 +124,7 @@ fn groups(world: &World, membership: &Membership) -> Vec<BTreeSet<DomainNo>> {
 
 /// Derives a membership from the decision log alone, as any domain can.
 fn membership_from_log(governance: &GovernanceState, id: &FederationId) -> Option<Membership> {
-    let record = governance.record(id);
-    let mut decisions = record.into_iter();
+    let mut decisions = governance.record(id).into_iter();
     let mut chronicle = DecisionLog::begin(decisions.next()?).ok()?;
     decisions.try_for_each(|decision| chronicle.append(decision).map(drop)).ok()?;
     Some(chronicle.membership().clone())

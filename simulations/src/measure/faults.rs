@@ -10,38 +10,26 @@ use crate::{
 /// Limit for the list: more than a plot can show.
 const MAX_FAULTS: usize = 2000;
 
-/// The faults of a run.
-#[derive(Debug, Default)]
-pub(super) struct Faults {
-    list: Vec<FaultMeasures>,
-}
-
-impl Faults {
-    /// Adds a fault.
-    pub(super) fn add(&mut self, world: &World, act: &FaultAct) {
-        if self.list.len() >= MAX_FAULTS {
-            return;
-        }
-        let nodes = act.struck();
-        let node_name = |node: &NodeNo| world.plan().nodes.get(*node as usize).map(|node| node.name.clone());
-        let (kind, name) = match act {
-            FaultAct::Line { line, .. } => (kind_of_link(line), name_of_link(line, &world.usual_link())),
-            FaultAct::Skew { .. } => ("skew", act.name()),
-            _ => (act.name(), act.name()),
-        };
-        self.list.push(FaultMeasures {
-            kind,
-            name,
-            at: world.age(),
-            lasts: act.lasts(),
-            nodes: u32::try_from(nodes.len()).unwrap_or(u32::MAX),
-            node: nodes.first().and_then(node_name).unwrap_or_default(),
-        });
+/// Adds a fault to the list, unless that is full.
+pub(super) fn add(list: &mut Vec<FaultMeasures>, world: &World, act: &FaultAct) {
+    if list.len() >= MAX_FAULTS {
+        return;
     }
-
-    pub(super) fn into_vec(self) -> Vec<FaultMeasures> {
-        self.list
-    }
+    let nodes = act.struck();
+    let node_name = |node: &NodeNo| world.plan().nodes.get(*node as usize).map(|node| node.name.clone());
+    let (kind, name) = match act {
+        FaultAct::Line { line, .. } => (kind_of_link(line), name_of_link(line, &world.usual_link())),
+        FaultAct::Skew { .. } => ("skew", act.name()),
+        _ => (act.name(), act.name()),
+    };
+    list.push(FaultMeasures {
+        kind,
+        name,
+        at: world.age(),
+        lasts: act.lasts(),
+        nodes: u32::try_from(nodes.len()).unwrap_or(u32::MAX),
+        node: nodes.first().and_then(node_name).unwrap_or_default(),
+    });
 }
 
 /// Returns the word for programs, which does not consider the link's usual properties.

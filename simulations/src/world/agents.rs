@@ -9,7 +9,7 @@ use vfabric::messages::RuntimeEvent;
 use super::{
     Rows, ScheduledEvent, World,
     observe::WorldEvent,
-    trace::{MAX_EVENT_TEXT, Mark},
+    trace::{Mark, abridged},
 };
 use crate::plan::NodeNo;
 
@@ -25,10 +25,7 @@ impl World {
         if let Some((_, held)) = &mut self.node_mut(node).sleep {
             return held.push(event);
         }
-        if self.trace.is_read() {
-            let text: String = format!("{event:?}").chars().take(MAX_EVENT_TEXT).collect();
-            self.note(|world| format!("  {} ◄ {text}", world.name(node)));
-        }
+        self.note(|world| format!("  {} ◄ {}", world.name(node), abridged(&event)));
         self.notify_observers(&WorldEvent::Coming { node, event: &event });
         let name = name(&event);
         let now = self.now;

@@ -198,11 +198,8 @@ impl World {
     /// Fails if the rows can't be read.
     pub fn reborn(&self, node: NodeNo, waits: bool) -> Result<Agent, rear_proto::RecordError> {
         let disk = &self.node(node).disk;
-        if waits {
-            self.restore_agent(node, &disk.all(), Rng::from_number(0))
-        } else {
-            self.restore_agent(node, &disk.rows, Rng::from_number(0))
-        }
+        let rows = if waits { &disk.all() } else { &disk.rows };
+        self.restore_agent(node, rows, Rng::from_number(0))
     }
 
     /// Returns the number of events that the agents have handled, including wake-ups.

@@ -5,7 +5,7 @@ use kernel::Span;
 use orchestrator::messages::AccountRequest;
 use rear_proto::ResponseMessage;
 
-use super::{Call, ScheduledEvent, World, message::ChannelRequest, observe::WorldEvent, trace::MAX_EVENT_TEXT};
+use super::{Call, ScheduledEvent, World, message::ChannelRequest, observe::WorldEvent, trace::abridged};
 use crate::plan::NodeNo;
 
 /// The time within which a component must reach the provider.
@@ -16,10 +16,7 @@ const MAX_RESPONSES: usize = 64;
 impl World {
     /// Carries out one output of an agent.
     pub(super) fn carry_out(&mut self, node: NodeNo, output: Output) {
-        if self.trace.is_read() {
-            let text: String = format!("{output:?}").chars().take(MAX_EVENT_TEXT).collect();
-            self.note(|world| format!("  {} ► {text}", world.name(node)));
-        }
+        self.note(|world| format!("  {} ► {}", world.name(node), abridged(&output)));
         self.notify_observers(&WorldEvent::Left { node, output: &output });
         if let Some(output) = self.filter_output(node, output).and_then(|output| self.pass_output(node, output)) {
             self.perform(node, output);

@@ -105,10 +105,7 @@ impl World {
 
     fn domains(&self) -> impl Iterator<Item = Domain> {
         let firsts = (0..self.plan.domains.len() as DomainNo).filter_map(|domain| self.issuer(domain));
-        firsts.map(|node| {
-            let name = self.plan.domains[self.domain(node) as usize].name.clone();
-            Domain { key: self.node(node).identity.domain, name }
-        })
+        firsts.map(|node| Domain { key: self.domain_key(node), name: self.plan.domain_of(node).to_owned() })
     }
 
     /// Schedules regular votes of all operators, if the plan has any proposals.

@@ -7,7 +7,7 @@ use sha2::{Digest as _, Sha256};
 pub type Reader = Box<dyn FnMut(&str) + Send>;
 
 /// The length in characters to which the text of an agent's event or output is cut.
-pub(super) const MAX_EVENT_TEXT: usize = 400;
+const MAX_EVENT_TEXT: usize = 400;
 
 /// The trace of a run.
 #[derive(Default)]
@@ -58,9 +58,9 @@ impl Trace {
     }
 
     /// Passes a line of text to the reader, if there is one.
-    pub(crate) fn note(&mut self, age: kernel::Span, what: impl FnOnce() -> String) {
+    pub(crate) fn note(&mut self, age: kernel::Span, text: &str) {
         if let Some(reader) = &mut self.reader {
-            reader(&format!("{:>9.3} {}", age.0 as f64 / 1000.0, what()));
+            reader(&format!("{:>9.3} {text}", age.0 as f64 / 1000.0));
         }
     }
 
@@ -68,4 +68,9 @@ impl Trace {
     pub(crate) fn hash(&self) -> String {
         hex::encode(&self.digest.clone().finalize()[..16])
     }
+}
+
+/// Returns the text of an event or output for the trace.
+pub(super) fn abridged(what: &impl std::fmt::Debug) -> String {
+    format!("{what:?}").chars().take(MAX_EVENT_TEXT).collect()
 }

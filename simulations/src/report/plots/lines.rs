@@ -176,7 +176,7 @@ impl Scale {
         let smallest = values().filter(|value| *value > 0.0).fold(largest, f64::min);
         if plot.axis.by_factors && smallest > 0.0 && largest > smallest * 30.0 {
             let (least, most) = (smallest.log10().floor(), largest.log10().ceil());
-            let decades = dots_between(least, most);
+            let decades = (0..40).map(|at| least + f64::from(at)).take_while(|it| *it <= most).collect();
             return Self { by_factors: true, least, most, ticks: decades };
         }
         let most = plot.axis.most.unwrap_or(largest * 1.08);
@@ -191,11 +191,6 @@ impl Scale {
     fn value(&self, place: f64) -> f64 {
         if self.by_factors { 10f64.powf(place) } else { place }
     }
-}
-
-/// Returns the whole numbers in a range.
-fn dots_between(least: f64, most: f64) -> Vec<f64> {
-    (0..40).map(|at| least + f64::from(at)).take_while(|it| *it <= most).collect()
 }
 
 /// An axis with explicit tick marks.
