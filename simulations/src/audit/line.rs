@@ -79,11 +79,8 @@ impl Lines {
         let waits =
             |id: &IntentId| self.unplaced.contains_key(&(node, *id)) && orchestrator.positions().contains_key(id);
         passed.into_iter().find(|(_, ahead)| waits(ahead)).map_or(Ok(()), |(id, ahead)| {
-            failed(
-                "line",
-                node,
-                format!("intent {id} has got a place before {ahead}, which waits ahead of it for the same"),
-            )
+            let detail = format!("intent {id} has got a place before {ahead}, which waits ahead of it for the same");
+            failed("line", node, detail)
         })
     }
 

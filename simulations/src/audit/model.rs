@@ -193,11 +193,8 @@ impl Model {
         for node in 0..world.count() {
             let live_promise = self.nodes[node as usize].values().find(|it| it.ended.is_none());
             if let Some(promise) = live_promise.filter(|_| world.managers(node).is_some()) {
-                return failed(
-                    "reference model",
-                    node,
-                    format!("{} of flavour {} is still promised", promise.part, promise.flavour),
-                );
+                let detail = format!("{} of flavour {} is still promised", promise.part, promise.flavour);
+                return failed("reference model", node, detail);
             }
         }
         Ok(())

@@ -66,11 +66,8 @@ fn check_received(world: &World, receiver: NodeNo, sender: NodeNo) -> Checked {
         Some((managers, managers.federation.interconnect().link(&world.domain_key(of))?))
     };
     let (Some((managers, ours)), Some((_, theirs))) = (link(receiver, sender), link(sender, receiver)) else {
-        return failed(
-            "borders",
-            receiver,
-            format!("no partner link to {}, although the domains are partners", world.name(sender)),
-        );
+        let detail = format!("no partner link to {}, although the domains are partners", world.name(sender));
+        return failed("borders", receiver, detail);
     };
     if theirs.theirs() != Some(ours.statement()) {
         let detail = format!(

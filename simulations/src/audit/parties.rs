@@ -189,11 +189,9 @@ impl Parties {
             } else {
                 ("the backing one", "the sold contract")
             };
-            return failed(
-                "invariant 4",
-                node,
-                format!("of two joined contracts, {ended} has ended, but {remaining} is live: contract {}", front.id),
-            );
+            let detail =
+                format!("of two joined contracts, {ended} has ended, but {remaining} is live: contract {}", front.id);
+            return failed("invariant 4", node, detail);
         }
         // The two ends are by different clocks.
         let outlasts = back.is_some_and(|back| back.end < front.end || back.away < front.away);

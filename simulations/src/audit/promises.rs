@@ -57,11 +57,8 @@ impl Promises {
             let digest = reserve.order.digest();
             let before = *self.ordered.or_insert(order_key(order), digest);
             if before != digest {
-                return failed(
-                    "idempotency",
-                    from,
-                    format!("two different orders, {before} and {digest}, have the same key {}", order.key),
-                );
+                let detail = format!("two different orders, {before} and {digest}, have the same key {}", order.key);
+                return failed("idempotency", from, detail);
             }
         }
         Ok(())
@@ -139,11 +136,8 @@ impl Promises {
                 _ => continue,
             };
             if let Some(before) = before.filter(|before| *before != now) {
-                return failed(
-                    "idempotency",
-                    node,
-                    format!("two different promises for one order: {before} and {now}"),
-                );
+                let detail = format!("two different promises for one order: {before} and {now}");
+                return failed("idempotency", node, detail);
             }
             if before.is_none() {
                 self.unsent.insert((node, now));
@@ -200,11 +194,8 @@ impl Promises {
             }
             let contract = world.managers(node).and_then(|managers| managers.contract.contract(&id));
             if contract.is_some_and(|it| it.state == contract::ContractState::Signed) && !self.clocks_off {
-                return failed(
-                    "activation",
-                    node,
-                    format!("contract {id} is live, although its buyer has not used it in time"),
-                );
+                let detail = format!("contract {id} is live, although its buyer has not used it in time");
+                return failed("activation", node, detail);
             }
         }
         Ok(())

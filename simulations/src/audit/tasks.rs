@@ -143,20 +143,14 @@ impl Tasks {
         let (least, most) = (job.confirmed.len(), job.reported.len());
         if !(least..=most).contains(&(succeeded as usize)) || succeeded + given_up > count {
             let detail = format!("job {id} counts {succeeded} successes and {given_up} failures of {count} tasks");
-            return failed(
-                "tasks",
-                node,
-                format!("{detail}, but it has confirmed {least} of {most} reported successes"),
-            );
+            let detail = format!("{detail}, but it has confirmed {least} of {most} reported successes");
+            return failed("tasks", node, detail);
         }
         if job.has_workers && succeeded + given_up == count {
             let stored: BTreeSet<_> = world.task_ends(node, id).iter().filter_map(success).collect();
             if stored.len() < succeeded as usize {
-                return failed(
-                    "tasks",
-                    node,
-                    format!("job {id} has {} results for {succeeded} successes", stored.len()),
-                );
+                let detail = format!("job {id} has {} results for {succeeded} successes", stored.len());
+                return failed("tasks", node, detail);
             }
         }
         Ok(())
@@ -219,11 +213,8 @@ impl Tasks {
             }
             if job.stalled > job.stall_limit {
                 let (left, limit) = (tasks.count - tasks.succeeded - tasks.failed, Span::secs(job.stall_limit));
-                return failed(
-                    "tasks",
-                    node,
-                    format!("job {id} has {left} tasks left, and has ended none for {limit}"),
-                );
+                let detail = format!("job {id} has {left} tasks left, and has ended none for {limit}");
+                return failed("tasks", node, detail);
             }
         }
         Ok(())

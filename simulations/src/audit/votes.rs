@@ -37,11 +37,8 @@ impl Votes {
         let sent = self.0.entry(node).or_default();
         *sent += 1;
         if *sent > MAX_SYNCS {
-            return failed(
-                "liveness",
-                node,
-                format!("the node has sent over {MAX_SYNCS} governance messages without any news"),
-            );
+            let detail = format!("the node has sent over {MAX_SYNCS} governance messages without any news");
+            return failed("liveness", node, detail);
         }
         Ok(())
     }
@@ -68,11 +65,9 @@ pub(super) fn check_quiet(world: &World) -> Checked {
                 governances.iter().filter(|(node, ..)| group.contains(&world.domain(*node))).cloned().collect();
             let Some((informed, governance, membership)) = most_informed(&inside) else { continue };
             if membership_from_log(governance, &id).as_ref() != Some(&membership) {
-                return failed(
-                    "invariant 7",
-                    informed,
-                    format!("federation {id}: the decision log leads to another membership than the stored one"),
-                );
+                let detail =
+                    format!("federation {id}: the decision log leads to another membership than the stored one");
+                return failed("invariant 7", informed, detail);
             }
             let nodes = (0..world.count()).filter(|node| group.contains(&world.domain(*node)));
             for node in nodes {

@@ -248,11 +248,8 @@ impl World {
                 match codec::decode(&bytes) {
                     Ok(value) => Box::new(value),
                     Err(error) => {
-                        self.record_violation(
-                            "wire",
-                            at,
-                            format!("cannot decode a message of a simulated node: {error}"),
-                        );
+                        let detail = format!("cannot decode a message of a simulated node: {error}");
+                        self.record_violation("wire", at, detail);
                         return None;
                     }
                 }

@@ -31,11 +31,8 @@ impl World {
             }
             Output::Reply { ticket, response } => {
                 let Some((waiter, conn)) = self.node_mut(node).take_waiter(ticket) else {
-                    return self.record_violation(
-                        "answers",
-                        node,
-                        format!("second response to a request: {:?}", response.answer),
-                    );
+                    let detail = format!("second response to a request: {:?}", response.answer);
+                    return self.record_violation("answers", node, detail);
                 };
                 let response = self.maybe_lie(node, *response);
                 self.respond(node, waiter, conn, response);
@@ -46,11 +43,8 @@ impl World {
             }
             Output::FabricReply { ticket, response } => {
                 let Some(back) = self.node_mut(node).running.channel_requests.remove(&ticket) else {
-                    return self.record_violation(
-                        "answers",
-                        node,
-                        format!("second channel response: {:?}", response.answer),
-                    );
+                    let detail = format!("second channel response: {:?}", response.answer);
+                    return self.record_violation("answers", node, detail);
                 };
                 let (body, _) = self.body(*response);
                 self.send_channel_response(node, back, body);

@@ -108,11 +108,8 @@ impl World {
         if let Some(job) = once
             && !self.jobs.begun.insert((job.clone(), task))
         {
-            self.record_violation(
-                "twice",
-                node,
-                format!("task {task} of {job} starts again, though it may run only once"),
-            );
+            let detail = format!("task {task} of {job} starts again, though it may run only once");
+            self.record_violation("twice", node, detail);
         }
     }
 
