@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{archive::Extent, family::Family, snapshot::Snapshot};
+use crate::{archive::Extent, family::Family, ipc, result::name_some, snapshot::Snapshot};
 
 /// The most bytes for copies of files from the image, and again for those from the setup. The input needs no copies.
 const MAX_COPIES: u64 = 64 << 20;
@@ -26,6 +26,11 @@ pub(crate) struct Baseline {
     servers: Option<Family>,
     /// How many servers the setup has left running.
     server_count: usize,
+    ipc_before_setup: BTreeSet<ipc::Object>,
+    ipc_after_setup: BTreeSet<ipc::Object>,
+    unreadable: Vec<PathBuf>,
+    /// What the latest reset couldn't undo, for the result of the next task.
+    pub(crate) notes: Vec<String>,
 }
 
 impl Baseline {
@@ -38,7 +43,18 @@ impl Baseline {
     ) -> io::Result<Self> {
         let room = MAX_COPIES.min(storage / STORAGE_PARTS);
         let before_setup = Snapshot::take(roots, input, &store.join("image"), room)?;
-        Ok(Self { store, room, before_setup, after_setup: None, servers: None, server_count: 0 })
+        Ok(Self {
+            store,
+            room,
+            unreadable: before_setup.unreadable_folders(),
+            before_setup,
+            after_setup: None,
+            servers: None,
+            server_count: 0,
+            ipc_before_setup: ipc::objects(),
+            ipc_after_setup: BTreeSet::new(),
+            notes: Vec::new(),
+        })
     }
 
     /// Records what the setup has left. The next reset undoes a failed one.
@@ -46,7 +62,10 @@ impl Baseline {
         self.servers = servers.filter(|family| !family.members().is_empty());
         self.server_count = self.servers.as_ref().map_or(0, Family::count_roots);
         if has_succeeded {
-            self.after_setup = Some(self.before_setup.take_again(&self.store.join("setup"), self.room)?);
+            let snapshot = self.before_setup.take_again(&self.store.join("setup"), self.room)?;
+            self.unreadable = snapshot.unreadable_folders();
+            self.after_setup = Some(snapshot);
+            self.ipc_after_setup = ipc::objects();
         }
         Ok(())
     }
@@ -55,20 +74,48 @@ impl Baseline {
         self.after_setup.is_some()
     }
 
+    /// Returns whether a server of the setup may rely on a path.
+    pub(crate) fn concerns_server(&self, path: &Path) -> bool {
+        let is_of_setup =
+            |path: &Path| self.after_setup.as_ref().is_some_and(|it| it.has(path)) && !self.before_setup.has(path);
+        self.servers.is_some() && path.ancestors().any(is_of_setup)
+    }
+
     /// Undoes the changes of the last task. If it has to undo the setup too, it returns the reason.
     pub(crate) fn reset(&mut self) -> io::Result<Option<String>> {
+        let cause = self.reset_files()?;
+        self.notes = Vec::from_iter(name_some(&self.unreadable).map(|names| {
+            format!("shared folders with earlier tasks, because the image's user can't read them ({names}): make them readable, or \
+                 use an image that runs as root")
+        }));
+        let leftovers = self.leftover_ipc();
+        leftovers.iter().for_each(ipc::Object::remove);
+        if !leftovers.is_empty() && !self.leftover_ipc().is_empty() {
+            let remedy = "remove them in the program, or use an image that has ipcrm";
+            self.notes
+                .push(format!("an earlier task left System V shared memory, semaphores or queues behind: {remedy}"));
+        }
+        Ok(cause)
+    }
+
+    fn leftover_ipc(&self) -> BTreeSet<ipc::Object> {
+        let kept = if self.is_set_up() { &self.ipc_after_setup } else { &self.ipc_before_setup };
+        &ipc::objects() - kept
+    }
+
+    fn reset_files(&mut self) -> io::Result<Option<String>> {
         let mut cause = None;
-        if let Some(snapshot) = &mut self.after_setup {
-            let open = self.servers.as_ref().map(Family::written_files).unwrap_or_default();
+        if let Some(snapshot) = &self.after_setup {
+            let open = self.servers.as_ref().map(Family::written_files).unwrap_or_default().known;
             let changes = snapshot.changes(&open);
-            let is_of_setup = |path: &Path| snapshot.has(path) && !self.before_setup.has(path);
-            let concerns_server = |path: &Path| self.servers.is_some() && path.ancestors().any(is_of_setup);
-            let changed = changes.iter().find(|path| !snapshot.can_restore(path) || concerns_server(path));
+            let changed = changes.iter().find(|path| !snapshot.can_restore(path) || self.concerns_server(path));
             let has_died = self.servers.as_ref().is_some_and(|servers| servers.count_roots() < self.server_count);
+            let may_use_ipc = self.servers.is_some() && !self.leftover_ipc().is_empty();
             cause = has_died
                 .then(|| "a process that it started has exited".to_owned())
-                .or_else(|| changed.map(|file| format!("{} has changed", file.display())));
-            if cause.is_none() {
+                .or_else(|| changed.map(|file| format!("{} has changed", file.display())))
+                .or_else(|| may_use_ipc.then(|| "there are new System V IPC objects".to_owned()));
+            if let Some(snapshot) = self.after_setup.as_mut().filter(|_| cause.is_none()) {
                 return snapshot.restore(changes, &open).map(|()| None);
             }
         }

@@ -3,11 +3,11 @@
 //! It prefers a moment when the whole folder is quiet. If none comes, it takes one when each changed file is either closed, or
 //! grows slowly like a log.
 //!
-//! A checkpoint includes the outputs so far, because a task that resumes won't write them again.
+//! A checkpoint includes the task's changes to its working folder, as they were at the same moment.
 
 use std::{
     collections::BTreeSet,
-    fs::{self, File},
+    fs::File,
     io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -15,17 +15,16 @@ use std::{
     time::Duration,
 };
 
-use rustix::fs::{Access, access};
-
 use crate::{
     archive::{self, Fidelity},
-    clock, family,
-    folder::{self, Folder, Listing, Stamp, Written},
+    clock,
+    family::{self, Family, OpenFiles},
+    folder::{self, Folder, Listing},
     messages::{self, Packed},
-    parcel::Item,
     process::{Cut, note},
     resuming,
-    state::{Running, Shared},
+    scratch::Fallback,
+    state::{Running, Saved, Shared},
 };
 
 /// The pause between two looks at the folder.
@@ -49,6 +48,8 @@ struct History {
     packed: Listing,
     /// The looks for which these two have differed.
     behind: u32,
+    /// Whether the task has changed its files during a copy.
+    needs_pause: bool,
 }
 
 impl History {
@@ -85,123 +86,148 @@ fn has_shrunk(packed: &Listing, name: &Path, size: u64) -> bool {
     packed.get(name).is_some_and(|old| size < old.size)
 }
 
-/// Returns the files of the checkpoint folder, the outputs, and the list of deleted files.
-fn items(shared: &Shared, listing: &Listing, work: Option<&Folder>, written: &Written) -> io::Result<Vec<Item>> {
-    let deletions = resuming::deletions(shared, listing, work, written)?;
-    let (folder, work) = (shared.path("checkpoint"), shared.path("work"));
-    let saved = listing.iter().map(|(name, it)| Item {
-        path: folder.join(name),
-        name: name.clone(),
-        size: it.size,
-        may_move: true,
-    });
-    let outputs = written.files.iter().filter_map(|(name, may_move)| {
-        let path = work.join(name);
-        let found =
-            fs::symlink_metadata(&path).ok().filter(|it| it.is_symlink() || access(&path, Access::READ_OK).is_ok())?;
-        Some(Item {
-            path,
-            name: resuming::name_of(name, written.originals.get(name)),
-            size: Stamp::of(&found).size,
-            may_move: *may_move,
-        })
-    });
-    Ok(saved.chain(outputs).chain(deletions).collect())
-}
-
-fn list(folder: &Path) -> Listing {
-    let mut listing = Listing::new();
-    folder::list(folder, Path::new(""), &|_| false, &mut listing);
-    listing
-}
-
 /// Packs each new state of the folder, once the customer has the one before.
 pub(crate) fn watch(shared: &Shared) {
-    let (folder, mut history) = (shared.path("checkpoint"), History::default());
+    let folder = shared.path("checkpoint");
+    let mut history = History::default();
     while !shared.state.lock().has_ended {
         thread::sleep(INTERVAL);
         let is_wanted = |it: &Running| it.is_saving && it.checkpoint.is_none();
         let Some(running) = shared.state.lock().running.filter(is_wanted) else { continue };
+        let Some(family) = shared.pause.family() else { continue };
         if history.run != running.run {
-            history = History { run: running.run, ..History::default() };
+            let packed = shared.state.lock().saved.listing.clone();
+            history = History { run: running.run, packed, ..History::default() };
         }
-        let (listing, began) = (list(&folder), clock::now());
-        let open = if listing.is_empty() { BTreeSet::new() } else { family::all_written_files() };
-        let logs = history.look(listing, |name| open.contains(&folder.join(name)));
-        if let Some(Ok((file, packed))) = logs.map(|logs| copy(shared, &history, &logs, &open)) {
-            shared.change(|state| {
-                if let Some(running) = state.running.as_mut().filter(|it| it.run == history.run && it.is_saving) {
-                    running.checkpoint = Some((messages::new_id(), packed));
-                    (state.checkpoint, state.saved) = (Some(Arc::new(file)), (history.seen.clone(), open));
-                }
-            });
-            (history.packed, history.behind) = (history.seen.clone(), 0);
+        let listing = folder::contents(&folder);
+        let began = clock::now();
+        let open = if listing.is_empty() { OpenFiles::default() } else { open_files(&family) };
+        let outcome = match history.look(listing, |name| open.may_include(&folder.join(name))) {
+            Some(logs) => offer(shared, &mut history, &logs, &family),
+            None => resuming::ensure_readable(&folder),
+        };
+        if let Some(error) = outcome.err().filter(|it| it.kind() == io::ErrorKind::PermissionDenied) {
+            warn_of(shared, &error);
         } else if history.behind == OVERDUE {
             let remedy = "write them elsewhere, and move them into $TOMBOLO_CHECKPOINT when they are complete";
-            let _ =
-                note(&shared.path("output"), &format!("cannot copy the checkpoint while its files change: {remedy}"));
+            warn(shared, Some(format!("cannot copy the checkpoint while its files change: {remedy}")));
         }
         thread::sleep((clock::now() - began) * REST);
     }
 }
 
-/// Copies the files as they are listed, and fails if one has changed. The copy has no name, so it isn't charged to the job.
+/// Includes the files of the setup's servers, as far as they are known.
+fn open_files(task: &Family) -> OpenFiles {
+    OpenFiles { known: family::all_written_files(), ..task.written_files() }
+}
+
+/// Replaces the warning about the task's checkpoint, and logs it if it is new.
+fn warn(shared: &Shared, warning: Option<String>) {
+    let previous = std::mem::replace(&mut shared.state.lock().saved.warning, warning.clone());
+    if let Some(text) = warning.filter(|it| Some(it) != previous.as_ref()) {
+        let _ = note(&shared.path("output"), &text);
+    }
+}
+
+pub(crate) fn warn_of(shared: &Shared, error: &io::Error) {
+    warn(shared, Some(format!("the checkpoint was not updated, because {error}")));
+}
+
+/// Makes a checkpoint of the running task, and offers it to the customer.
+fn offer(shared: &Shared, history: &mut History, logs: &BTreeSet<PathBuf>, family: &Family) -> io::Result<()> {
+    let is_paused = history.needs_pause && shared.pause.begin();
+    let copied = copy(shared, history, logs, family, is_paused);
+    shared.pause.end();
+    // Ending a task cuts its pause short, and may leave its files half written.
+    if shared.pause.family().is_none_or(|it| it.leader != family.leader) {
+        return Ok(());
+    }
+    let Some((file, packed, saved)) = copied? else {
+        let has_tried_pausing = std::mem::replace(&mut history.needs_pause, true);
+        return if has_tried_pausing { Ok(()) } else { offer(shared, history, logs, family) };
+    };
+    history.packed = saved.listing.clone();
+    history.behind = 0;
+    warn(shared, saved.warning.clone());
+    shared.change(|state| {
+        if let Some(running) = state.running.as_mut().filter(|it| it.run == history.run && it.is_saving) {
+            running.checkpoint = Some((messages::new_id(), packed));
+            state.checkpoint = Some(Arc::new(file));
+            state.saved = saved;
+        }
+    });
+    Ok(())
+}
+
+/// Copies the task's files; `None` if they have changed meanwhile. The copy has no name, so it isn't charged to the job.
 fn copy(
     shared: &Shared,
     history: &History,
     logs: &BTreeSet<PathBuf>,
-    open: &BTreeSet<PathBuf>,
-) -> io::Result<(File, Packed)> {
-    let (folder, work) = (shared.path("checkpoint"), shared.state.lock().folder.clone());
-    let mut items =
-        items(shared, &history.seen, work.as_deref(), &work.as_ref().map(|it| it.written(false)).unwrap_or_default())?;
-    let is_output = |item: &Item| !item.path.starts_with(&folder);
-    let is_patient = history.behind < OUTPUT_PATIENCE;
-    if is_patient && items.iter().any(|it| is_output(it) && it.size > LOG_GROWTH && open.contains(&it.path)) {
+    family: &Family,
+    is_paused: bool,
+) -> io::Result<Option<(File, Packed, Saved)>> {
+    let folder = shared.path("checkpoint");
+    let work = shared.state.lock().folder.clone();
+    let list_changes = || work.as_deref().map(Folder::changes).unwrap_or_default();
+    let listing = folder::contents(&folder);
+    let changes = list_changes();
+    let open = open_files(family);
+    let differs = |name: &PathBuf, other: &Listing| listing.get(name) != other.get(name) && !logs.contains(name);
+    let is_saving = listing.keys().any(|name| differs(name, &history.seen) && open.may_include(&folder.join(name)));
+    let mut large_outputs = changes.outputs.iter().filter(|(_, stamp)| stamp.size > LOG_GROWTH);
+    let is_writing = large_outputs.any(|(name, _)| open.may_include(&shared.path("work").join(name)));
+    if listing.is_empty() || is_saving || is_writing && history.behind < OUTPUT_PATIENCE {
         return Err(io::ErrorKind::ResourceBusy.into());
     }
-    // The task's state comes first, and its small files change most often.
-    items.sort_by_key(|item| (is_output(item), item.size));
-    // Scratch files come and go.
-    let present = items.iter().filter(|it| !is_output(it) || it.path.symlink_metadata().is_ok());
-    let (files, file) = (present.map(|it| (&it.path, &it.name)), tempfile::tempfile_in(&shared.settings.folder)?);
-    let packed = archive::pack_with(files, &file, Fidelity::Input, |path, contents, to| {
-        let stamp = || fs::symlink_metadata(path).map(|found| Stamp::of(&found)).unwrap_or_default();
-        let (before, copied, now) = (stamp(), io::copy(contents, to)?, stamp());
-        let is_whole = match path.strip_prefix(&folder).map(|name| (name, history.seen[name])) {
-            Ok((name, listed)) => now == listed || logs.contains(name) && (listed.size..=now.size).contains(&copied),
-            Err(_) => !is_patient || now == before || (1..=LOG_GROWTH).contains(&now.size.saturating_sub(copied)),
-        };
-        if is_whole { Ok(()) } else { Err(io::ErrorKind::ResourceBusy.into()) }
-    })?;
-    Ok((file, packed))
+    let mut scratch = shared.state.lock().saved.scratch.clone();
+    let fallback = scratch.record(&listing, &changes);
+    let contents = resuming::contents(shared, &listing, work.as_deref(), &changes, fallback)?;
+    let file = tempfile::tempfile_in(&shared.settings.folder)?;
+    let packed = archive::pack(contents.items.iter().map(|it| (&it.path, &it.name)), &file);
+    let after = folder::contents(&folder);
+    // The setup's servers keep running during a pause.
+    let is_consistent = if is_paused {
+        !listing.keys().any(|name| differs(name, &after))
+    } else {
+        after == listing && list_changes() == changes
+    };
+    let saved = Saved { listing, open: open.known, scratch, warning: fallback.map(Fallback::warning) };
+    is_consistent.then(|| packed.map(|packed| (file, packed, saved))).transpose()
 }
 
-/// Packs what a stopped task has left, unless a signal has stopped it in the middle of saving.
-pub(crate) fn last(
-    shared: &Shared,
-    cut: &Cut,
-    work: Option<&Folder>,
-    written: &Written,
-) -> io::Result<Option<(u64, Packed)>> {
-    let (folder, id) = (shared.path("checkpoint"), messages::new_id());
-    let (listing, (packed, logs)) = (list(&folder), shared.state.lock().saved.clone());
-    for (name, stamp) in &listing {
+/// Packs what a stopped task has left, unless a signal may have stopped it in the middle of saving.
+pub(crate) fn last(shared: &Shared, cut: &Cut, work: Option<&Folder>) -> io::Result<Option<(u64, Packed)>> {
+    let folder = shared.path("checkpoint");
+    let listing = folder::contents(&folder);
+    if listing.is_empty() {
+        return resuming::ensure_readable(&folder).map(|()| None);
+    }
+    let mut saved = shared.state.lock().saved.clone();
+    for (name, stamp) in listing.iter().filter(|(name, stamp)| saved.listing.get(*name) != Some(*stamp)) {
         let path = folder.join(name);
-        if cut.killed.contains(&path) && !logs.contains(&path)
-            || cut.open.contains(&path) && has_shrunk(&packed, name, stamp.size)
+        if cut.killed.may_include(&path) && !saved.open.contains(&path)
+            || cut.open.may_include(&path) && has_shrunk(&saved.listing, name, stamp.size)
         {
-            return Err(io::Error::other(format!("the task was still writing {}", name.display())));
+            let is_certain = cut.open.known.contains(&path);
+            let writer = if is_certain { "the task was still" } else { "another user's process may have been" };
+            return Err(io::Error::other(format!("{writer} writing {}", name.display())));
         }
     }
-    let (parcel, items) =
-        (shared.parcel(id), if listing.is_empty() { Vec::new() } else { items(shared, &listing, work, written)? });
-    Ok(parcel.pack(&items, Fidelity::Input).inspect_err(|_| parcel.remove())?.map(|packed| (id, packed)))
+    let changes = work.map(Folder::changes).unwrap_or_default();
+    let fallback = saved.scratch.record(&listing, &changes);
+    let contents = resuming::contents(shared, &listing, work, &changes, fallback)?;
+    let id = messages::new_id();
+    let parcel = shared.parcel(id);
+    let packed = parcel.pack(&contents.items, Fidelity::Input).inspect_err(|_| parcel.remove())?;
+    warn(shared, fallback.map(Fallback::warning));
+    Ok(packed.map(|packed| (id, packed)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::folder::Stamp;
 
     /// Returns the looks that lead to a checkpoint, if one file is complete, and an open one grows by so many bytes at each.
     fn checkpoints(growth: u64) -> Vec<u32> {

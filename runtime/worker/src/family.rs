@@ -4,7 +4,7 @@ use std::{
     collections::BTreeSet,
     fs, io,
     os::unix::fs::MetadataExt as _,
-    path::PathBuf,
+    path::{Path, PathBuf},
     thread,
     time::{Duration, Instant},
 };
@@ -24,8 +24,9 @@ pub(crate) const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 /// A live process.
 pub(crate) struct Member {
     pub(crate) name: String,
-    id: i32,
-    parent: i32,
+    pub(crate) id: i32,
+    pub(crate) parent: i32,
+    pub(crate) is_stopped: bool,
     group: i32,
     /// The signals that it has handlers for, as bits.
     caught: u64,
@@ -62,10 +63,47 @@ impl Member {
     }
 }
 
+/// The files that some processes have open for writing.
+#[derive(Default, Clone)]
+pub(crate) struct OpenFiles {
+    pub(crate) known: BTreeSet<PathBuf>,
+    /// Whether a process hides its files, as those of other users do.
+    pub(crate) has_unknown: bool,
+}
+
+impl OpenFiles {
+    fn of(members: impl IntoIterator<Item = Member>) -> Self {
+        let mut open = Self::default();
+        let is_denied = |error: &io::Error| error.kind() == io::ErrorKind::PermissionDenied;
+        for member in members {
+            let links = fs::read_dir(format!("/proc/{}/fd", member.id));
+            open.has_unknown |= links.as_ref().is_err_and(is_denied);
+            let links = links.into_iter().flatten().flatten();
+            for link in links.filter(|link| link.metadata().is_ok_and(|it| it.mode() & 0o200 != 0)) {
+                let file = fs::read_link(link.path());
+                open.has_unknown |= file.as_ref().is_err_and(is_denied);
+                open.known.extend(file.ok().filter(|file| file.is_file()));
+            }
+        }
+        open
+    }
+
+    pub(crate) fn may_include(&self, file: &Path) -> bool {
+        self.known.contains(file) || self.has_unknown && file.is_file()
+    }
+
+    pub(crate) fn add(&mut self, other: Self) {
+        self.known.extend(other.known);
+        self.has_unknown |= other.has_unknown;
+    }
+}
+
 /// The process groups from before a program's start.
+#[derive(Clone)]
 pub(crate) struct Others(BTreeSet<i32>);
 
 /// A program and its descendants.
+#[derive(Clone)]
 pub(crate) struct Family {
     pub(crate) leader: Pid,
     /// Without these, daemons can't be told from other processes, and don't count.
@@ -131,8 +169,8 @@ impl Family {
     }
 
     /// Returns the files that are being written by processes that SIGTERM kills.
-    pub(crate) fn unguarded_files(&self) -> BTreeSet<PathBuf> {
-        written_files(self.members().into_iter().filter(|it| !it.catches_stop()))
+    pub(crate) fn unguarded_files(&self) -> OpenFiles {
+        OpenFiles::of(self.members().into_iter().filter(|it| !it.catches_stop()))
     }
 
     /// Counts the processes whose parents aren't members, such as the main process of each server.
@@ -175,8 +213,8 @@ impl Family {
     }
 
     /// Returns the files that they have open for writing.
-    pub(crate) fn written_files(&self) -> BTreeSet<PathBuf> {
-        written_files(self.members())
+    pub(crate) fn written_files(&self) -> OpenFiles {
+        OpenFiles::of(self.members())
     }
 }
 
@@ -184,7 +222,7 @@ pub(crate) fn names(members: &[Member]) -> String {
     Vec::from_iter(members.iter().map(|it| &*it.name).collect::<BTreeSet<_>>()).join(", ")
 }
 
-fn signal_each<'a>(members: impl IntoIterator<Item = &'a Member>, signal: Signal) {
+pub(crate) fn signal_each<'a>(members: impl IntoIterator<Item = &'a Member>, signal: Signal) {
     let all = members.into_iter().filter_map(|it| Pid::from_raw(it.id));
     let denied: Vec<_> = all.filter(|pid| kill_process(*pid, signal) == Err(Errno::PERM)).collect();
     sudo::signal(&denied, signal);
@@ -192,13 +230,7 @@ fn signal_each<'a>(members: impl IntoIterator<Item = &'a Member>, signal: Signal
 
 /// Returns the files that any program in the container has open for writing.
 pub(crate) fn all_written_files() -> BTreeSet<PathBuf> {
-    written_files(processes())
-}
-
-fn written_files(members: impl IntoIterator<Item = Member>) -> BTreeSet<PathBuf> {
-    let links = members.into_iter().flat_map(|it| fs::read_dir(format!("/proc/{}/fd", it.id))).flatten().flatten();
-    let writable = links.filter(|link| link.metadata().is_ok_and(|it| it.mode() & 0o200 != 0));
-    writable.flat_map(|link| fs::read_link(link.path())).filter(|file| file.is_file()).collect()
+    OpenFiles::of(processes()).known
 }
 
 fn processes() -> impl Iterator<Item = Member> {
@@ -208,10 +240,11 @@ fn processes() -> impl Iterator<Item = Member> {
         let stat = String::from_utf8_lossy(&stat);
         let (name, rest) = stat.split_once('(')?.1.rsplit_once(") ")?;
         let mut fields = rest.split(' ');
-        fields.next().filter(|state| !matches!(*state, "Z" | "X"))?;
+        let state = fields.next().filter(|state| !matches!(*state, "Z" | "X"))?;
         Some(Member {
             name: name.to_owned(),
             id,
+            is_stopped: matches!(state, "T" | "t"),
             parent: fields.next()?.parse().ok()?,
             group: fields.next()?.parse().ok()?,
             caught: fields.nth(28).and_then(|bits| bits.parse().ok()).unwrap_or(0),

@@ -8,14 +8,17 @@ use std::{
     io,
     os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
-    sync::Arc,
 };
 
 use globset::{Glob, GlobMatcher};
+use rustix::{
+    fs::{Access, FileType, access},
+    io::Errno,
+};
 
 use crate::{
     archive::{self, Extent},
-    sudo,
+    clock, sudo,
     values::ARCHIVE_ENDING,
 };
 
@@ -27,6 +30,7 @@ pub(crate) type Listing = BTreeMap<PathBuf, Stamp>;
 pub(crate) struct Stamp {
     pub(crate) size: u64,
     pub(crate) mode: u32,
+    pub(crate) owner: (u32, u32),
     /// `None` for a folder.
     pub(crate) modified: Option<(i64, i64)>,
     /// The time of the inode's last change, which shows a `cp -p`.
@@ -37,7 +41,13 @@ impl Stamp {
     pub(crate) fn of(found: &Metadata) -> Self {
         let modified = (!found.is_dir()).then(|| (found.mtime(), found.mtime_nsec()));
         let changed = modified.map(|_| (found.ctime(), found.ctime_nsec()));
-        Self { size: if found.is_file() { found.len() } else { 0 }, mode: found.mode(), modified, changed }
+        Self {
+            size: if found.is_file() { found.len() } else { 0 },
+            mode: found.mode(),
+            owner: (found.uid(), found.gid()),
+            modified,
+            changed,
+        }
     }
 }
 
@@ -48,9 +58,21 @@ pub(crate) struct Written {
     pub(crate) files: BTreeMap<PathBuf, bool>,
     /// Hidden files and caches, which only come back from a named folder.
     pub(crate) hidden: Vec<PathBuf>,
-    /// The input files that some of `files` have replaced.
-    pub(crate) originals: Listing,
 }
+
+/// How the working folder differs from its state after the setup, apart from caches.
+#[derive(Default, Clone, PartialEq, Eq)]
+pub(crate) struct Changes {
+    pub(crate) outputs: Listing,
+    /// All other new or edited files.
+    pub(crate) scratch: Listing,
+    /// Whether some of those have replaced files of the input or the setup.
+    pub(crate) has_edits: bool,
+    pub(crate) deleted: Vec<PathBuf>,
+}
+
+/// The size of an input file and the second of its last edit, which are the same in every slot.
+pub(crate) type InputVersion = (u64, i64);
 
 /// Returns whether a path of `out` stands for several names.
 pub fn is_pattern(path: &str) -> bool {
@@ -94,12 +116,14 @@ pub(crate) struct Folder {
     wanted: Vec<Wanted>,
     /// The folders that exist when a task starts.
     created: Vec<PathBuf>,
-    /// The wanted files before the setup.
-    pub(crate) unpacked: Listing,
+    /// All files before the setup.
+    unpacked: Listing,
     /// The wanted files before the task.
     before: Listing,
-    /// All files before the first task, except the contents of hidden folders and caches.
-    initial: Option<Arc<Listing>>,
+    /// All files before the first task since the setup, except the contents of caches.
+    initial: Option<Listing>,
+    /// The start of the task, in milliseconds since 1970.
+    started: i64,
 }
 
 impl Folder {
@@ -114,7 +138,7 @@ impl Folder {
         archives.sort();
         archives.iter().try_for_each(|archive| archive::unpack(File::open(archive)?, &path))?;
         let folder = Self { archives, ..Self::unlisted(path, out, command) };
-        Ok(Some(Self { unpacked: folder.list(), ..folder }))
+        Ok(Some(Self { unpacked: contents(&folder.path), ..folder }))
     }
 
     /// Opens the folder that a killed worker has left. Files count as written unless they have one of these fingerprints.
@@ -139,6 +163,7 @@ impl Folder {
             unpacked: Listing::new(),
             before: Listing::new(),
             initial: None,
+            started: 0,
         }
     }
 
@@ -163,20 +188,56 @@ impl Folder {
         }
         self.before = self.list();
         if self.initial.is_none() {
-            self.initial = Some(Arc::new(self.list_all()));
+            self.initial = Some(self.list_except(&is_cache));
         }
+        self.started = clock::time().0.cast_signed();
         Ok(())
     }
 
-    /// Returns the files of the input and the setup that are no longer there.
-    pub(crate) fn deleted(&self) -> Vec<PathBuf> {
-        let initial = self.initial.iter().flat_map(|it| it.keys());
-        initial.filter(|name| self.path.join(name).symlink_metadata().is_err()).cloned().collect()
+    /// Notes that the setup is about to run.
+    pub(crate) fn forget_setup(&mut self) {
+        self.initial = None;
     }
 
-    fn list_all(&self) -> Listing {
+    /// Returns whether a path existed after the setup.
+    pub(crate) fn had(&self, name: &Path) -> bool {
+        self.initial.as_ref().is_some_and(|it| it.contains_key(name))
+    }
+
+    pub(crate) fn is_new_output(&self, name: &Path) -> bool {
+        !self.before.contains_key(name)
+    }
+
+    pub(crate) fn input_version(&self, name: &Path) -> Option<InputVersion> {
+        let stamp = self.unpacked.get(name)?;
+        // The input doesn't record the times of links.
+        Some((stamp.size, if FileType::from_raw_mode(stamp.mode).is_symlink() { 0 } else { stamp.modified?.0 }))
+    }
+
+    pub(crate) fn changes(&self) -> Changes {
+        let Some(initial) = &self.initial else { return Changes::default() };
+        let stamp_of = |name: &Path| self.path.join(name).symlink_metadata().ok().map(|it| Stamp::of(&it));
+        let written = self.written(false).files.into_keys();
+        let outputs: Listing = written.filter_map(|name| stamp_of(&name).map(|stamp| (name, stamp))).collect();
+        let mut scratch = self.list_except(&is_cache);
+        let is_gone = |name: &&PathBuf| !scratch.contains_key(*name) && stamp_of(name).is_none();
+        let deleted = initial.keys().filter(is_gone).cloned().collect();
+        scratch.retain(|name, now| {
+            let is_same = initial.get(name).is_some_and(|old| self.is_untouched(old, now));
+            !(is_same || outputs.contains_key(name) || now.modified.is_none() && is_cache(&self.path.join(name)))
+        });
+        Changes { has_edits: scratch.keys().any(|name| self.had(name)), outputs, scratch, deleted }
+    }
+
+    /// Returns whether a file is unchanged, or was only restored before this task.
+    fn is_untouched(&self, old: &Stamp, now: &Stamp) -> bool {
+        let is_older = now.changed.is_some_and(|(seconds, nanos)| seconds * 1000 + nanos / 1_000_000 <= self.started);
+        old == now || is_older && *old == Stamp { changed: old.changed, ..*now }
+    }
+
+    fn list_except(&self, is_skipped: &dyn Fn(&Path) -> bool) -> Listing {
         let mut listing = Listing::new();
-        list(&self.path, Path::new(""), &|path| self.is_hidden(path), &mut listing);
+        list(&self.path, Path::new(""), is_skipped, &mut listing);
         listing
     }
 
@@ -184,7 +245,7 @@ impl Folder {
         let mut listing = Listing::new();
         let has_patterns = self.wanted.iter().any(|wanted| !matches!(wanted, Wanted::Path(_)));
         if has_patterns {
-            listing = self.list_all();
+            listing = self.list_except(&|path| self.is_hidden(path));
             listing.retain(|path, stamp| {
                 self.wanted.iter().any(|wanted| match wanted {
                     Wanted::All => true,
@@ -235,9 +296,6 @@ impl Folder {
             if is_changed && !is_named && self.is_hidden(&self.path.join(&name)) {
                 written.hidden.extend((!name.ends_with("__pycache__")).then_some(name));
             } else if is_changed || is_reset && self.is_output_of_setup(&name, stamp) {
-                written
-                    .originals
-                    .extend(self.unpacked.get(&name).filter(|it| it.modified.is_some()).map(|it| (name.clone(), *it)));
                 written.files.insert(name, before.is_none() || is_reset && is_changed);
             }
         }
@@ -282,9 +340,33 @@ fn add(root: &Path, relative: &Path, is_skipped: &dyn Fn(&Path) -> bool, listing
 }
 
 /// Adds the contents of a folder.
-pub(crate) fn list(root: &Path, relative: &Path, is_skipped: &dyn Fn(&Path) -> bool, listing: &mut Listing) {
+fn list(root: &Path, relative: &Path, is_skipped: &dyn Fn(&Path) -> bool, listing: &mut Listing) {
     for entry in fs::read_dir(root.join(relative)).into_iter().flatten().flatten() {
         add(root, &relative.join(entry.file_name()), is_skipped, listing);
+    }
+}
+
+/// Lists everything in a folder.
+pub(crate) fn contents(folder: &Path) -> Listing {
+    let mut listing = Listing::new();
+    list(folder, Path::new(""), &|_| false, &mut listing);
+    listing
+}
+
+/// Returns whether the worker isn't allowed to read a file, or to look into a folder.
+pub(crate) fn is_unreadable(path: &Path) -> bool {
+    let is_denied = |wanted| access(path, wanted) == Err(Errno::ACCESS);
+    path.symlink_metadata().is_ok_and(|it| {
+        it.is_file() && is_denied(Access::READ_OK) || it.is_dir() && is_denied(Access::READ_OK | Access::EXEC_OK)
+    })
+}
+
+/// Removes whatever is at a path.
+pub(crate) fn remove_any(path: &Path) -> io::Result<()> {
+    match path.symlink_metadata() {
+        Ok(found) if found.is_dir() => remove(path),
+        Ok(_) => fs::remove_file(path).or_else(|error| sudo::remove_if_denied(path, error)),
+        Err(_) => Ok(()),
     }
 }
 

@@ -11,7 +11,9 @@
 //! | `messages.rs`, `server.rs` | the messages between customer and worker; the worker's end of their connections |
 //! | `state.rs`, `journal.rs` | the plan and the waiting results; the file in which these survive a restart |
 //! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
-//! | `resuming.rs`, `deletions.rs` | starting a task from its checkpoint; when it must start over instead |
+//! | `resuming.rs`, `scratch.rs` | the working folder in a checkpoint; what happens if it is too large |
+//! | `pause.rs` | pausing a task while its checkpoint is copied |
+//! | `ipc.rs` | the System V objects that a task leaves behind |
 //! | `salvage.rs` | the result of a task that was killed along with its worker |
 //! | `sudo.rs` | cleaning up after a task that has acted as another user |
 //! | `signals.rs` | how the provider ends a task |
@@ -26,18 +28,20 @@ mod baseline;
 mod checkpoints;
 mod clock;
 pub mod command;
-mod deletions;
 mod diagnosis;
 mod family;
 mod folder;
+mod ipc;
 mod journal;
 pub mod messages;
 mod parcel;
+mod pause;
 mod process;
 mod result;
 mod resuming;
 mod runner;
 mod salvage;
+mod scratch;
 mod server;
 mod shell;
 mod signals;

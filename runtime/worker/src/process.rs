@@ -5,7 +5,7 @@ use std::{
     fs::{self, File, OpenOptions},
     io::{self, Read as _, Write as _},
     os::{fd::OwnedFd, unix::process::CommandExt as _},
-    path::{Path, PathBuf},
+    path::Path,
     process::{Command, Stdio},
     sync::{
         OnceLock,
@@ -31,7 +31,8 @@ use crate::{
     clock,
     command::Invocation,
     diagnosis::{self, memory_kills},
-    family::{Family, KILL_TIMEOUT, Member, Others, names},
+    family::{Family, KILL_TIMEOUT, Member, OpenFiles, Others, names},
+    pause::Pause,
 };
 
 /// The pause between two checks of a program's limits.
@@ -71,6 +72,7 @@ pub(crate) struct Process<'a> {
     pub(crate) output: &'a Path,
     pub(crate) time: Option<Duration>,
     pub(crate) halt: &'a (dyn Fn() -> Option<Halt> + Sync),
+    pub(crate) pause: &'a Pause,
     /// Whether its children go on after its end, such as a server that a setup has started.
     pub(crate) keeps_children: bool,
     /// Whether the daemons that it starts count as its children.
@@ -95,21 +97,24 @@ pub(crate) struct Ended {
 /// The files that a program was writing when the worker signalled it.
 #[derive(Default)]
 pub(crate) struct Cut {
-    pub(crate) open: BTreeSet<PathBuf>,
+    pub(crate) open: OpenFiles,
     /// Those whose process had no chance to finish them.
-    pub(crate) killed: BTreeSet<PathBuf>,
+    pub(crate) killed: OpenFiles,
 }
 
 impl Cut {
-    fn add_killed(&mut self, files: BTreeSet<PathBuf>) {
-        self.open.extend(files.iter().cloned());
-        self.killed.extend(files);
+    fn add_killed(&mut self, files: OpenFiles) {
+        self.open.add(files.clone());
+        self.killed.add(files);
     }
 }
 
 /// A running program, as the thread sees it that copies its output.
 struct Watched<'a> {
     family: &'a Family,
+    pause: &'a Pause,
+    /// How many processes Linux had killed for lack of memory before its start.
+    kills: u64,
     began: Instant,
     /// Whether its first process has exited.
     has_exited: &'a AtomicBool,
@@ -131,6 +136,7 @@ struct Stop {
 impl Watched<'_> {
     /// Asks the program to exit, or kills it if it gets no time. Only the first cause counts.
     fn stop(&mut self, cause: Cause, grace: Duration) {
+        self.pause.detach();
         let is_first = self.stop.set(Stop { cause, deadline: clock::now() + grace }).is_ok();
         if grace.is_zero() {
             self.cut.add_killed(self.family.written_files());
@@ -178,9 +184,13 @@ impl Process<'_> {
     /// Waits for a started program. Before it, Linux had killed so many processes for lack of memory.
     fn supervise(&self, family: &Family, pipes: [Option<File>; 2], kills: u64) -> io::Result<Ended> {
         let (has_exited, has_ended, stop) = (&AtomicBool::new(false), &AtomicBool::new(false), &OnceLock::new());
-        let (began, mut cut) = (clock::now(), BTreeSet::new());
+        let began = clock::now();
+        let mut cut = OpenFiles::default();
+        self.pause.attach(family.clone());
         let mut watched = Watched {
             family,
+            pause: self.pause,
+            kills,
             began,
             has_exited,
             has_ended,
@@ -192,6 +202,7 @@ impl Process<'_> {
         let (status, cut_off, halt) = thread::scope(|scope| {
             thread::Builder::new().spawn_scoped(scope, || self.watch(&mut watched, pipes))?;
             let status = wait_unless_unkillable(family.leader, stop);
+            self.pause.detach();
             let halt = (self.halt)();
             has_exited.store(true, Ordering::Relaxed);
             let deadline = stop.get().map_or_else(|| clock::now() + CHILDREN_GRACE, |stop| stop.deadline);
@@ -288,6 +299,13 @@ impl Process<'_> {
             }
             if clock::now() >= next_measurement {
                 watched.peak_memory = watched.peak_memory.max(diagnosis::memory_used());
+                // The task can no longer succeed, and might wait for the killed process for ever.
+                if next_measurement > began
+                    && !watched.has_exited.load(Ordering::Relaxed)
+                    && memory_kills() > watched.kills
+                {
+                    watched.stop(Cause::OutOfMemory, STOP_GRACE.to_std());
+                }
                 next_measurement = clock::now() + MEMORY_INTERVAL;
             }
             if !is_open {

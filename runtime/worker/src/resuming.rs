@@ -1,95 +1,222 @@
-//! Where a checkpoint keeps a task's outputs, and how they are put back when the task resumes.
+//! How a checkpoint holds a task's changes to its working folder, and how they are repeated when the task resumes.
 
 use std::{
-    fs::{self, File},
+    collections::{BTreeMap, BTreeSet},
+    ffi::OsString,
+    fs::{self, File, Permissions},
     io,
+    os::unix::fs::{PermissionsExt as _, lchown},
     path::{Path, PathBuf},
 };
 
+use rustix::process::{getegid, geteuid};
+use serde::{Deserialize, Serialize};
+use tempfile::NamedTempFile;
+
 use crate::{
     archive,
-    deletions::Deletions,
-    folder::{self, Folder, Listing, Stamp, Written},
+    baseline::Baseline,
+    family,
+    folder::{self, Changes, Folder, InputVersion, Listing, Stamp},
     parcel::Item,
+    process::note,
     result::name_some,
+    scratch::Fallback,
     state::Shared,
+    sudo,
 };
 
 /// The folder of a checkpoint with the task's outputs.
 const OUTPUTS: &str = ".task-outputs";
-/// The folder with the input files that it has edited, by the version of the original.
-const EDITS: &str = ".task-edits";
-/// The file that names the input files that it has deleted or moved.
-const DELETIONS: &str = ".task-deletions";
+/// The folder with the other files that it has created or edited.
+const SCRATCH: &str = ".task-scratch";
+/// The file with the [`Manifest`], unless that is empty.
+const MANIFEST: &str = ".task-changes";
+/// The permissions that a folder gets by default, under either of the usual umasks.
+const USUAL_MODES: [u32; 2] = [0o755, 0o775];
 
-/// Returns the part of a checkpoint that names the task's deletions, if it has any.
-pub(crate) fn deletions(
+/// What the files of a checkpoint don't show. Names needn't be valid UTF-8.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+struct Manifest {
+    /// Folders come before their contents.
+    deleted: Vec<OsString>,
+    /// The input files that the task has edited or deleted.
+    originals: Vec<(OsString, InputVersion)>,
+    /// Unusual owners and permissions, by their paths in the worker's folder.
+    attributes: Vec<(OsString, Attributes)>,
+    fallback: Option<Fallback>,
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+struct Attributes {
+    /// `None` for the worker's own user and group.
+    owner: Option<(u32, u32)>,
+    folder_mode: Option<u32>,
+}
+
+impl Attributes {
+    fn if_unusual(stamp: &Stamp) -> Option<Self> {
+        let owner = Some(stamp.owner).filter(|it| *it != (geteuid().as_raw(), getegid().as_raw()));
+        let folder_mode = Some(stamp.mode & 0o7777).filter(|it| stamp.modified.is_none() && !USUAL_MODES.contains(it));
+        (owner.is_some() || folder_mode.is_some()).then_some(Self { owner, folder_mode })
+    }
+}
+
+/// The files of a checkpoint, ready to be packed.
+pub(crate) struct Contents {
+    pub(crate) items: Vec<Item>,
+    _manifest: NamedTempFile,
+}
+
+/// Lists the contents of a checkpoint. Fails with `PermissionDenied` if it would be incomplete.
+pub(crate) fn contents(
     shared: &Shared,
     saved: &Listing,
-    folder: Option<&Folder>,
-    written: &Written,
-) -> io::Result<Option<Item>> {
-    let deleted = folder.map(Folder::deleted).unwrap_or_default();
-    let mut state = shared.state.lock();
-    let deletions = state.deletions.get_or_insert_with(|| Deletions::at_first_checkpoint(saved, &deleted));
-    deletions.update(saved, &deleted, !written.files.is_empty());
-    if deletions.is_empty() {
-        return Ok(None);
+    work: Option<&Folder>,
+    changes: &Changes,
+    fallback: Option<Fallback>,
+) -> io::Result<Contents> {
+    let nothing = Changes::default();
+    let Changes { scratch, deleted, .. } = if fallback.is_none() { changes } else { &nothing };
+    let touched = changes.outputs.keys().chain(scratch.keys()).chain(deleted);
+    let top = Stamp::of(&fs::metadata(shared.path("checkpoint"))?);
+    let mut manifest = Manifest {
+        deleted: deleted.iter().map(OsString::from).collect(),
+        originals: touched.filter_map(|name| Some((name.into(), work?.input_version(name)?))).collect(),
+        attributes: Vec::from_iter(Attributes::if_unusual(&top).map(|it| ("checkpoint".into(), it))),
+        fallback,
+    };
+    let mut items = Vec::new();
+    let is_reset = !shared.settings.shares_folder;
+    for (root, prefix, listing) in
+        [("checkpoint", "", saved), ("work", OUTPUTS, &changes.outputs), ("work", SCRATCH, scratch)]
+    {
+        for (name, stamp) in listing {
+            let path = shared.path(root).join(name);
+            ensure_readable(&path)?;
+            let is_cleared = prefix.is_empty() || prefix == OUTPUTS && work.is_some_and(|it| it.is_new_output(name));
+            let may_move = is_reset || is_cleared;
+            items.push(Item { path, name: Path::new(prefix).join(name), size: stamp.size, may_move });
+            manifest.attributes.extend(Attributes::if_unusual(stamp).map(|it| (Path::new(root).join(name).into(), it)));
+        }
     }
-    let bytes = serde_json::to_vec(deletions)?;
-    drop(state);
-    // An earlier list may still be part of a checkpoint, so it must not be overwritten in place.
-    let file = tempfile::NamedTempFile::new_in(&shared.settings.folder)?;
-    let path = shared.path(DELETIONS);
-    fs::write(&file, &bytes)?;
-    file.persist(&path)?;
-    Ok(Some(Item { path, name: DELETIONS.into(), size: bytes.len() as u64, may_move: true }))
+    let file = NamedTempFile::new_in(&shared.settings.folder)?;
+    if manifest != Manifest::default() {
+        let bytes = serde_json::to_vec(&manifest)?;
+        fs::write(&file, &bytes)?;
+        items.push(Item { path: file.path().into(), name: MANIFEST.into(), size: bytes.len() as u64, may_move: true });
+    }
+    Ok(Contents { items, _manifest: file })
 }
 
-/// Returns the name of an output in a checkpoint.
-pub(crate) fn name_of(output: &Path, original: Option<&Stamp>) -> PathBuf {
-    let version = original.and_then(|it| Some(format!("{}-{}", it.size, it.modified?.0)));
-    version.map_or_else(|| OUTPUTS.into(), |version| Path::new(EDITS).join(version)).join(output)
+pub(crate) fn ensure_readable(path: &Path) -> io::Result<()> {
+    if !folder::is_unreadable(path) {
+        return Ok(());
+    }
+    let remedy = "make it readable, or use an image that runs as its owner or as root";
+    let message = format!("the image's user can't read {}: {remedy}", path.display());
+    Err(io::Error::new(io::ErrorKind::PermissionDenied, message))
 }
 
-/// Unpacks the checkpoint that the customer has sent for a task, and returns a note for its result. Input files that a retry
-/// has changed win over those of the checkpoint.
-pub(crate) fn restore(shared: &Shared, task: u32, folder: Option<&Folder>) -> io::Result<Option<String>> {
-    shared.state.lock().deletions = None;
+/// Unpacks the checkpoint that the customer has sent for a task, and returns a note for its result.
+pub(crate) fn restore(
+    shared: &Shared,
+    task: u32,
+    work: Option<&Folder>,
+    baseline: Option<&Baseline>,
+) -> io::Result<Option<String>> {
     let Ok(archive) = File::open(shared.restored(task)) else { return Ok(None) };
     let saved = shared.path("checkpoint");
-    let work = shared.path("work");
     // Without its name, the archive isn't charged to the job.
     fs::remove_file(shared.restored(task))?;
     archive::unpack(archive, &saved)?;
-    let mut deletions = Deletions::default();
-    if let Ok(bytes) = fs::read(saved.join(DELETIONS)) {
-        fs::remove_file(saved.join(DELETIONS))?;
-        deletions = serde_json::from_slice(&bytes).unwrap_or_default();
+    let mut manifest = Manifest::default();
+    if let Ok(bytes) = fs::read(saved.join(MANIFEST)) {
+        fs::remove_file(saved.join(MANIFEST))?;
+        manifest = serde_json::from_slice(&bytes)?;
     }
-    if let Some(names) = name_some(&deletions.obstacles(&work)) {
+    let logged = |text: String| note(&shared.path("output"), &text).map(|()| Some(text));
+    let obstacle = match manifest.fallback {
+        Some(Fallback::StartOver) => Some(Fallback::StartOver.report()),
+        Some(Fallback::FreshFiles) | None => spare_servers(shared, &manifest, baseline)?,
+    };
+    if let Some(obstacle) = obstacle {
         folder::empty(&saved)?;
-        return Ok(Some(format!(
-            "started over instead of resuming, because it had deleted or moved input files ({names}) and could have processed \
-             them twice: to resume in future, leave input files in place and record progress in $TOMBOLO_CHECKPOINT"
-        )));
+        return logged(obstacle);
     }
-    let mut note = "resumed from a checkpoint, with its earlier outputs and a fresh copy of all other files".to_owned();
-    if let Some(names) = name_some(&deletions.restored(&work)) {
-        note = format!(
-            "{note}, including those it had deleted or moved ({names}): check that it didn't process them twice"
-        );
+    let replaced = work.map(|work| repeat_changes(&saved, &manifest, work)).transpose()?.unwrap_or_default();
+    restore_attributes(&shared.settings.folder, &manifest);
+    shared.state.lock().saved.listing = folder::contents(&saved);
+    if let Some(fallback) = manifest.fallback {
+        return logged(fallback.report());
     }
-    shared.state.lock().deletions = Some(deletions);
-    let put_back = |from: PathBuf, to: &Path| from.symlink_metadata().map_or(Ok(()), |_| folder::merge(&from, to));
-    for (name, stamp) in folder.into_iter().flat_map(|it| &it.unpacked).filter(|(_, stamp)| stamp.modified.is_some()) {
-        let _ = fs::remove_file(saved.join(name_of(name, None)));
-        put_back(saved.join(name_of(name, Some(stamp))), &work.join(name))?;
+    let exception = name_some(&replaced).map(|names| format!(", except for input files that you changed ({names})"));
+    Ok(Some(format!(
+        "resumed from a checkpoint, with its working folder as it was then{}",
+        exception.unwrap_or_default()
+    )))
+}
+
+/// Drops the scratch files that the setup's servers are writing. Returns why the task must start over if it would replace others
+/// that they may rely on.
+fn spare_servers(shared: &Shared, manifest: &Manifest, baseline: Option<&Baseline>) -> io::Result<Option<String>> {
+    let scratch = shared.path("checkpoint").join(SCRATCH);
+    let work = shared.path("work");
+    let open = family::all_written_files();
+    let files = folder::contents(&scratch).into_iter().filter(|it| it.1.modified.is_some()).map(|it| it.0);
+    let (spared, mut changed): (Vec<_>, Vec<_>) = files.partition(|name| open.contains(&work.join(name)));
+    spared.iter().try_for_each(|name| fs::remove_file(scratch.join(name)))?;
+    changed.extend(manifest.deleted.iter().map(PathBuf::from));
+    changed.retain(|name| baseline.is_some_and(|it| it.concerns_server(&work.join(name))));
+    Ok(name_some(&changed).map(|names| {
+        format!(
+            "started over instead of resuming, because files of the setup ({names}) can't be replaced while its server is \
+             running: start the server in the task instead"
+        )
+    }))
+}
+
+/// Applies a checkpoint to the working folder. Returns the input files that it has left alone because a retry has changed them.
+fn repeat_changes(saved: &Path, manifest: &Manifest, work: &Folder) -> io::Result<Vec<PathBuf>> {
+    let originals: BTreeMap<_, _> = manifest.originals.iter().map(|(name, it)| (Path::new(name), *it)).collect();
+    let is_replaced = |name: &Path| work.input_version(name) != originals.get(name).copied();
+    let mut replaced = BTreeSet::new();
+    for name in manifest.deleted.iter().rev().map(Path::new).filter(|name| work.had(name)) {
+        let path = work.path.join(name);
+        if is_replaced(name) {
+            replaced.insert(name.to_owned());
+        } else if folder::is_cache(&path) || path.is_symlink() || folder::contents(&path).is_empty() {
+            folder::remove_any(&path)?;
+        }
     }
-    put_back(saved.join(OUTPUTS), &work)?;
-    if saved.join(EDITS).exists() {
-        folder::remove(&saved.join(EDITS))?;
+    for part in [SCRATCH, OUTPUTS].map(|name| saved.join(name)).iter().filter(|part| part.exists()) {
+        for name in folder::contents(part).into_keys().filter(|name| is_replaced(name)) {
+            folder::remove_any(&part.join(&name))?;
+            replaced.insert(name);
+        }
+        folder::merge(part, &work.path)?;
     }
-    folder::list(&saved, Path::new(""), &|_| false, &mut shared.state.lock().saved.0);
-    Ok(Some(note))
+    Ok(Vec::from_iter(replaced))
+}
+
+/// Restores owners and permissions, as far as the worker is allowed to.
+fn restore_attributes(root: &Path, manifest: &Manifest) {
+    let mut denied = BTreeMap::<_, Vec<_>>::new();
+    let mut present = Listing::new();
+    if !manifest.attributes.is_empty() {
+        // Unlike the manifest's names, a listing never leads out of the folder.
+        present = folder::contents(root);
+    }
+    for (name, attributes) in manifest.attributes.iter().rev() {
+        let Some(stamp) = present.get(Path::new(name)) else { continue };
+        let path = root.join(name);
+        if let Some(mode) = attributes.folder_mode.filter(|_| stamp.modified.is_none()) {
+            let _ = fs::set_permissions(&path, Permissions::from_mode(mode));
+        }
+        if let Some(owner) = attributes.owner.filter(|it| lchown(&path, Some(it.0), Some(it.1)).is_err()) {
+            denied.entry(owner).or_default().push(path);
+        }
+    }
+    denied.iter().for_each(|(owner, paths)| sudo::give(paths, *owner));
 }

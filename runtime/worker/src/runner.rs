@@ -13,7 +13,7 @@ use crate::{
     checkpoints, clock,
     command::{Invocation, Task},
     family::Family,
-    folder::{self, Folder, Written},
+    folder::{self, Folder},
     messages::{self, Details, Outcome, heartbeat},
     process::{Ended, Halt, Process, note},
     result::{self, cause_of},
@@ -125,7 +125,8 @@ impl Runner<'_> {
         let written = folder.map(|folder| folder.collect(self.baseline.is_some())).unwrap_or_default();
         let is_wanted = shared.state.lock().attempt().is_some();
         let outcome = is_wanted.then(|| {
-            let (details, value) = (self.details(&ended, &written)?, task.value());
+            let details = self.details(&ended);
+            let value = task.value();
             let outcome = Outcome { run, end, started, value, archive: None, details };
             result::pack(outcome, &written, &shared.settings.folder, self.brief.storage)
         });
@@ -165,6 +166,7 @@ impl Runner<'_> {
             self.unpack()?;
         }
         if let Some(setup) = self.brief.setup.as_ref().filter(|_| !self.is_set_up) {
+            self.folder.iter_mut().for_each(|folder| Arc::make_mut(folder).forget_setup());
             let words = ["sh", "-c", setup].map(str::to_owned).into();
             let Ended { failure, family, .. } = self.start(Invocation { words, variables: Vec::new() }, true)?;
             self.baseline.as_mut().map_or(Ok(()), |it| it.note_setup(family, failure.is_none()))?;
@@ -196,7 +198,7 @@ impl Runner<'_> {
 
     fn run_task(&self, task: &Task<'_>, attempt: u32) -> io::Result<Ended> {
         let checkpoint = self.shared.path("checkpoint");
-        let resumed = resuming::restore(self.shared, task.number, self.folder.as_deref())?;
+        let resumed = resuming::restore(self.shared, task.number, self.folder.as_deref(), self.baseline.as_ref())?;
         let mut invocation = task.invocation(&self.shared.settings.command)?;
         let variables = [
             (TASK_VARIABLE, task.number.to_string()),
@@ -214,6 +216,7 @@ impl Runner<'_> {
         mark(true);
         let mut ended = self.start(invocation, false).inspect(|_| mark(false))?;
         ended.notes.extend(resumed);
+        ended.notes.extend(self.baseline.iter().flat_map(|it| it.notes.clone()));
         Ok(ended)
     }
 
@@ -243,6 +246,7 @@ impl Runner<'_> {
             time: self.brief.time.map(|time| if is_setup { time.max(SETUP_TIME) } else { time }.to_std()),
             // The next task needs the setup, too.
             halt: &|| shared.state.lock().running?.halt.filter(|halt| !is_setup || *halt != Halt::Cancel),
+            pause: &shared.pause,
             keeps_children: is_setup,
             owns_daemons: !shared.settings.shares_folder,
         };
@@ -251,25 +255,25 @@ impl Runner<'_> {
     }
 
     /// Returns the details of a result, and packs the checkpoint of a task that was stopped.
-    fn details(&self, ended: &Ended, written: &Written) -> io::Result<Details> {
+    fn details(&self, ended: &Ended) -> Details {
         let is_fetched = self.shared.state.lock().customer_version > 0 && ended.failure != Some(Cause::DiskLimit);
         let last = ended
             .cut
             .as_ref()
             .filter(|_| is_fetched)
-            .map_or(Ok(None), |cut| checkpoints::last(self.shared, cut, self.folder.as_deref(), written));
-        let checkpoint = last.or_else(|error| {
-            note(&self.shared.path("output"), &format!("the checkpoint was not updated: {error}")).map(|()| None)
-        })?;
+            .map_or(Ok(None), |cut| checkpoints::last(self.shared, cut, self.folder.as_deref()));
+        let checkpoint = last.inspect_err(|error| checkpoints::warn_of(self.shared, error)).unwrap_or_default();
+        // A task that has succeeded no longer needs its checkpoint.
+        let warning = self.shared.state.lock().saved.warning.clone().filter(|_| ended.failure.is_some());
         let skipped = std::env::var(SKIPPED_ENTRYPOINT_VARIABLE)
             .map(|it| format!("the image's entrypoint ({it}) was skipped: to run it, pass --use-entrypoint"));
-        Ok(Details {
+        Details {
             version: Some(messages::VERSION),
             is_interrupted: ended.failure == Some(Cause::Lost),
             checkpoint,
             peak_memory: ended.peak_memory,
-            notes: skipped.into_iter().chain(ended.notes.iter().cloned()).collect(),
-        })
+            notes: skipped.into_iter().chain(ended.notes.iter().cloned()).chain(warning).collect(),
+        }
     }
 }
 

@@ -125,6 +125,12 @@ impl Snapshot {
         self.entries.contains_key(path.as_os_str())
     }
 
+    /// Returns the folders whose contents it couldn't record.
+    pub(crate) fn unreadable_folders(&self) -> Vec<PathBuf> {
+        let folders = self.entries.iter().filter(|(_, (stamp, _))| stamp.file.is_none());
+        folders.map(|(path, _)| PathBuf::from(path)).filter(|path| folder::is_unreadable(path)).collect()
+    }
+
     pub(crate) fn can_restore(&self, path: &Path) -> bool {
         !matches!(self.entries.get(path.as_os_str()), Some((_, Content::Unsaved)))
     }
@@ -224,7 +230,7 @@ fn create(path: &Path, stamp: &Stamp, content: &Content) -> io::Result<()> {
     let has_owner = lchown(path, Some(stamp.owner.0), Some(stamp.owner.1)).is_ok();
     fs::set_permissions(path, Permissions::from_mode(stamp.mode))?;
     if !has_owner {
-        sudo::give(path, stamp.owner);
+        sudo::give(&[path], stamp.owner);
     }
     Ok(())
 }

@@ -15,12 +15,13 @@ use rear_proto::tasks::{Attempt, Brief, Plan, Progress, Share};
 
 use crate::{
     Settings, clock,
-    deletions::Deletions,
     folder::{self, Folder, Listing},
     journal::Journal,
     messages::{Assignment, Hello, Outcome, Packed, WINDOW, heartbeat},
     parcel::Parcel,
+    pause::Pause,
     process::Halt,
+    scratch::Scratch,
 };
 
 /// The lease before the customer has named its own.
@@ -31,7 +32,20 @@ const NEGLIGIBLE: u64 = 1 << 20;
 pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) state: Mutex<State>,
+    pub(crate) pause: Pause,
     changed: Condvar,
+}
+
+/// What the checkpoints of the running task have shown.
+#[derive(Default, Clone)]
+pub(crate) struct Saved {
+    /// The checkpoint folder at the latest one.
+    pub(crate) listing: Listing,
+    /// The paths that were open for writing then, such as logs.
+    pub(crate) open: BTreeSet<PathBuf>,
+    pub(crate) scratch: Scratch,
+    /// What is wrong with the latest one, for the task's result.
+    pub(crate) warning: Option<String>,
 }
 
 /// The task that runs.
@@ -55,10 +69,7 @@ pub(crate) struct State {
     pub(crate) running: Option<Running>,
     /// The archive of its checkpoint.
     pub(crate) checkpoint: Option<Arc<File>>,
-    /// The files of its latest checkpoint, and the paths that were open for writing then, such as logs.
-    pub(crate) saved: (Listing, BTreeSet<PathBuf>),
-    /// The input files that the running task has deleted. `None` before its first checkpoint.
-    pub(crate) deletions: Option<Deletions>,
+    pub(crate) saved: Saved,
     /// Its working folder, while its program runs.
     pub(crate) folder: Option<Arc<Folder>>,
     /// The attempts that have ended, as long as a plan may still name them.
@@ -95,7 +106,6 @@ impl Shared {
             running: None,
             checkpoint: None,
             saved: Default::default(),
-            deletions: None,
             folder: None,
             done: results.iter().filter_map(ended).collect(),
             bytes: results.iter().map(size).sum(),
@@ -116,7 +126,7 @@ impl Shared {
             is_leaving: false,
             has_ended: false,
         };
-        let shared = Self { settings, state: Mutex::new(state), changed: Condvar::new() };
+        let shared = Self { settings, state: Mutex::new(state), pause: Pause::default(), changed: Condvar::new() };
         // A worker that has filled the disk must not start with a full one.
         ["work", "output", "checkpoint", "restored", "copies"]
             .iter()

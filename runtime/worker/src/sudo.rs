@@ -39,8 +39,8 @@ pub(crate) fn take_trees(paths: impl Iterator<Item = PathBuf>) -> bool {
     !tops.is_empty() && run(&["chown", "-hR", &geteuid().as_raw().to_string()], &tops)
 }
 
-pub(crate) fn give(path: &Path, (user, group): (u32, u32)) {
-    run(&["chown", "-h", &format!("{user}:{group}")], &[path]);
+pub(crate) fn give(paths: &[impl AsRef<OsStr>], (user, group): (u32, u32)) {
+    run(&["chown", "-h", &format!("{user}:{group}")], paths);
 }
 
 /// Repeats a removal that has failed for lack of permission. Returns the original error unless that works.
@@ -50,7 +50,7 @@ pub(crate) fn remove_if_denied(path: &Path, error: io::Error) -> io::Result<()> 
 }
 
 /// Runs a command as root, and returns whether it has succeeded. It never does so outside of a container.
-fn run(command: &[&str], operands: &[impl AsRef<OsStr>]) -> bool {
+pub(crate) fn run(command: &[&str], operands: &[impl AsRef<OsStr>]) -> bool {
     getpid().is_init()
         && operands.chunks(MAX_OPERANDS).all(|operands| {
             let mut sudo = Command::new("sudo");

@@ -4,6 +4,7 @@
 mod endings;
 mod independence;
 mod results;
+mod resuming;
 
 use std::{
     collections::BTreeMap,

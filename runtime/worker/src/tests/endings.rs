@@ -74,14 +74,13 @@ fn file_that_a_signal_has_cut_does_not_become_a_checkpoint() {
     let worker = Worker::start("true");
     let model = worker.shared.path("checkpoint/model");
     fs::write(&model, "half").unwrap();
-    let last = |cut| checkpoints::last(&worker.shared, &cut, None, &folder::Written::default());
-    assert!(last(process::Cut { open: [model.clone()].into(), killed: [].into() }).unwrap().is_some());
-    assert!(
-        last(process::Cut { open: [model.clone()].into(), killed: [model].into() })
-            .unwrap_err()
-            .to_string()
-            .contains("model")
-    );
+    let last = |open, killed| checkpoints::last(&worker.shared, &process::Cut { open, killed }, None);
+    let known = family::OpenFiles { known: [model].into(), has_unknown: false };
+    let unknown = family::OpenFiles { known: [].into(), has_unknown: true };
+    for open in [known, unknown] {
+        assert!(last(open.clone(), family::OpenFiles::default()).unwrap().is_some());
+        assert!(last(open.clone(), open).unwrap_err().to_string().contains("model"));
+    }
 }
 
 #[test]

@@ -24,10 +24,10 @@ const EDITS: [&str; 13] = [
     "touch -h -t 200001010000 X",
 ];
 /// Prints the names, modes, links and contents in the folder, and which files are old.
-const SHOW: &str =
+pub(super) const SHOW: &str =
     "find . -mindepth 1 -printf '%p %y %m %l\\n' | sort; grep -r -D skip . . | sort; find . -type f -mtime +99 | sort";
 
-fn edits(random: &mut StdRng) -> String {
+pub(super) fn edits(random: &mut StdRng) -> String {
     let mut edit = |_| {
         let [x, y] = [(); 2].map(|()| format!("'{}'", NAMES.choose(random).unwrap()));
         format!("({}) 2>/dev/null; ", EDITS.choose(random).unwrap().replace('X', &x).replace('Y', &y))
@@ -36,7 +36,7 @@ fn edits(random: &mut StdRng) -> String {
 }
 
 /// Returns the folder of a worker, with an input.
-fn with_input() -> TempDir {
+pub(super) fn with_input() -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let [source, input] = ["source", "input"].map(|name| folder.path().join(name));
     [source.join("d/f"), input.clone()].iter().for_each(|path| fs::create_dir_all(path).unwrap());
