@@ -299,7 +299,7 @@ mod tests {
         let guest = tokens.issue(Scope::Read);
         let last = (0..MAX_LOGINS).fold(guest.clone(), |token, _| tokens.once(&tokens.link(&token)).unwrap().token);
         assert!(tokens.once(&tokens.link(&last)).is_err_and(|it| it.to_string().contains("log some browsers out")));
-        assert_eq!(tokens.stored.read().unwrap().len(), 1 + MAX_LOGINS);
+        assert_eq!(tokens.stored.read().len(), 1 + MAX_LOGINS);
         assert!(tokens.once(&tokens.link(&guest)).is_ok() && tokens.click(&tokens.link("admin"), None).is_ok());
     }
 
@@ -359,7 +359,7 @@ mod tests {
 
         let key = new.key.unwrap();
         tokens.log_out(&tokens.caller(&key).unwrap()).unwrap();
-        assert!(tokens.stored.read().unwrap().is_empty(), "a key can end itself");
+        assert!(tokens.stored.read().is_empty(), "a key can end itself");
     }
 
     #[test]
