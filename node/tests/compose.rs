@@ -96,12 +96,12 @@ async fn a_folder_stands_for_one_project_inside_it() {
     refused(&submit(&[word(&folder)]).await, 1, &["has no compose.yaml"]);
     refused(&submit(&[word(&a), word(&b)]).await, 1, &["submit it separately"]);
     symlink("../live.yaml", a.join("compose.override.yaml")).unwrap();
-    refused(&submit(&[word(&a)]).await, 1, &["compose.override.yaml leads out of"]);
+    refused(&submit(&[word(&a)]).await, 1, &["compose.override.yaml points outside"]);
     // The file lies inside, but its folder would become that of the project.
     symlink("..", b.join("up")).unwrap();
     symlink("b/compose.yaml", folder.join("back.yaml")).unwrap();
     fs::write(b.join(".env"), "COMPOSE_FILE=up/back.yaml").unwrap();
-    refused(&submit(&[word(&b)]).await, 1, &["back.yaml leads out of"]);
+    refused(&submit(&[word(&b)]).await, 1, &["back.yaml points outside"]);
     assert_eq!(submit(&["--image", "nginx", "--without", "web"]).await.code, Some(2));
 }
 
