@@ -8,7 +8,7 @@ pub const DEFAULT_TERM: Span = Span::secs(3600);
 pub const DEFAULT_WAIT: Span = Span::secs(60);
 /// The same for an intent that consists of jobs, or has tasks: these have to take turns.
 pub const JOB_WAIT: Span = Span::secs(86_400);
-/// How long a server goes on without contact to this node, unless its intent says otherwise: for a night.
+/// How long a server keeps running out of contact with this node by default: one night.
 pub const SERVER_AWAY: Span = Span::secs(12 * 3600);
 /// The same for a job, which then has its result for its owner: for a long weekend.
 pub const JOB_AWAY: Span = Span::secs(3 * 86_400);

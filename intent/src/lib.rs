@@ -122,7 +122,7 @@ pub struct Intent {
     /// Its priority among the waiting intents of this node.
     #[serde(default, skip_serializing_if = "Priority::is_normal")]
     pub priority: Priority,
-    /// How long its replicas go on without contact to this node, such as `12h` while that sleeps. By default, a server
+    /// How long its replicas keep running out of contact with this node, such as `12h` while that sleeps. By default, a server
     /// goes on for 12 hours, and a job for 3 days; with `0s`, for one lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub away: Option<Span>,
@@ -203,7 +203,7 @@ pub struct Workload {
     pub wall: Option<Span>,
     /// Hosts that the workload asks to reach; the provider must allow them too.
     pub reach: Vec<String>,
-    /// How often a replica starts again after a failure, before it has failed for good; without a limit if `None`.
+    /// How often a replica starts again after a failure, before it has failed permanently; without a limit if `None`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retries: Option<u32>,
     /// The images that its references meant on this machine when it was submitted. A tag may mean another image later; replicas

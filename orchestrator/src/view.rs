@@ -174,7 +174,7 @@ pub struct RunningTask {
     pub node: NodeId,
 }
 
-/// A task that has failed for good.
+/// A task that has failed permanently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedTask {
     /// Its number.

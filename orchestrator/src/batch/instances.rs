@@ -132,7 +132,7 @@ impl Batch {
     }
 }
 
-/// Lets a slot go on after its workload has been removed. Without the provider's confirmation, that may still take the capacity.
+/// Resumes a slot after its workload has been removed. Without the provider's confirmation, that may still take the capacity.
 pub(crate) fn slot_cleared(cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, is_confirmed: bool) {
     let Some(slot) = set.slot(index) else { return };
     if slot.running.is_none() && slot.instance.take().is_some() && !is_confirmed {

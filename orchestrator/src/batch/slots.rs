@@ -1,7 +1,7 @@
 //! Opens and closes the slots of a job, and takes the tasks from lost ones.
 //!
 //! A closed slot is a replica without a request. A job opens slots while it has more tasks than slots, and while its searches find
-//! places: twice as many each time. After a refusal, one slot waits in the line for all others.
+//! places: twice as many each time. After a refusal, one slot queues on behalf of the others.
 
 use kernel::{
     Span,

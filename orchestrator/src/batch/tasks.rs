@@ -36,7 +36,7 @@ struct Trouble {
     /// The failures that use up no retries: those before the user's latest retry, and those of a faulty provider.
     forgiven: u32,
     losses: u8,
-    /// Set once the task has failed for good.
+    /// Set once the task has failed permanently.
     cause: Option<Cause>,
 }
 

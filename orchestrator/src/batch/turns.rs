@@ -38,7 +38,7 @@ pub(crate) fn working_slots(set: &ReplicaSet) -> impl Iterator<Item = (usize, No
     })
 }
 
-/// Lets the slots go on that were to close for another intent.
+/// Resumes the slots that were due to close for another intent.
 pub(crate) fn keep_slots(set: &mut ReplicaSet) {
     set.slots_mut().for_each(|slot| slot.is_retiring = false);
 }

@@ -245,7 +245,7 @@ struct Uses {
 /// Fields added in version 7.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Contact {
-    /// How long the replicas go on without contact to this node.
+    /// How long the replicas keep running out of contact with this node.
     away: Option<Span>,
     /// For each replica: its data.
     data: Vec<Option<StoredData>>,

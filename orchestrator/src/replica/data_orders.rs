@@ -116,7 +116,7 @@ impl Custody {
             OrderNews::Found(_) | OrderNews::Confirmed | OrderNews::Failed => {
                 idle.failures = idle.failures.saturating_add(1);
                 let pause = backoff(cx.config, idle.failures, cx.intent.0[0]);
-                // By then, the provider has probably left for good.
+                // By then, the provider has probably left permanently.
                 let is_hopeless = (idle.is_late || idle.is_of_containers()) && idle.failures > PROMPT_ORDERS;
                 idle.next_order = cx.now + if is_hopeless { LONGEST_SEARCH_PAUSE } else { pause };
                 return;

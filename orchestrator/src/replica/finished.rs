@@ -33,7 +33,7 @@ const SHORT_LOG_BYTES: usize = 16 << 10;
 const LINE_BYTES: usize = 64;
 
 impl Replica {
-    /// Returns whether it is a pod that has ended for good.
+    /// Returns whether it is a pod that has ended permanently.
     pub(super) const fn is_ended_pod(&self) -> bool {
         self.exit.is_some() && self.is_pod
     }
@@ -42,7 +42,7 @@ impl Replica {
         self.exit.as_ref().is_some_and(|exit| exit.status == Status::Succeeded)
     }
 
-    /// Returns why it has failed for good, if it has.
+    /// Returns why it has failed permanently, if it has.
     pub(crate) fn failure(&self) -> Option<String> {
         match &self.exit.as_ref()?.status {
             Status::Failed { reason } => {
@@ -102,7 +102,7 @@ impl ReplicaSet {
         }
     }
 
-    /// Stops the other pods of a job, since one of them has failed for good.
+    /// Stops the other pods of a job, since one of them has failed permanently.
     fn stop_job(&mut self, cx: &mut Context<'_>, index: usize) {
         let Replica { policy, component, .. } = &self.replicas[index];
         if !policy.fails_together() || !self.replicas[index].is_ended_pod() {
@@ -121,7 +121,7 @@ impl ReplicaSet {
         }
     }
 
-    /// Returns whether something of the intent goes on after a replica has failed for good: other pods, or schedules.
+    /// Returns whether something of the intent goes on after a replica has failed permanently: other pods, or schedules.
     pub(crate) fn goes_on_without(&self, index: usize) -> bool {
         let goes_on = |replica: &Replica| replica.is_pod && replica.exit.is_none();
         let is_any = self.replicas.iter().any(goes_on) || !self.intent.schedules.is_empty();
@@ -129,7 +129,7 @@ impl ReplicaSet {
         self.is_live() && self.replicas[index].is_ended_pod() && is_any && !is_run
     }
 
-    /// Returns why a replica has failed for good, if one has.
+    /// Returns why a replica has failed permanently, if one has.
     pub(crate) fn failure(&self) -> Option<String> {
         // One that has failed by itself explains more than one that was stopped or lost.
         let is_lost =
@@ -252,7 +252,7 @@ impl Placer {
         self.replace(cx, set, index, why);
     }
 
-    /// Finishes a replica that has ended for good.
+    /// Finishes a replica that has ended permanently.
     pub(crate) fn finish(
         &self,
         cx: &mut Context<'_>,

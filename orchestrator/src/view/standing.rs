@@ -22,7 +22,7 @@ pub enum Condition {
     Restarting,
     /// Its provider does not respond.
     Silent,
-    /// It has failed for good.
+    /// It has failed permanently.
     Failed,
 }
 
@@ -98,7 +98,7 @@ pub enum Change {
     Silent(NodeId),
     /// It responds again.
     Heard,
-    /// The intent has failed for good.
+    /// The intent has failed permanently.
     Failed(String),
     /// Its user has deleted the intent.
     Deleted,
