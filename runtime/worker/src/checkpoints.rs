@@ -15,8 +15,10 @@ use std::{
     time::Duration,
 };
 
+use rustix::process::Pid;
+
 use crate::{
-    archive::{self, Fidelity},
+    archive::Fidelity,
     clock,
     family::{self, Family, OpenFiles},
     folder::{self, Folder, Listing},
@@ -44,6 +46,8 @@ const LOG_GROWTH: u64 = 256 << 10;
 #[derive(Default)]
 struct History {
     run: u64,
+    /// The first process of the command, which a run may start twice.
+    leader: Option<Pid>,
     seen: Listing,
     packed: Listing,
     /// The looks for which these two have differed.
@@ -95,9 +99,9 @@ pub(crate) fn watch(shared: &Shared) {
         let is_wanted = |it: &Running| it.is_saving && it.checkpoint.is_none();
         let Some(running) = shared.state.lock().running.filter(is_wanted) else { continue };
         let Some(family) = shared.pause.family() else { continue };
-        if history.run != running.run {
+        if history.run != running.run || history.leader != Some(family.leader) {
             let packed = shared.state.lock().saved.listing.clone();
-            history = History { run: running.run, packed, ..History::default() };
+            history = History { run: running.run, leader: Some(family.leader), packed, ..History::default() };
         }
         let listing = folder::contents(&folder);
         let began = clock::now();
@@ -182,9 +186,9 @@ fn copy(
     }
     let mut scratch = shared.state.lock().saved.scratch.clone();
     let fallback = scratch.record(&listing, &changes);
-    let contents = resuming::contents(shared, &listing, work.as_deref(), &changes, fallback)?;
+    let contents = resuming::contents(shared, &listing, work.as_deref(), &changes, fallback, scratch.findings)?;
     let file = tempfile::tempfile_in(&shared.settings.folder)?;
-    let packed = archive::pack(contents.items.iter().map(|it| (&it.path, &it.name)), &file);
+    let packed = contents.pack(&file);
     let after = folder::contents(&folder);
     // The setup's servers keep running during a pause.
     let is_consistent = if is_paused {
@@ -216,7 +220,7 @@ pub(crate) fn last(shared: &Shared, cut: &Cut, work: Option<&Folder>) -> io::Res
     }
     let changes = work.map(Folder::changes).unwrap_or_default();
     let fallback = saved.scratch.record(&listing, &changes);
-    let contents = resuming::contents(shared, &listing, work, &changes, fallback)?;
+    let contents = resuming::contents(shared, &listing, work, &changes, fallback, saved.scratch.findings)?;
     let id = messages::new_id();
     let parcel = shared.parcel(id);
     let packed = parcel.pack(&contents.items, Fidelity::Input).inspect_err(|_| parcel.remove())?;

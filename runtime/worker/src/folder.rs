@@ -71,6 +71,13 @@ pub(crate) struct Changes {
     pub(crate) deleted: Vec<PathBuf>,
 }
 
+impl Changes {
+    /// Returns whether anything but outputs has changed.
+    pub(crate) fn has_scratch(&self) -> bool {
+        !self.scratch.is_empty() || !self.deleted.is_empty()
+    }
+}
+
 /// The size of an input file and the second of its last edit, which are the same in every slot.
 pub(crate) type InputVersion = (u64, i64);
 

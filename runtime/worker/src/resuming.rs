@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ffi::OsString,
     fs::{self, File, Permissions},
-    io,
+    io::{self, Seek as _},
     os::unix::fs::{PermissionsExt as _, lchown},
     path::{Path, PathBuf},
 };
@@ -18,11 +18,12 @@ use crate::{
     baseline::Baseline,
     family,
     folder::{self, Changes, Folder, InputVersion, Listing, Stamp},
+    messages::Packed,
     parcel::Item,
     process::note,
     result::name_some,
-    scratch::Fallback,
-    state::Shared,
+    scratch::{Fallback, Findings, Purpose, REFRESHED},
+    state::{Saved, Shared},
     sudo,
 };
 
@@ -46,6 +47,7 @@ struct Manifest {
     /// Unusual owners and permissions, by their paths in the worker's folder.
     attributes: Vec<(OsString, Attributes)>,
     fallback: Option<Fallback>,
+    findings: Findings,
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -69,6 +71,27 @@ pub(crate) struct Contents {
     _manifest: NamedTempFile,
 }
 
+impl Contents {
+    pub(crate) fn pack(&self, file: &File) -> io::Result<Packed> {
+        archive::pack(self.items.iter().map(|it| (&it.path, &it.name)), file)
+    }
+}
+
+/// How a task has started from a checkpoint.
+pub(crate) struct Resumed {
+    /// The note for its result.
+    pub(crate) note: String,
+    /// The checkpoint folder at its start, if it has got its scratch files back.
+    with_scratch: Option<Listing>,
+}
+
+impl Resumed {
+    /// Returns whether the restored files may be why the task has failed: it hasn't saved anything since.
+    pub(crate) fn may_explain_failure(&self, shared: &Shared) -> bool {
+        self.with_scratch.as_ref().is_some_and(|it| *it == folder::contents(&shared.path("checkpoint")))
+    }
+}
+
 /// Lists the contents of a checkpoint. Fails with `PermissionDenied` if it would be incomplete.
 pub(crate) fn contents(
     shared: &Shared,
@@ -76,6 +99,7 @@ pub(crate) fn contents(
     work: Option<&Folder>,
     changes: &Changes,
     fallback: Option<Fallback>,
+    findings: Findings,
 ) -> io::Result<Contents> {
     let nothing = Changes::default();
     let Changes { scratch, deleted, .. } = if fallback.is_none() { changes } else { &nothing };
@@ -86,6 +110,7 @@ pub(crate) fn contents(
         originals: touched.filter_map(|name| Some((name.into(), work?.input_version(name)?))).collect(),
         attributes: Vec::from_iter(Attributes::if_unusual(&top).map(|it| ("checkpoint".into(), it))),
         fallback,
+        findings,
     };
     let mut items = Vec::new();
     let is_reset = !shared.settings.shares_folder;
@@ -119,24 +144,45 @@ pub(crate) fn ensure_readable(path: &Path) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::PermissionDenied, message))
 }
 
-/// Unpacks the checkpoint that the customer has sent for a task, and returns a note for its result.
+/// Opens the checkpoint that the customer has sent for a task.
+pub(crate) fn received(shared: &Shared, task: u32) -> io::Result<Option<File>> {
+    let Ok(archive) = File::open(shared.restored(task)) else { return Ok(None) };
+    // Without its name, the archive isn't charged to the job.
+    fs::remove_file(shared.restored(task)).map(|()| Some(archive))
+}
+
+/// Packs the state of a task without its scratch files, if those only stem from its first steps.
+pub(crate) fn without_preparation(shared: &Shared, work: &Folder) -> io::Result<Option<File>> {
+    let saved = folder::contents(&shared.path("checkpoint"));
+    let changes = work.changes();
+    let mut scratch = shared.state.lock().saved.scratch.clone();
+    scratch.record(&saved, &changes);
+    if scratch.findings.purpose != Purpose::Preparation {
+        return Ok(None);
+    }
+    scratch.findings.was_refreshed = true;
+    let outputs = Changes { outputs: changes.outputs, ..Changes::default() };
+    let mut file = tempfile::tempfile_in(&shared.settings.folder)?;
+    contents(shared, &saved, Some(work), &outputs, None, scratch.findings)?.pack(&file)?;
+    file.rewind().map(|()| Some(file))
+}
+
+/// Unpacks a checkpoint.
 pub(crate) fn restore(
     shared: &Shared,
-    task: u32,
+    archive: File,
     work: Option<&Folder>,
     baseline: Option<&Baseline>,
-) -> io::Result<Option<String>> {
-    let Ok(archive) = File::open(shared.restored(task)) else { return Ok(None) };
+) -> io::Result<Resumed> {
     let saved = shared.path("checkpoint");
-    // Without its name, the archive isn't charged to the job.
-    fs::remove_file(shared.restored(task))?;
     archive::unpack(archive, &saved)?;
     let mut manifest = Manifest::default();
     if let Ok(bytes) = fs::read(saved.join(MANIFEST)) {
         fs::remove_file(saved.join(MANIFEST))?;
         manifest = serde_json::from_slice(&bytes)?;
     }
-    let logged = |text: String| note(&shared.path("output"), &text).map(|()| Some(text));
+    let logged =
+        |text: String| note(&shared.path("output"), &text).map(|()| Resumed { note: text, with_scratch: None });
     let obstacle = match manifest.fallback {
         Some(Fallback::StartOver) => Some(Fallback::StartOver.report()),
         Some(Fallback::FreshFiles) | None => spare_servers(shared, &manifest, baseline)?,
@@ -147,15 +193,24 @@ pub(crate) fn restore(
     }
     let replaced = work.map(|work| repeat_changes(&saved, &manifest, work)).transpose()?.unwrap_or_default();
     restore_attributes(&shared.settings.folder, &manifest);
-    shared.state.lock().saved.listing = folder::contents(&saved);
+    let mut state = Saved { listing: folder::contents(&saved), ..Saved::default() };
+    state.scratch.findings = manifest.findings;
+    state.scratch.findings.was_refreshed |= manifest.fallback.is_some();
+    let with_scratch = work.map(Folder::changes).filter(Changes::has_scratch).map(|changes| {
+        state.scratch.record(&state.listing, &changes);
+        state.listing.clone()
+    });
+    shared.state.lock().saved = state;
     if let Some(fallback) = manifest.fallback {
         return logged(fallback.report());
     }
     let exception = name_some(&replaced).map(|names| format!(", except for input files that you changed ({names})"));
-    Ok(Some(format!(
-        "resumed from a checkpoint, with its working folder as it was then{}",
-        exception.unwrap_or_default()
-    )))
+    let note = if manifest.findings.was_refreshed {
+        REFRESHED.to_owned()
+    } else {
+        format!("resumed from a checkpoint, with its working folder as it was then{}", exception.unwrap_or_default())
+    };
+    Ok(Resumed { note, with_scratch })
 }
 
 /// Drops the scratch files that the setup's servers are writing. Returns why the task must start over if it would replace others

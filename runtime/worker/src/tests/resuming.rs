@@ -92,3 +92,30 @@ fn checkpoint_of_a_busy_task_shows_one_moment() {
     customer.result();
     assert!(found[".task-scratch/a"].len().abs_diff(found[".task-scratch/z"].len()) <= 1);
 }
+
+#[test]
+fn preparation_that_cannot_be_repeated_gets_fresh_files() {
+    let input = || with_files(&[("zip", "")]);
+    let (_, checkpoint) = interrupt(input(), "mkdir data; echo early >x.txt", brief(&["x.txt"]));
+    let script = "mkdir data && cat x.txt && ls $TOMBOLO_CHECKPOINT";
+    let (found, notes) = resume(input(), script, brief(&["x.txt"]), &checkpoint);
+    assert!(found == "early\na\n" && notes.contains("fresh copy"), "{found} {notes}");
+
+    // The warning outlasts further interruptions.
+    let worker = Worker::start_in(input(), "mkdir data && echo ready && exec sleep 600".to_owned());
+    let (mut customer, _) = worker.connect(brief(&["x.txt"]));
+    fs::write(worker.shared.restored(1), checkpoint).unwrap();
+    customer.plan(&[1], Share::default());
+    worker.wait_for_output(1);
+    worker.shared.change(state::State::leave);
+    let checkpoint = worker.fetch(customer.result().0.details.checkpoint.unwrap().0, 0);
+    assert!(resume(input(), "true", brief(&["x.txt"]), &checkpoint).1.contains("fresh copy"));
+}
+
+#[test]
+fn failure_after_resuming_never_brings_back_files_that_may_be_processed() {
+    let input = || with_files(&[("queue/1", ""), ("queue/2", "")]);
+    let (_, checkpoint) = interrupt(input(), "rm queue/1", brief(&["x.txt"]));
+    let (found, notes) = resume(input(), "ls queue; false", brief(&["x.txt"]), &checkpoint);
+    assert!(found == "2\n" && notes.contains("--from-start"), "{found} {notes}");
+}
