@@ -115,12 +115,12 @@ pub struct IntentView {
     /// The counts of its tasks, if it has some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tasks: Option<TasksView>,
-    /// Its position in the line. It changes with other intents, so the reader of [`Changes`](crate::Changes) sets it.
+    /// Its position in the queue. It changes with other intents, so the reader of [`Changes`](crate::Changes) sets it.
     #[serde(skip)]
     pub position: Option<Position>,
 }
 
-/// The position of a waiting intent in the line of its node.
+/// The position of a waiting intent in the queue of its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
     /// Its number, from 1.

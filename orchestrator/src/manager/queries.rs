@@ -74,7 +74,7 @@ impl Manager {
         })
     }
 
-    /// Returns the positions of the intents that wait in the line.
+    /// Returns the positions of the intents that wait in the queue.
     pub fn positions(&self) -> BTreeMap<IntentId, Position> {
         self.line.positions()
     }

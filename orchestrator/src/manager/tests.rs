@@ -30,10 +30,10 @@ mod uses;
 mod volumes;
 mod waiting;
 
-use kernel::{AllocationId, Digest, Manager as _, RequestId, Span};
+use kernel::{AllocationId, ContractId, Digest, Manager as _, RequestId, Span};
 use manager_messages::{ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
-    Mode, Refusal, Row, Step,
+    Code, Mode, Refusal, Row, Step,
     local::Placement,
     message::EndReason,
     price::Rate,
@@ -42,7 +42,12 @@ use rear_proto::{
 };
 
 use super::*;
-use crate::{check_story, intent::Port, parse, view::Phase};
+use crate::{
+    check_story,
+    intent::{Intent, Port},
+    parse,
+    view::Phase,
+};
 
 pub(super) const ME: NodeId = NodeId([1; 32]);
 pub(super) const PROVIDER: NodeId = NodeId([2; 32]);

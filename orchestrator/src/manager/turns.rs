@@ -78,7 +78,7 @@ impl Manager {
         self.line.nudge_all();
     }
 
-    /// Handles the refusal of an intent in the line.
+    /// Handles the refusal of an intent in the queue.
     pub(super) fn consider_turn(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId) {
         let Some(state) = self.intents.get(&id).filter(|_| self.line.is_head(id)) else { return };
         if let Some(turn) = &mut self.line.turn {

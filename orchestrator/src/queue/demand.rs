@@ -40,7 +40,7 @@ pub(super) fn need(set: &ReplicaSet, index: usize) -> Key {
     Key::derive("need", &[text.as_bytes()])
 }
 
-/// Returns whether other places than those of the line decide about a replica.
+/// Returns whether other places than those of the queue decide about a replica.
 pub(super) fn is_exempt(set: &ReplicaSet, index: usize) -> bool {
     set.intent().within.is_some() || set.contract().is_some() || set[index].needed_data().is_some()
 }

@@ -79,7 +79,7 @@ impl QueueEntry {
         refusal.or_else(|| Some(Refusal::new(Code::Unavailable, "an earlier intent is ahead of it in the queue")))
     }
 
-    /// Puts the intent into the line, since a replica has found no place.
+    /// Puts the intent into the queue, since a replica has found no place.
     pub(crate) fn enter_line(&mut self, cx: &mut Context<'_>, set: &ReplicaSet, index: usize, refusal: &Refusal) {
         if is_exempt(set, index) || !set.is_live() {
             return;
@@ -91,7 +91,7 @@ impl QueueEntry {
         cx.line.note_refusal(need, refusal);
     }
 
-    /// Puts an intent that has not run into the line after a restart, before its search has ended: its equals must not search, too.
+    /// Puts an intent that has not run into the queue after a restart, before its search has ended: its equals must not search, too.
     pub(crate) fn rejoin_line(&mut self, set: &ReplicaSet) {
         let seeks = |index: &usize| set[*index].needs_place() && !is_exempt(set, *index);
         let index = (0..set.replicas().len()).find(seeks).filter(|_| self.in_line.is_none() && !set.has_run());
@@ -112,7 +112,7 @@ impl QueueEntry {
             && set.slots().any(|index| set[index].needs_place())
     }
 
-    /// Removes the intent from the line once no replica needs a place.
+    /// Removes the intent from the queue once no replica needs a place.
     pub(crate) fn leave_line(&mut self, set: &ReplicaSet) {
         if self.in_line.is_some() && (!set.is_live() || !set.replicas().iter().any(Replica::needs_place)) {
             self.in_line = None;

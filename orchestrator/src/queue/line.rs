@@ -134,7 +134,7 @@ impl Line {
         self.queues.entry(need).or_default().refusal = Some(refusal.clone());
     }
 
-    /// Notes that an intent of the line has got a place.
+    /// Notes that an intent of the queue has got a place.
     pub(crate) fn note_start(&mut self, intent: IntentId, now: Time) {
         let Some(queue) = self.entries.get(&intent).and_then(|(_, need)| self.queues.get_mut(need)) else { return };
         if let Some(latest) = queue.last_start.replace(now).map(|last| now.since(last)) {

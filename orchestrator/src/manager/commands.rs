@@ -1,0 +1,225 @@
+//! Carries out users' commands: submitting, updating, controlling and deleting intents.
+
+use kernel::{ContractId, IntentId};
+use rear_proto::{Code, Refusal};
+
+use super::Manager;
+use crate::{
+    context::Context,
+    intent::Intent,
+    intent_state::IntentState,
+    messages::{Control, Effect},
+    replica::capacity::CapacityState,
+    rollout::{
+        plan::UpdateKind,
+        submissions::{learn_images, learn_rules},
+    },
+};
+
+impl Manager {
+    pub(crate) fn submit(
+        &mut self,
+        cx: &mut kernel::Context<'_, Effect>,
+        id: IntentId,
+        intent: Intent,
+        contract: Option<ContractId>,
+    ) -> Result<(), Refusal> {
+        if let Some(known) = self.intents.get(&id) {
+            let text = format!("a different intent with id {id} already exists");
+            return if *known.intent() == intent { Ok(()) } else { Err(Refusal::new(Code::KeyReused, text)) };
+        }
+        intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
+        let requests = intent.requests();
+        if contract.is_some() && intent.port_words().contains(&crate::intent::UDP) {
+            let text = "a manually created contract doesn't promise UDP: submit the intent without the contract";
+            return Err(Refusal::new(Code::Malformed, text));
+        }
+        if contract.is_some() && intent.job().is_some() {
+            return Err(Refusal::new(
+                Code::Malformed,
+                "a job with tasks buys its own contracts: submit it without one",
+            ));
+        }
+        if contract.is_some() && requests != 1 {
+            let text = format!(
+                "intent '{}' has {requests} replicas, but a manually created contract runs only one; submit each by itself",
+                intent.name,
+            );
+            return Err(Refusal::new(Code::Malformed, text));
+        }
+        if let Some(run) = &intent.run
+            && self.run(run.clone()).is_none()
+        {
+            let text = format!("schedule '{}' no longer exists, so it can't start a run", run.schedule);
+            return Err(Refusal::new(Code::NotFound, text));
+        }
+        let capacity = intent
+            .within
+            .map(|id| (id, self.intents.get(&id).map_or(CapacityState::Gone, |state| state.set.capacity())));
+        if let Some((id, CapacityState::Gone | CapacityState::Closed)) = capacity {
+            return Err(Refusal::new(
+                Code::Unavailable,
+                format!("intent {id} has no capacity that other intents can use"),
+            ));
+        }
+        if self.intents.len() >= self.config.intents && !self.forget_oldest_ended(cx) {
+            let text = format!("this node has reached its limit of {} intents; delete some", self.intents.len());
+            return Err(Refusal::new(Code::Overloaded, text));
+        }
+        if let Some(run) = intent.run.clone() {
+            self.with(cx, run.of, |state, cx| state.schedules.note_run(cx, &run.schedule, run.at));
+        }
+        let predecessors = if contract.is_none() { self.predecessors(&intent) } else { Vec::new() };
+        let mut state = IntentState::new(id, intent, cx.now, contract);
+        for earlier in predecessors {
+            self.with(cx, earlier, |earlier, cx| earlier.set.bequeath(cx, &mut state.set));
+        }
+        self.submissions += 1;
+        let number = self.submissions;
+        self.intents.insert(id, state);
+        self.with(cx, id, |state, cx| {
+            state.placer.submit(cx, &mut state.set, number);
+            capacity.iter().for_each(|(_, capacity)| state.placer.follow_capacity(cx, &mut state.set, capacity));
+        });
+        Ok(())
+    }
+
+    pub(super) fn update(
+        &mut self,
+        cx: &mut kernel::Context<'_, Effect>,
+        id: IntentId,
+        intent: Intent,
+        deletes_data: bool,
+    ) -> Result<(), Refusal> {
+        intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
+        let mut result = Err(Refusal::new(Code::NotFound, format!("there is no live intent {id}")));
+        let is_same = self.is_submitted(&id, &intent);
+        self.with(cx, id, |state, cx| {
+            result = if is_same {
+                learn_images(cx, &mut state.set, &intent);
+                learn_rules(cx, &mut state.set, &intent);
+                Ok(())
+            } else {
+                let intent = state.submissions.as_stored(&state.set, intent.clone());
+                state.update(cx, intent, UpdateKind::Submission { deletes_data })
+            };
+            if result.is_ok() {
+                state.submissions.renew_pulls(cx, &mut state.set, &intent);
+            }
+        });
+        if result.is_ok() {
+            self.delete_runs(cx, id, false);
+        }
+        result
+    }
+
+    /// Removes the oldest ended intent to make space for a new one; returns `false` if there is none. Those with data at providers
+    /// stay, since only they lead to it.
+    fn forget_oldest_ended(&mut self, cx: &mut kernel::Context<'_, Effect>) -> bool {
+        let ended =
+            self.intents.iter().filter(|(_, state)| state.set.has_ended() && !state.set.custody.has_data_elsewhere());
+        let Some((_, id)) = ended.map(|(id, state)| (state.set.arrived(), *id)).min() else { return false };
+        let Some(state) = self.intents.remove(&id) else { return false };
+        cx.emit(Effect::Changed { intent: id });
+        let Self { config, me, requests, timers, revisions, line, .. } = self;
+        revisions.forget(&id);
+        state.drop_rows(&mut Context {
+            now: cx.now,
+            me: *me,
+            config,
+            requests,
+            timers,
+            line,
+            out: cx.out,
+            intent: id,
+            is_dirty: false,
+            changed: false,
+        });
+        true
+    }
+
+    /// Carries out a command about the data of an intent.
+    pub(super) fn change_data(
+        &mut self,
+        cx: &mut kernel::Context<'_, Effect>,
+        id: IntentId,
+        change: fn(&mut IntentState, &mut Context<'_>) -> Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
+        let mut result = Err(Refusal::new(Code::NotFound, format!("no provider has data for intent {id}")));
+        self.with(cx, id, |state, cx| result = change(state, cx));
+        result
+    }
+
+    pub(super) fn control(
+        &mut self,
+        cx: &mut kernel::Context<'_, Effect>,
+        id: IntentId,
+        control: Control,
+    ) -> Result<(), Refusal> {
+        if let Control::Survey(providers) = &control {
+            self.apply_survey(cx, id, providers);
+            return Ok(());
+        }
+        if let Control::UpdateDeletingData(intent) = control {
+            return self.update(cx, id, *intent, true);
+        }
+        let mut result = Err(Refusal::new(Code::NotFound, format!("there is no intent {id}")));
+        self.with(cx, id, |state, cx| {
+            result = match control {
+                Control::Restart(workload) => state
+                    .placer
+                    .restart_replicas(cx, &mut state.set, workload.as_deref())
+                    .inspect(|()| state.submissions.renew()),
+                Control::Scale(replicas) => state.scale(cx, &replicas),
+                Control::Address { workload, port, opened } => {
+                    state.endpoints.address_opened(cx, &mut state.set, &workload, &port, opened);
+                    Ok(())
+                }
+                Control::LearnImages(intent) => {
+                    learn_images(cx, &mut state.set, &intent);
+                    Ok(())
+                }
+                Control::UpdateDeletingData(_) | Control::Survey(_) => Ok(()),
+                Control::StopTasks => state.job_parts().map(|(batch, set, _)| batch.stop_tasks(cx, set)),
+                Control::RetryTasks(repair) => state.retry_job(cx, repair),
+                Control::LoseResults(tasks) => {
+                    state.job_parts().map(|(batch, set, placer)| batch.lose_results(cx, set, placer, &tasks))
+                }
+                Control::Report(news) => {
+                    news.into_iter().for_each(|(request, news)| {
+                        if let Some(batch) = &mut state.batch {
+                            batch.slot_news(cx, &mut state.set, request, news);
+                        }
+                    });
+                    Ok(())
+                }
+            };
+        });
+        result
+    }
+
+    pub(super) fn delete(
+        &mut self,
+        cx: &mut kernel::Context<'_, Effect>,
+        id: IntentId,
+        deletes_data: bool,
+    ) -> Result<(), Refusal> {
+        if self.intents.contains_key(&id) {
+            self.with(cx, id, |state, cx| state.delete(cx, deletes_data));
+            self.delete_runs(cx, id, deletes_data);
+            return Ok(());
+        }
+        self.delete_runs(cx, id, deletes_data);
+        let known = self.deleted.iter().any(|view| view.id == id);
+        if known { Ok(()) } else { Err(Refusal::new(Code::NotFound, format!("there is no intent {id}"))) }
+    }
+
+    /// Deletes the runs of an intent whose schedules are gone.
+    pub(super) fn delete_runs(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, deletes_data: bool) {
+        let runs = self.intents.iter().filter_map(|(run_id, state)| Some((*run_id, state.intent().run.as_ref()?)));
+        let gone = runs.filter(|(_, run)| run.of == id && self.run((*run).clone()).is_none());
+        for run in gone.map(|(id, _)| id).collect::<Vec<_>>() {
+            self.with(cx, run, |state, cx| state.delete(cx, deletes_data));
+        }
+    }
+}
