@@ -35,9 +35,7 @@ pub struct ArchiveRecord {
     pub period: Period,
 }
 
-impl Record for ArchiveRecord {
-    const VERSION: u16 = 1;
-}
+impl Record for ArchiveRecord {}
 
 /// The times of some contracts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -150,9 +150,7 @@ pub(crate) struct RenewalRecord {
     pub(crate) renewal: Signed<Renewal>,
 }
 
-impl Record for RenewalRecord {
-    const VERSION: u16 = 1;
-}
+impl Record for RenewalRecord {}
 
 /// Returns the key of a contract's renewal.
 pub(crate) fn renewal_key(id: &ContractId, n: u32) -> Vec<u8> {
@@ -185,9 +183,7 @@ pub(crate) struct KeyRecord {
     pub(crate) until: Time,
 }
 
-impl Record for KeyRecord {
-    const VERSION: u16 = 1;
-}
+impl Record for KeyRecord {}
 
 rebase!(ContractRecord: since, end);
 rebase!(HoldRecord: lapses, purchased, end);

@@ -29,9 +29,7 @@ pub(crate) struct RetentionRecord {
     pub(crate) dropped_until: Time,
 }
 
-impl Record for RetentionRecord {
-    const VERSION: u16 = 1;
-}
+impl Record for RetentionRecord {}
 
 /// The unused contracts in the ledger, also those that are no longer in memory.
 #[derive(Debug, Default)]

@@ -18,9 +18,7 @@ struct Candidate {
     expires: Time,
 }
 
-impl Record for Candidate {
-    const VERSION: u16 = 1;
-}
+impl Record for Candidate {}
 
 fn bytes(key: &OfferKey) -> Vec<u8> {
     [key.0.as_bytes(), key.1.as_bytes() as &[u8]].concat()

@@ -69,15 +69,9 @@ pub(crate) struct ReplicatedLinkRecord {
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct FenceRecord {}
 
-impl Record for ReplicaRecord {
-    const VERSION: u16 = 1;
-}
-impl Record for ReplicatedLinkRecord {
-    const VERSION: u16 = 1;
-}
-impl Record for FenceRecord {
-    const VERSION: u16 = 1;
-}
+impl Record for ReplicaRecord {}
+impl Record for ReplicatedLinkRecord {}
+impl Record for FenceRecord {}
 
 /// Creates or deletes the row of another supernode's zones and partners.
 pub(crate) fn replica(supernode: &NodeId, record: Option<&ReplicaRecord>) -> Row {
@@ -121,9 +115,7 @@ pub(crate) struct FederationSharesRecord {
     pub(crate) shares: FederationShares,
 }
 
-impl Record for FederationSharesRecord {
-    const VERSION: u16 = 1;
-}
+impl Record for FederationSharesRecord {}
 
 /// A partner link.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -160,12 +152,8 @@ pub(crate) struct GovernanceRecord {
     pub(crate) minute: GovernanceMessage,
 }
 
-impl Record for FederatorRecord {
-    const VERSION: u16 = 1;
-}
-impl Record for ZoneRecord {
-    const VERSION: u16 = 1;
-}
+impl Record for FederatorRecord {}
+impl Record for ZoneRecord {}
 impl Record for PartnerLinkRecord {
     const VERSION: u16 = 3;
 
@@ -179,15 +167,9 @@ impl Record for PartnerLinkRecord {
         Ok(Self { link, written_name, certificates: None, planned_description: None })
     }
 }
-impl Record for QuotaUse {
-    const VERSION: u16 = 1;
-}
-impl Record for GovernanceRecord {
-    const VERSION: u16 = 1;
-}
-impl Record for EndedFederation {
-    const VERSION: u16 = 1;
-}
+impl Record for QuotaUse {}
+impl Record for GovernanceRecord {}
+impl Record for EndedFederation {}
 
 /// Creates a row that stores the record, or deletes the key if there is none.
 fn row<R: Record>(table: Table, prefix: &[u8], name: &[u8], record: Option<&R>) -> Row {
@@ -298,12 +280,8 @@ pub(crate) struct ForeignRecord {
     pub(crate) addresses: Vec<String>,
 }
 
-impl Record for SecretRecord {
-    const VERSION: u16 = 1;
-}
-impl Record for StoredPartnerRecord {
-    const VERSION: u16 = 1;
-}
+impl Record for SecretRecord {}
+impl Record for StoredPartnerRecord {}
 impl Record for InvitationRecord {
     const VERSION: u16 = 2;
 
@@ -315,27 +293,13 @@ impl Record for InvitationRecord {
         Ok(Self { name, expires, used, loan: None })
     }
 }
-impl Record for ForeignRecord {
-    const VERSION: u16 = 1;
-}
-impl Record for OwnRecord {
-    const VERSION: u16 = 1;
-}
-impl Record for DescriptorRecord {
-    const VERSION: u16 = 1;
-}
-impl Record for PeersRecord {
-    const VERSION: u16 = 1;
-}
-impl Record for RevokedRecord {
-    const VERSION: u16 = 1;
-}
-impl Record for MemberRecord {
-    const VERSION: u16 = 1;
-}
-impl Record for TokenRecord {
-    const VERSION: u16 = 1;
-}
+impl Record for ForeignRecord {}
+impl Record for OwnRecord {}
+impl Record for DescriptorRecord {}
+impl Record for PeersRecord {}
+impl Record for RevokedRecord {}
+impl Record for MemberRecord {}
+impl Record for TokenRecord {}
 
 /// Creates the row of this node's proof of membership.
 pub(crate) fn own(credentials: &Credentials) -> Row {

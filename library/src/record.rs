@@ -19,12 +19,8 @@ const REVISION: u8 = b'r';
 const SHARE: u8 = b's';
 const SUBSCRIPTION: u8 = b'f';
 
-impl Record for Revision {
-    const VERSION: u16 = 1;
-}
-impl Record for Share {
-    const VERSION: u16 = 1;
-}
+impl Record for Revision {}
+impl Record for Share {}
 impl Record for Subscription {
     const VERSION: u16 = 2;
 

@@ -157,8 +157,8 @@ pub struct RecordError {
 
 /// A type that can be stored: it has a version, and can read values of earlier versions.
 pub trait Record: Serialize + DeserializeOwned {
-    /// The version that this program writes.
-    const VERSION: u16;
+    /// The version that this program writes. Raise it, and implement `migrate`, when the type's encoding changes.
+    const VERSION: u16 = 1;
 
     /// Reads a value of an earlier version. The default is for types that have only one version.
     fn migrate(version: u16, _bytes: &[u8]) -> Result<Self, String> {

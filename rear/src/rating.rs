@@ -60,9 +60,7 @@ impl Rebase for Rating {
     }
 }
 
-impl Record for Rating {
-    const VERSION: u16 = 1;
-}
+impl Record for Rating {}
 
 impl Rating {
     const fn new(now: Time) -> Self {

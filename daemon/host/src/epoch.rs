@@ -23,9 +23,7 @@ struct Epoch {
     number: u32,
 }
 
-impl Record for Epoch {
-    const VERSION: u16 = 1;
-}
+impl Record for Epoch {}
 
 /// Returns the number of a new run, the node's `starts`-th, and the row that stores it.
 ///

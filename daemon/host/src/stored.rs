@@ -143,9 +143,7 @@ struct Encrypted {
     bytes: Vec<u8>,
 }
 
-impl Record for Encrypted {
-    const VERSION: u16 = 1;
-}
+impl Record for Encrypted {}
 
 /// Returns the cipher of one row, so that a value is unreadable under any other key.
 fn cipher(signer: &Signer, row_key: &[u8]) -> Result<LessSafeKey, Unspecified> {

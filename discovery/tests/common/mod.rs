@@ -146,9 +146,7 @@ struct Kept {
     expires: Time,
 }
 
-impl rear_proto::Record for Kept {
-    const VERSION: u16 = 1;
-}
+impl rear_proto::Record for Kept {}
 
 pub struct World {
     pub manager: Manager,

@@ -26,9 +26,7 @@ pub(crate) struct Block {
     troubles: BTreeMap<u32, Trouble>,
 }
 
-impl Record for Block {
-    const VERSION: u16 = 1;
-}
+impl Record for Block {}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 struct Trouble {

@@ -68,9 +68,7 @@ struct Kept {
     expires: Time,
 }
 
-impl rear_proto::Record for Kept {
-    const VERSION: u16 = 1;
-}
+impl rear_proto::Record for Kept {}
 
 fn offer(n: u64) -> Flavour {
     let mut id = [0; 16];
