@@ -74,6 +74,10 @@ impl Baseline {
         self.after_setup.is_some()
     }
 
+    pub(crate) const fn servers(&self) -> Option<&Family> {
+        self.servers.as_ref()
+    }
+
     /// Returns whether a server of the setup may rely on a path.
     pub(crate) fn concerns_server(&self, path: &Path) -> bool {
         let is_of_setup =

@@ -15,10 +15,8 @@ use std::{
     time::Duration,
 };
 
-use rustix::process::Pid;
-
 use crate::{
-    archive::Fidelity,
+    archive::{self, Fidelity},
     clock,
     family::{self, Family, OpenFiles},
     folder::{self, Folder, Listing},
@@ -46,8 +44,6 @@ const LOG_GROWTH: u64 = 256 << 10;
 #[derive(Default)]
 struct History {
     run: u64,
-    /// The first process of the command, which a run may start twice.
-    leader: Option<Pid>,
     seen: Listing,
     packed: Listing,
     /// The looks for which these two have differed.
@@ -99,14 +95,14 @@ pub(crate) fn watch(shared: &Shared) {
         let is_wanted = |it: &Running| it.is_saving && it.checkpoint.is_none();
         let Some(running) = shared.state.lock().running.filter(is_wanted) else { continue };
         let Some(family) = shared.pause.family() else { continue };
-        if history.run != running.run || history.leader != Some(family.leader) {
+        if history.run != running.run {
             let packed = shared.state.lock().saved.listing.clone();
-            history = History { run: running.run, leader: Some(family.leader), packed, ..History::default() };
+            history = History { run: running.run, packed, ..History::default() };
         }
         let listing = folder::contents(&folder);
         let began = clock::now();
         let open = if listing.is_empty() { OpenFiles::default() } else { open_files(&family) };
-        let outcome = match history.look(listing, |name| open.may_include(&folder.join(name))) {
+        let outcome = match history.look(listing, |name| open.may_be_incomplete(&folder.join(name))) {
             Some(logs) => offer(shared, &mut history, &logs, &family),
             None => resuming::ensure_readable(&folder),
         };
@@ -178,9 +174,10 @@ fn copy(
     let changes = list_changes();
     let open = open_files(family);
     let differs = |name: &PathBuf, other: &Listing| listing.get(name) != other.get(name) && !logs.contains(name);
-    let is_saving = listing.keys().any(|name| differs(name, &history.seen) && open.may_include(&folder.join(name)));
+    let is_saving =
+        listing.keys().any(|name| differs(name, &history.seen) && open.may_be_incomplete(&folder.join(name)));
     let mut large_outputs = changes.outputs.iter().filter(|(_, stamp)| stamp.size > LOG_GROWTH);
-    let is_writing = large_outputs.any(|(name, _)| open.may_include(&shared.path("work").join(name)));
+    let is_writing = large_outputs.any(|(name, _)| open.may_be_incomplete(&shared.path("work").join(name)));
     if listing.is_empty() || is_saving || is_writing && history.behind < OUTPUT_PATIENCE {
         return Err(io::ErrorKind::ResourceBusy.into());
     }
@@ -188,7 +185,7 @@ fn copy(
     let fallback = scratch.record(&listing, &changes);
     let contents = resuming::contents(shared, &listing, work.as_deref(), &changes, fallback, scratch.findings)?;
     let file = tempfile::tempfile_in(&shared.settings.folder)?;
-    let packed = contents.pack(&file);
+    let packed = archive::pack(contents.items.iter().map(|it| (&it.path, &it.name)), &file);
     let after = folder::contents(&folder);
     // The setup's servers keep running during a pause.
     let is_consistent = if is_paused {
@@ -210,8 +207,8 @@ pub(crate) fn last(shared: &Shared, cut: &Cut, work: Option<&Folder>) -> io::Res
     let mut saved = shared.state.lock().saved.clone();
     for (name, stamp) in listing.iter().filter(|(name, stamp)| saved.listing.get(*name) != Some(*stamp)) {
         let path = folder.join(name);
-        if cut.killed.may_include(&path) && !saved.open.contains(&path)
-            || cut.open.may_include(&path) && has_shrunk(&saved.listing, name, stamp.size)
+        if cut.killed.may_be_incomplete(&path) && !saved.open.contains(&path)
+            || cut.open.may_be_incomplete(&path) && has_shrunk(&saved.listing, name, stamp.size)
         {
             let is_certain = cut.open.known.contains(&path);
             let writer = if is_certain { "the task was still" } else { "another user's process may have been" };

@@ -14,7 +14,7 @@ use rustix::{
     process::{Pid, Signal, getpid, kill_process, kill_process_group, test_kill_process},
 };
 
-use crate::{clock, command::SHELLS, sudo};
+use crate::{clock, command::SHELLS, sqlite, sudo};
 
 /// The pause between two looks at processes that are about to exit.
 const EXIT_INTERVAL: Duration = Duration::from_millis(5);
@@ -67,6 +67,8 @@ impl Member {
 #[derive(Default, Clone)]
 pub(crate) struct OpenFiles {
     pub(crate) known: BTreeSet<PathBuf>,
+    /// Those that are also open for reading, unlike the target of a copy.
+    pub(crate) updated: BTreeSet<PathBuf>,
     /// Whether a process hides its files, as those of other users do.
     pub(crate) has_unknown: bool,
 }
@@ -82,18 +84,23 @@ impl OpenFiles {
             for link in links.filter(|link| link.metadata().is_ok_and(|it| it.mode() & 0o200 != 0)) {
                 let file = fs::read_link(link.path());
                 open.has_unknown |= file.as_ref().is_err_and(is_denied);
-                open.known.extend(file.ok().filter(|file| file.is_file()));
+                let file = file.ok().filter(|file| file.is_file());
+                open.updated.extend(file.clone().filter(|_| link.metadata().is_ok_and(|it| it.mode() & 0o400 != 0)));
+                open.known.extend(file);
             }
         }
         open
     }
 
-    pub(crate) fn may_include(&self, file: &Path) -> bool {
-        self.known.contains(file) || self.has_unknown && file.is_file()
+    /// Returns whether a copy of a file might be half written.
+    pub(crate) fn may_be_incomplete(&self, file: &Path) -> bool {
+        let is_database = || self.updated.contains(file) && sqlite::owns(file);
+        (self.known.contains(file) || self.has_unknown && file.is_file()) && !is_database()
     }
 
     pub(crate) fn add(&mut self, other: Self) {
         self.known.extend(other.known);
+        self.updated.extend(other.updated);
         self.has_unknown |= other.has_unknown;
     }
 }
@@ -210,6 +217,12 @@ impl Family {
              image that runs as root or allows sudo without a password",
             names(&survivors)
         )))
+    }
+
+    /// Returns the files to which their standard output and standard error go.
+    pub(crate) fn logs(&self) -> BTreeSet<PathBuf> {
+        let links = self.members().into_iter().flat_map(|it| [1, 2].map(|fd| format!("/proc/{}/fd/{fd}", it.id)));
+        links.flat_map(fs::read_link).collect()
     }
 
     /// Returns the files that they have open for writing.

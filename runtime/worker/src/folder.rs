@@ -71,13 +71,6 @@ pub(crate) struct Changes {
     pub(crate) deleted: Vec<PathBuf>,
 }
 
-impl Changes {
-    /// Returns whether anything but outputs has changed.
-    pub(crate) fn has_scratch(&self) -> bool {
-        !self.scratch.is_empty() || !self.deleted.is_empty()
-    }
-}
-
 /// The size of an input file and the second of its last edit, which are the same in every slot.
 pub(crate) type InputVersion = (u64, i64);
 
@@ -276,7 +269,7 @@ impl Folder {
         path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".")) || wants_all && is_cache(path)
     }
 
-    fn is_named(&self, name: &Path) -> bool {
+    pub(crate) fn is_named(&self, name: &Path) -> bool {
         self.wanted.iter().any(|wanted| matches!(wanted, Wanted::Path(path) if name.starts_with(path)))
     }
 

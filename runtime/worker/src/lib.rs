@@ -12,7 +12,7 @@
 //! | `state.rs`, `journal.rs` | the plan and the waiting results; the file in which these survive a restart |
 //! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
 //! | `resuming.rs`, `scratch.rs` | the working folder in a checkpoint; what happens if it is too large |
-//! | `pause.rs` | pausing a task while its checkpoint is copied |
+//! | `pause.rs`, `sqlite.rs` | pausing a task while its checkpoint is copied; databases that can be copied while they are open |
 //! | `ipc.rs` | the System V objects that a task leaves behind |
 //! | `salvage.rs` | the result of a task that was killed along with its worker |
 //! | `sudo.rs` | cleaning up after a task that has acted as another user |
@@ -46,6 +46,7 @@ mod server;
 mod shell;
 mod signals;
 mod snapshot;
+mod sqlite;
 mod state;
 mod sudo;
 #[cfg(test)]

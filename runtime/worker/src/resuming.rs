@@ -4,11 +4,12 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ffi::OsString,
     fs::{self, File, Permissions},
-    io::{self, Seek as _},
+    io,
     os::unix::fs::{PermissionsExt as _, lchown},
     path::{Path, PathBuf},
 };
 
+use rear_proto::workload::Cause;
 use rustix::process::{getegid, geteuid};
 use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
@@ -16,13 +17,11 @@ use tempfile::NamedTempFile;
 use crate::{
     archive,
     baseline::Baseline,
-    family,
     folder::{self, Changes, Folder, InputVersion, Listing, Stamp},
-    messages::Packed,
     parcel::Item,
     process::note,
     result::name_some,
-    scratch::{Fallback, Findings, Purpose, REFRESHED},
+    scratch::{Fallback, Findings},
     state::{Saved, Shared},
     sudo,
 };
@@ -35,6 +34,12 @@ const SCRATCH: &str = ".task-scratch";
 const MANIFEST: &str = ".task-changes";
 /// The permissions that a folder gets by default, under either of the usual umasks.
 const USUAL_MODES: [u32; 2] = [0o755, 0o775];
+
+/// The advice for a task that fails in its restored folder, before it has saved again.
+const UNREPEATABLE: &str = "if the task failed because its first steps can't run twice in one folder, make them safe to repeat \
+    and pass the new script with `tombolo job retry --in`, or start over with `tombolo job retry --from-start`";
+const FRESH_SERVERS: &str = "the checkpoint doesn't include the setup's servers, so anything that the task had stored in them \
+    may be missing: if it relies on that, start the server in the task, with its data in the working folder";
 
 /// What the files of a checkpoint don't show. Names needn't be valid UTF-8.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
@@ -71,24 +76,22 @@ pub(crate) struct Contents {
     _manifest: NamedTempFile,
 }
 
-impl Contents {
-    pub(crate) fn pack(&self, file: &File) -> io::Result<Packed> {
-        archive::pack(self.items.iter().map(|it| (&it.path, &it.name)), file)
-    }
-}
-
-/// How a task has started from a checkpoint.
+/// How a task has started, if it had a checkpoint.
+#[derive(Default)]
 pub(crate) struct Resumed {
-    /// The note for its result.
-    pub(crate) note: String,
-    /// The checkpoint folder at its start, if it has got its scratch files back.
-    with_scratch: Option<Listing>,
+    notes: Vec<String>,
+    /// The checkpoint folder at its start, if its working folder wasn't fresh.
+    saved: Option<Listing>,
 }
 
 impl Resumed {
-    /// Returns whether the restored files may be why the task has failed: it hasn't saved anything since.
-    pub(crate) fn may_explain_failure(&self, shared: &Shared) -> bool {
-        self.with_scratch.as_ref().is_some_and(|it| *it == folder::contents(&shared.path("checkpoint")))
+    /// Returns the notes for the task's result.
+    pub(crate) fn into_notes(mut self, shared: &Shared, failure: Option<Cause>) -> Vec<String> {
+        let is_unchanged = |saved| saved == folder::contents(&shared.path("checkpoint"));
+        if matches!(failure, Some(Cause::Exited(_))) && self.saved.is_some_and(is_unchanged) {
+            self.notes.push(UNREPEATABLE.to_owned());
+        }
+        self.notes
     }
 }
 
@@ -144,86 +147,74 @@ pub(crate) fn ensure_readable(path: &Path) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::PermissionDenied, message))
 }
 
-/// Opens the checkpoint that the customer has sent for a task.
-pub(crate) fn received(shared: &Shared, task: u32) -> io::Result<Option<File>> {
-    let Ok(archive) = File::open(shared.restored(task)) else { return Ok(None) };
-    // Without its name, the archive isn't charged to the job.
-    fs::remove_file(shared.restored(task)).map(|()| Some(archive))
-}
-
-/// Packs the state of a task without its scratch files, if those only stem from its first steps.
-pub(crate) fn without_preparation(shared: &Shared, work: &Folder) -> io::Result<Option<File>> {
-    let saved = folder::contents(&shared.path("checkpoint"));
-    let changes = work.changes();
-    let mut scratch = shared.state.lock().saved.scratch.clone();
-    scratch.record(&saved, &changes);
-    if scratch.findings.purpose != Purpose::Preparation {
-        return Ok(None);
-    }
-    scratch.findings.was_refreshed = true;
-    let outputs = Changes { outputs: changes.outputs, ..Changes::default() };
-    let mut file = tempfile::tempfile_in(&shared.settings.folder)?;
-    contents(shared, &saved, Some(work), &outputs, None, scratch.findings)?.pack(&file)?;
-    file.rewind().map(|()| Some(file))
-}
-
-/// Unpacks a checkpoint.
+/// Unpacks the checkpoint that the customer has sent for a task.
 pub(crate) fn restore(
     shared: &Shared,
-    archive: File,
+    task: u32,
     work: Option<&Folder>,
     baseline: Option<&Baseline>,
 ) -> io::Result<Resumed> {
+    let Ok(archive) = File::open(shared.restored(task)) else { return Ok(Resumed::default()) };
     let saved = shared.path("checkpoint");
+    // Without its name, the archive isn't charged to the job.
+    fs::remove_file(shared.restored(task))?;
     archive::unpack(archive, &saved)?;
     let mut manifest = Manifest::default();
     if let Ok(bytes) = fs::read(saved.join(MANIFEST)) {
         fs::remove_file(saved.join(MANIFEST))?;
         manifest = serde_json::from_slice(&bytes)?;
     }
-    let logged =
-        |text: String| note(&shared.path("output"), &text).map(|()| Resumed { note: text, with_scratch: None });
+    let logged = |text: String| note(&shared.path("output"), &text).map(|()| text);
     let obstacle = match manifest.fallback {
         Some(Fallback::StartOver) => Some(Fallback::StartOver.report()),
-        Some(Fallback::FreshFiles) | None => spare_servers(shared, &manifest, baseline)?,
+        Some(Fallback::FreshFiles) | None => match work.zip(baseline) {
+            Some((work, baseline)) => spare_servers(&saved, &manifest, work, baseline)?,
+            None => None,
+        },
     };
     if let Some(obstacle) = obstacle {
         folder::empty(&saved)?;
-        return logged(obstacle);
+        return Ok(Resumed { notes: vec![logged(obstacle)?], saved: None });
     }
-    let replaced = work.map(|work| repeat_changes(&saved, &manifest, work)).transpose()?.unwrap_or_default();
+    let mut notes = work.map(|work| repeat_changes(&saved, &manifest, work)).transpose()?.unwrap_or_default();
     restore_attributes(&shared.settings.folder, &manifest);
     let mut state = Saved { listing: folder::contents(&saved), ..Saved::default() };
     state.scratch.findings = manifest.findings;
     state.scratch.findings.was_refreshed |= manifest.fallback.is_some();
-    let with_scratch = work.map(Folder::changes).filter(Changes::has_scratch).map(|changes| {
-        state.scratch.record(&state.listing, &changes);
-        state.listing.clone()
-    });
-    shared.state.lock().saved = state;
-    if let Some(fallback) = manifest.fallback {
-        return logged(fallback.report());
-    }
-    let exception = name_some(&replaced).map(|names| format!(", except for input files that you changed ({names})"));
-    let note = if manifest.findings.was_refreshed {
-        REFRESHED.to_owned()
+    let summary = if state.scratch.findings.was_refreshed {
+        logged(Fallback::FreshFiles.report())?
     } else {
-        format!("resumed from a checkpoint, with its working folder as it was then{}", exception.unwrap_or_default())
+        "resumed from a checkpoint, with its working folder as it was then".to_owned()
     };
-    Ok(Resumed { note, with_scratch })
+    notes.insert(0, summary);
+    if baseline.and_then(Baseline::servers).is_some() {
+        notes.push(logged(FRESH_SERVERS.to_owned())?);
+    }
+    let saved = work.filter(|it| it.changes() != Changes::default()).map(|_| state.listing.clone());
+    shared.state.lock().saved = state;
+    Ok(Resumed { notes, saved })
 }
 
-/// Drops the scratch files that the setup's servers are writing. Returns why the task must start over if it would replace others
+/// Drops the logs of the setup's servers from a checkpoint. Returns why the task must start over if it would replace other files
 /// that they may rely on.
-fn spare_servers(shared: &Shared, manifest: &Manifest, baseline: Option<&Baseline>) -> io::Result<Option<String>> {
-    let scratch = shared.path("checkpoint").join(SCRATCH);
-    let work = shared.path("work");
-    let open = family::all_written_files();
-    let files = folder::contents(&scratch).into_iter().filter(|it| it.1.modified.is_some()).map(|it| it.0);
-    let (spared, mut changed): (Vec<_>, Vec<_>) = files.partition(|name| open.contains(&work.join(name)));
-    spared.iter().try_for_each(|name| fs::remove_file(scratch.join(name)))?;
-    changed.extend(manifest.deleted.iter().map(PathBuf::from));
-    changed.retain(|name| baseline.is_some_and(|it| it.concerns_server(&work.join(name))));
+fn spare_servers(saved: &Path, manifest: &Manifest, work: &Folder, baseline: &Baseline) -> io::Result<Option<String>> {
+    let Some(servers) = baseline.servers() else { return Ok(None) };
+    let logs = servers.logs();
+    let open = servers.written_files().known;
+    let mut changed = Vec::from_iter(manifest.deleted.iter().map(PathBuf::from));
+    changed.retain(|name| baseline.concerns_server(&work.path.join(name)));
+    for part in [SCRATCH, OUTPUTS] {
+        for (name, _) in folder::contents(&saved.join(part)).into_iter().filter(|it| it.1.modified.is_some()) {
+            let path = work.path.join(&name);
+            // A setup often creates the folder for the outputs.
+            let is_new_output = part == OUTPUTS && !work.had(&name);
+            if logs.contains(&path) {
+                fs::remove_file(saved.join(part).join(name))?;
+            } else if open.contains(&path) || !is_new_output && baseline.concerns_server(&path) {
+                changed.push(name);
+            }
+        }
+    }
     Ok(name_some(&changed).map(|names| {
         format!(
             "started over instead of resuming, because files of the setup ({names}) can't be replaced while its server is \
@@ -232,11 +223,12 @@ fn spare_servers(shared: &Shared, manifest: &Manifest, baseline: Option<&Baselin
     }))
 }
 
-/// Applies a checkpoint to the working folder. Returns the input files that it has left alone because a retry has changed them.
-fn repeat_changes(saved: &Path, manifest: &Manifest, work: &Folder) -> io::Result<Vec<PathBuf>> {
+/// Applies a checkpoint to the working folder. Returns notes about the files that a retry has changed too.
+fn repeat_changes(saved: &Path, manifest: &Manifest, work: &Folder) -> io::Result<Vec<String>> {
     let originals: BTreeMap<_, _> = manifest.originals.iter().map(|(name, it)| (Path::new(name), *it)).collect();
     let is_replaced = |name: &Path| work.input_version(name) != originals.get(name).copied();
     let mut replaced = BTreeSet::new();
+    let mut overwritten = Vec::new();
     for name in manifest.deleted.iter().rev().map(Path::new).filter(|name| work.had(name)) {
         let path = work.path.join(name);
         if is_replaced(name) {
@@ -247,12 +239,21 @@ fn repeat_changes(saved: &Path, manifest: &Manifest, work: &Folder) -> io::Resul
     }
     for part in [SCRATCH, OUTPUTS].map(|name| saved.join(name)).iter().filter(|part| part.exists()) {
         for name in folder::contents(part).into_keys().filter(|name| is_replaced(name)) {
-            folder::remove_any(&part.join(&name))?;
-            replaced.insert(name);
+            // New input often includes the outputs of the failed run, which are ahead of the checkpoint.
+            if part.ends_with(OUTPUTS) && (work.is_named(&name) || !originals.contains_key(&*name)) {
+                overwritten.push(name);
+            } else {
+                folder::remove_any(&part.join(&name))?;
+                replaced.insert(name);
+            }
         }
         folder::merge(part, &work.path)?;
     }
-    Ok(Vec::from_iter(replaced))
+    let replaced = name_some(&Vec::from_iter(replaced))
+        .map(|names| format!("input files that changed since the checkpoint ({names}) replaced the task's versions"));
+    let overwritten = name_some(&overwritten)
+        .map(|names| format!("the checkpoint's outputs ({names}) replaced the input files with the same names"));
+    Ok(replaced.into_iter().chain(overwritten).collect())
 }
 
 /// Restores owners and permissions, as far as the worker is allowed to.

@@ -17,7 +17,7 @@ use crate::{
     messages::{self, Details, Outcome, heartbeat},
     process::{Ended, Halt, Process, note},
     result::{self, cause_of},
-    resuming::{self, Resumed},
+    resuming,
     salvage::Unfinished,
     state::{Running, Shared},
     values::{STDIN_FILE, VALUES_FILE, Values},
@@ -35,9 +35,6 @@ const UNBUFFERED_VARIABLE: &str = "PYTHONUNBUFFERED";
 const CPU_VARIABLES: [&str; 3] = ["TOMBOLO_CPUS", "OMP_NUM_THREADS", "PYTHON_CPU_COUNT"];
 /// The way around the cost of independent tasks.
 const SHARING: &str = "if tasks may see each other's files, pass --shared-folder";
-/// The advice for a task that fails after resuming, before it has saved again.
-const UNREPEATABLE: &str = "if the task failed because its first steps can't run twice in one folder, make them safe to repeat, \
-    or use `tombolo job retry --from-start`";
 /// The pause after a task has exceeded the disk limit, in which the provider sees that the space is free again.
 const AFTER_EXCESS: Duration = Duration::from_secs(3);
 /// How long a worker that is being stopped waits for the next request for a result. Its pod's network may be gone already.
@@ -48,7 +45,7 @@ const SETUP_TIME: Span = Span::secs(3600);
 struct Runner<'a> {
     shared: &'a Shared,
     brief: Brief,
-    values: Arc<Values>,
+    values: Values,
     stdin: Option<PathBuf>,
     folder: Option<Arc<Folder>>,
     /// Whether the input is unpacked, and the setup has succeeded.
@@ -73,7 +70,7 @@ pub(crate) fn run(shared: &Shared) -> io::Result<()> {
     let mut runner = Runner {
         shared,
         brief,
-        values: Arc::new(values),
+        values,
         stdin,
         folder: None,
         is_set_up: false,
@@ -115,14 +112,11 @@ fn next(shared: &Shared) -> Option<(Running, Brief)> {
 
 impl Runner<'_> {
     fn run(&mut self, Running { attempt, run, .. }: Running) -> io::Result<()> {
-        let shared = self.shared;
-        let output = shared.path("output");
+        let (shared, output) = (self.shared, self.shared.path("output"));
         let prepared = self.prepare();
         let is_prepared = matches!(prepared, Ok(None));
-        let started = clock::time();
-        let began = clock::now();
-        let values = Arc::clone(&self.values);
-        let task = Task { number: attempt.task, values: values.of(attempt.task) };
+        let (started, began) = (clock::time(), clock::now());
+        let task = Task { number: attempt.task, values: self.values.of(attempt.task) };
         let ran = prepared
             .and_then(|failure| failure.map_or_else(|| self.run_task(&task, attempt.number), |it| Ok(failed(it))));
         let ended = ran.or_else(|error| note(&output, &error.to_string()).map(|()| failed(cause_of(&error))))?;
@@ -202,37 +196,9 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Runs a task, from its checkpoint if it has one. If what its first steps have left seems to make it fail, it runs once
-    /// more without that.
-    fn run_task(&mut self, task: &Task<'_>, attempt: u32) -> io::Result<Ended> {
-        let shared = self.shared;
-        let Some(archive) = resuming::received(shared, task.number)? else {
-            return self.run_command(task, attempt, None);
-        };
-        let resumed = resuming::restore(shared, archive, self.folder.as_deref(), self.baseline.as_ref())?;
-        let mut ended = self.run_command(task, attempt, Some(&resumed))?;
-        if !matches!(ended.failure, Some(Cause::Exited(_))) || !resumed.may_explain_failure(shared) {
-            return Ok(ended);
-        }
-        let resettable = self.folder.as_deref().filter(|_| self.baseline.is_some() && !ended.has_survivors);
-        let Some(archive) = resettable.and_then(|work| resuming::without_preparation(shared, work).ok()?) else {
-            ended.notes.push(UNREPEATABLE.to_owned());
-            return Ok(ended);
-        };
-        note(
-            &shared.path("output"),
-            "the task failed in its restored folder: resuming once more, with a fresh copy of the input",
-        )?;
-        folder::empty(&shared.path("checkpoint"))?;
-        if let Some(cause) = self.prepare()? {
-            return Ok(failed(cause));
-        }
-        let resumed = resuming::restore(shared, archive, self.folder.as_deref(), self.baseline.as_ref())?;
-        self.run_command(task, attempt, Some(&resumed))
-    }
-
-    fn run_command(&self, task: &Task<'_>, attempt: u32, resumed: Option<&Resumed>) -> io::Result<Ended> {
+    fn run_task(&self, task: &Task<'_>, attempt: u32) -> io::Result<Ended> {
         let checkpoint = self.shared.path("checkpoint");
+        let resumed = resuming::restore(self.shared, task.number, self.folder.as_deref(), self.baseline.as_ref())?;
         let mut invocation = task.invocation(&self.shared.settings.command)?;
         let variables = [
             (TASK_VARIABLE, task.number.to_string()),
@@ -249,7 +215,7 @@ impl Runner<'_> {
         };
         mark(true);
         let mut ended = self.start(invocation, false).inspect(|_| mark(false))?;
-        ended.notes.extend(resumed.map(|it| it.note.clone()));
+        ended.notes.extend(resumed.into_notes(self.shared, ended.failure));
         ended.notes.extend(self.baseline.iter().flat_map(|it| it.notes.clone()));
         Ok(ended)
     }

@@ -1,5 +1,4 @@
-//! Decides whether a task can resume without its scratch files, those that aren't outputs. They may be too large for a
-//! checkpoint, or get in the way of a step that can't be repeated, such as `mkdir`.
+//! Decides what happens when a task's scratch files, those that aren't outputs, are too large for a checkpoint.
 
 use kernel::Quantity;
 use serde::{Deserialize, Serialize};
@@ -11,32 +10,6 @@ use crate::{
 
 /// The most bytes of scratch files in a checkpoint. Each checkpoint sends them again.
 const MAX_BYTES: u64 = 256 << 20;
-
-pub(crate) const REFRESHED: &str =
-    "resumed with its earlier outputs but a fresh copy of all other files (check that nothing was processed twice)";
-
-/// What a task appears to use its scratch files and deletions for.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum Purpose {
-    #[default]
-    Unknown,
-    /// They stem from its first steps.
-    Preparation,
-    /// They have changed between two checkpoints, so they may record what is done.
-    Progress,
-}
-
-/// What each run of a task passes on to the next one.
-#[derive(Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct Findings {
-    pub(crate) purpose: Purpose,
-    /// Whether input files have disappeared between two checkpoints, as from a queue.
-    consumes_input: bool,
-    /// Whether any run has resumed with fresh files.
-    pub(crate) was_refreshed: bool,
-}
 
 /// How a task continues from a checkpoint that lacks its scratch files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +31,9 @@ impl Fallback {
     /// Returns the message for the run that gets it.
     pub(crate) fn report(self) -> String {
         explain(match self {
-            Self::FreshFiles => REFRESHED,
+            Self::FreshFiles => {
+                "resumed with its earlier outputs but a fresh copy of all other files (check that nothing is missing or was processed twice)"
+            }
             Self::StartOver => "started over instead of resuming",
         })
     }
@@ -70,6 +45,16 @@ fn explain(consequence: &str) -> String {
          unpack large data with --setup, or keep it in /tmp",
         Quantity::bytes(MAX_BYTES)
     )
+}
+
+/// What each run of a task passes on to the next one.
+#[derive(Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Findings {
+    /// Whether input files have disappeared between two checkpoints, as from a queue.
+    consumes_input: bool,
+    /// Whether any run has resumed with fresh files.
+    pub(crate) was_refreshed: bool,
 }
 
 /// What the checkpoints of one run have shown about its scratch files.
@@ -86,25 +71,15 @@ pub(crate) struct Scratch {
 impl Scratch {
     /// Records a checkpoint. Returns `None` if the scratch files fit into it.
     pub(crate) fn record(&mut self, saved: &Listing, now: &Changes) -> Option<Fallback> {
-        let has_only_added = now.deleted.is_empty() && !now.has_edits;
-        let mut suggests_preparation = has_only_added;
         if let Some((saved_before, before)) = self.latest.replace((saved.clone(), now.clone())) {
-            let has_same_names = before.scratch.keys().eq(now.scratch.keys()) && before.deleted == now.deleted;
-            let is_same = has_same_names && before.scratch == now.scratch;
+            let is_same = before.scratch == now.scratch && before.deleted == now.deleted;
             self.is_stable = is_same && (self.is_stable || saved_before != *saved);
-            self.has_lost_files |= before.scratch.keys().any(|name| !now.scratch.contains_key(name));
             self.findings.consumes_input |= before.deleted != now.deleted;
-            suggests_preparation = saved_before != *saved;
-            // A new file that keeps changing is usually a log.
-            if !has_same_names || now.has_edits && !is_same {
-                self.findings.purpose = Purpose::Progress;
-            }
-        }
-        if suggests_preparation && now.has_scratch() && self.findings.purpose == Purpose::Unknown {
-            self.findings.purpose = Purpose::Preparation;
+            self.has_lost_files |= before.scratch.keys().any(|name| !now.scratch.contains_key(name));
         }
         let bytes = now.scratch.values().map(|it| it.size).fold(0, u64::saturating_add);
-        let is_dispensable = has_only_added && !self.has_lost_files || self.is_stable && !self.findings.consumes_input;
+        let has_only_added = now.deleted.is_empty() && !now.has_edits && !self.has_lost_files;
+        let is_dispensable = has_only_added || self.is_stable && !self.findings.consumes_input;
         let fallback = if is_dispensable { Fallback::FreshFiles } else { Fallback::StartOver };
         (bytes > MAX_BYTES || now.scratch.len() > MAX_FILES).then_some(fallback)
     }
@@ -136,18 +111,13 @@ mod tests {
     }
 
     #[test]
-    fn queue_with_several_checkpoints_per_item_is_never_taken_for_preparation() {
+    fn queue_with_several_checkpoints_per_item_never_gets_fresh_files() {
         let file = |size| Listing::from([("file".into(), Stamp { size, ..Stamp::default() })]);
         let mut scratch = Scratch::default();
-        let mut record = |step, deleted: &str| {
+        for (step, deleted) in [(1, "a"), (2, "a b"), (3, "a b"), (4, "a b")] {
             let deleted = deleted.split(' ').map(Into::into).collect();
             let changes = Changes { scratch: file(MAX_BYTES + 1), deleted, ..Changes::default() };
-            (scratch.record(&file(step), &changes), scratch.findings.purpose)
-        };
-        assert_eq!(record(1, "zip"), (Some(Fallback::StartOver), Purpose::Unknown));
-        assert_eq!(record(2, "zip"), (Some(Fallback::FreshFiles), Purpose::Preparation));
-        for step in 3..6 {
-            assert_eq!(record(step, "item zip"), (Some(Fallback::StartOver), Purpose::Progress));
+            assert_eq!(scratch.record(&file(step), &changes), Some(Fallback::StartOver));
         }
     }
 }

@@ -75,8 +75,8 @@ fn file_that_a_signal_has_cut_does_not_become_a_checkpoint() {
     let model = worker.shared.path("checkpoint/model");
     fs::write(&model, "half").unwrap();
     let last = |open, killed| checkpoints::last(&worker.shared, &process::Cut { open, killed }, None);
-    let known = family::OpenFiles { known: [model].into(), has_unknown: false };
-    let unknown = family::OpenFiles { known: [].into(), has_unknown: true };
+    let known = family::OpenFiles { known: [model].into(), ..family::OpenFiles::default() };
+    let unknown = family::OpenFiles { has_unknown: true, ..family::OpenFiles::default() };
     for open in [known, unknown] {
         assert!(last(open.clone(), family::OpenFiles::default()).unwrap().is_some());
         assert!(last(open.clone(), open).unwrap_err().to_string().contains("model"));

@@ -94,28 +94,46 @@ fn checkpoint_of_a_busy_task_shows_one_moment() {
 }
 
 #[test]
-fn preparation_that_cannot_be_repeated_gets_fresh_files() {
-    let input = || with_files(&[("zip", "")]);
-    let (_, checkpoint) = interrupt(input(), "mkdir data; echo early >x.txt", brief(&["x.txt"]));
-    let script = "mkdir data && cat x.txt && ls $TOMBOLO_CHECKPOINT";
-    let (found, notes) = resume(input(), script, brief(&["x.txt"]), &checkpoint);
-    assert!(found == "early\na\n" && notes.contains("fresh copy"), "{found} {notes}");
-
-    // The warning outlasts further interruptions.
-    let worker = Worker::start_in(input(), "mkdir data && echo ready && exec sleep 600".to_owned());
-    let (mut customer, _) = worker.connect(brief(&["x.txt"]));
-    fs::write(worker.shared.restored(1), checkpoint).unwrap();
-    customer.plan(&[1], Share::default());
-    worker.wait_for_output(1);
-    worker.shared.change(state::State::leave);
-    let checkpoint = worker.fetch(customer.result().0.details.checkpoint.unwrap().0, 0);
-    assert!(resume(input(), "true", brief(&["x.txt"]), &checkpoint).1.contains("fresh copy"));
+fn first_step_that_cannot_be_repeated_fails_with_advice() {
+    for out in [".", "none.txt"] {
+        let (_, checkpoint) = interrupt(with_files(&[]), "mkdir data", brief(&[out]));
+        let advises = |script| resume(with_files(&[]), script, brief(&[out]), &checkpoint).1.contains("--from-start");
+        assert!(advises("mkdir data") && !advises("mkdir -p data") && !advises("touch $TOMBOLO_CHECKPOINT/b; false"));
+    }
 }
 
 #[test]
-fn failure_after_resuming_never_brings_back_files_that_may_be_processed() {
-    let input = || with_files(&[("queue/1", ""), ("queue/2", "")]);
-    let (_, checkpoint) = interrupt(input(), "rm queue/1", brief(&["x.txt"]));
-    let (found, notes) = resume(input(), "ls queue; false", brief(&["x.txt"]), &checkpoint);
-    assert!(found == "2\n" && notes.contains("--from-start"), "{found} {notes}");
+fn outputs_of_a_failed_run_in_the_new_input_do_not_replace_those_of_the_checkpoint() {
+    for (out, input) in [(".", "other"), ("r.csv", "other"), ("r.csv", "r.csv")] {
+        let (_, checkpoint) = interrupt(with_files(&[(input, "")]), "echo 1 >>r.csv", brief(&[out]));
+        let (found, notes) = resume(with_files(&[("r.csv", "1\n2\n")]), "cat r.csv", brief(&[out]), &checkpoint);
+        assert!(found == "1\n" && notes.contains("(r.csv)"), "{found} {notes}");
+    }
+}
+
+#[test]
+fn task_starts_over_if_its_checkpoint_has_data_of_a_running_server() {
+    for out in [".", "none.txt"] {
+        let brief = || Brief { setup: Some("exec >>log 2>&1 3>>rows; sleep 60 &".to_owned()), ..brief(&[out]) };
+        for (file, expected, note) in [("rows", "", "started over"), ("log", "a\n", "the setup's servers")] {
+            let (_, checkpoint) = interrupt(with_files(&[]), &format!("echo 1 >>{file}"), brief());
+            let (found, notes) = resume(with_files(&[]), "ls $TOMBOLO_CHECKPOINT", brief(), &checkpoint);
+            assert!(found == expected && notes.contains(note), "{out} {file}: {found} {notes}");
+        }
+    }
+}
+
+#[test]
+fn open_sqlite_database_is_saved_but_an_unfinished_copy_of_one_is_not() {
+    for (redirections, is_saved) in [("3<>db 4<>db-journal", true), ("3>db", false)] {
+        let script = format!(
+            "cd $TOMBOLO_CHECKPOINT; exec {redirections}; printf 'SQLite format 3\\0' >&3; echo ready; while :; do echo >&3; done"
+        );
+        let worker = Worker::start(&script);
+        let (mut customer, _) = worker.connect(brief(&["none.txt"]));
+        customer.plan(&[1], Share::default());
+        worker.wait_for_output(1);
+        worker.shared.change(state::State::leave);
+        assert_eq!(customer.result().0.details.checkpoint.is_some(), is_saved);
+    }
 }
