@@ -259,8 +259,11 @@ fn component(
     ports: &Ports,
     reach: &[String],
 ) -> Component {
+    let ports = ports.named();
     let workload = Workload {
-        ports: ports.named(),
+        // Its ports would otherwise make it a server.
+        kind: (template.is_job && !ports.is_empty()).then_some(intent::Kind::Job),
+        ports,
         restart: template.restart,
         retries: template.retries,
         wall: template.wall,

@@ -41,6 +41,8 @@ pub(crate) struct Template {
     pub(crate) claims: Vec<PersistentVolumeClaim>,
     /// The headless Service under which instances have names.
     pub(crate) subdomain: Option<String>,
+    /// Whether it belongs to a Job or a CronJob.
+    pub(crate) is_job: bool,
     pub(crate) restart: Restart,
     pub(crate) retries: Option<u32>,
     pub(crate) wall: Option<Span>,
@@ -185,6 +187,7 @@ pub(crate) fn read(object: &Object, namespace: &str) -> Option<Template> {
         namespace: own.clone().unwrap_or_else(|| namespace.to_owned()),
         labels: labels.unwrap_or_default(),
         annotations: annotations.unwrap_or_default(),
+        is_job: matches!(kind, Kind::Job | Kind::CronJob),
         outer_annotations: meta.annotations.clone().unwrap_or_default(),
         claims,
         subdomain,

@@ -129,3 +129,9 @@ fn annotation_sets_the_priority() {
     assert!(refused(&with("sum", "urgent")).contains("use low, normal or high"));
     assert!(refused(&documents(&[&with("one", "low"), &with("two", "high")])).contains("use the same one"));
 }
+
+#[test]
+fn job_with_a_port_is_still_a_job() {
+    let application = converted(&job("", "", "ports: [{ containerPort: 6006 }]"));
+    assert_eq!(application.intent.policy("sum").kind, intent::Kind::Job);
+}
