@@ -30,8 +30,7 @@ const KILLED: u8 = 137;
 pub(super) struct Progress {
     bar: Option<ProgressBar>,
     watch: Stopwatch,
-    /// The reason and the tenth that were printed last.
-    last: (Option<String>, u32),
+    printed: Printed,
     addresses: BTreeSet<String>,
     notes: BTreeSet<String>,
 }
@@ -41,7 +40,7 @@ impl Progress {
         Self {
             bar: None,
             watch: Stopwatch::start(),
-            last: (None, 0),
+            printed: Printed::default(),
             addresses: BTreeSet::new(),
             notes: BTreeSet::new(),
         }
@@ -71,7 +70,10 @@ impl Progress {
         }
         let Some(tasks) = job.tasks.as_ref().filter(|tasks| !tasks.ended) else { return };
         let obstacle = obstacle(job, tasks);
-        if tasks.count == 1 && (obstacle.is_none() || self.watch.elapsed() < QUIET) {
+        let is_quiet = self.watch.elapsed() < QUIET;
+        let tenth = (tasks.succeeded + tasks.failed) * 10 / tasks.count.max(1);
+        let is_new = self.printed.insert(obstacle.as_deref().filter(|_| !is_quiet), tenth);
+        if tasks.count == 1 && (obstacle.is_none() || is_quiet) {
             return self.clear();
         }
         let line = format!("{}: {}", job.name.cell(), state(job));
@@ -79,16 +81,33 @@ impl Progress {
             let style = ProgressStyle::with_template("{wide_msg}").unwrap_or_else(|_| ProgressStyle::default_bar());
             return self.bar.get_or_insert_with(|| ProgressBar::new(0).with_style(style)).set_message(line);
         }
-        // Times in it change all the while.
-        let kind = obstacle
-            .filter(|_| self.watch.elapsed() >= QUIET)
-            .map(|text| text.replace(|it: char| it.is_ascii_digit(), ""));
-        let now = (kind, (tasks.succeeded + tasks.failed) * 10 / tasks.count.max(1));
-        let is_new = now.0.is_some() && now.0 != self.last.0 || now.1 != self.last.1;
-        self.last = now;
         if is_new {
             terminal::eprint_line(&line);
         }
+    }
+}
+
+/// What the lines in a pipe have said so far.
+#[derive(Default)]
+struct Printed {
+    /// The obstacles since the job last had none. Retries go through the same ones again and again.
+    obstacles: Vec<String>,
+    tenth: u32,
+}
+
+impl Printed {
+    /// Records a state, and returns whether it says anything new.
+    fn insert(&mut self, obstacle: Option<&str>, tenth: u32) -> bool {
+        let has_advanced = std::mem::replace(&mut self.tenth, tenth) != tenth;
+        let Some(obstacle) = obstacle else {
+            self.obstacles.clear();
+            return has_advanced;
+        };
+        // The times in it keep changing.
+        let kind = obstacle.replace(|it: char| it.is_ascii_digit(), "");
+        let is_new = !self.obstacles.iter().any(|known| known.starts_with(&kind));
+        self.obstacles.extend(is_new.then_some(kind));
+        is_new || has_advanced
     }
 }
 
@@ -129,4 +148,26 @@ pub(super) fn details(job: &Intent) -> anyhow::Result<Vec<String>> {
         more.map(|more| format!("  {more} more have failed: `tombolo job fetch {name}` writes a table of all tasks"));
     let notes = notes(job).into_iter().map(|note| format!("  note: {note}"));
     Ok([format!("{name}: {}", state(job))].into_iter().chain(notes).chain(running).chain(failed).chain(more).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_obstacle_is_printed_once_until_the_job_gets_past_it() {
+        let mut printed = Printed::default();
+        for (obstacle, tenth, is_new) in [
+            (Some("starting"), 0, true),
+            (Some("no image; next try in 1 s"), 0, true),
+            (Some("no image"), 0, false),
+            (Some("starting"), 0, false),
+            (Some("no image; next try in 16 s"), 0, false),
+            (Some("no image"), 1, true),
+            (None, 1, false),
+            (Some("no image"), 1, true),
+        ] {
+            assert_eq!(printed.insert(obstacle, tenth), is_new, "{obstacle:?}");
+        }
+    }
 }

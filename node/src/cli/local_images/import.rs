@@ -116,7 +116,7 @@ impl Library {
     }
 
     fn read(&self, input: impl Read) -> anyhow::Result<Imported> {
-        archive::read(terminal::stream("importing").wrap_read(input), self)
+        terminal::stream("importing", |counter| archive::read(counter.wrap_read(input), self))
     }
 }
 
