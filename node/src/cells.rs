@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use daemon::{
     api::schema::{
-        Address, Amounts, Endpoint, FederationState, Intent, KeptData, Limits, OwnZone, Position, Rate, Silent,
-        Workload, ZoneUser,
+        Address, Amounts, Endpoint, FederationState, Intent, KeptData, Limits, OwnZone, Position, Rate, Schedule,
+        Silent, Workload, ZoneUser,
     },
     clock,
 };
@@ -215,6 +215,16 @@ pub(crate) fn waiting(intent: &Intent) -> Option<String> {
     let left = intent.queue_deadline.map(|deadline| duration(clock::wall().until(deadline).as_secs()));
     let deadline = left.map(|left| format!("; gives up in {left}"));
     Some(position(intent.position.as_ref()?) + &reason.unwrap_or_default() + &deadline.unwrap_or_default())
+}
+
+/// Returns the times of a schedule, and its next run.
+pub(crate) fn schedule(Schedule { name, times, time_zone, suspended, next_run }: &Schedule) -> String {
+    let next = match next_run {
+        Some(at) => format!("the next run is in {}", duration(clock::wall().until(*at).as_secs())),
+        None if *suspended => "it is suspended".to_owned(),
+        None => "there is no next run".to_owned(),
+    };
+    format!("{} runs at '{}' ({}); {next}", name.cell(), times.cell(), time_zone.cell())
 }
 
 /// Returns the addresses of an intent's ports. Earlier daemons have only those of single replicas.

@@ -20,7 +20,7 @@ use crate::{
     config::Config,
     context::{Context, Requests, Timer, TimerKind},
     intent_state::IntentState,
-    messages::{Control, Effect, Input},
+    messages::{Effect, Input},
     queue::{demand::rank, line::Line},
     replica::{
         capacity::CapacityState,

@@ -68,6 +68,28 @@ impl Manager {
         state.intent().schedules.iter().map(view).collect()
     }
 
+    /// Says where to find the output, if a request for a log refers to a schedule.
+    pub fn schedule_log_hint(&self, id: IntentId, workload: Option<&str>) -> Option<String> {
+        let state = self.known_intent(&id)?;
+        let has_only_schedules = state.intent().workloads.is_empty();
+        let mut schedules = self.schedules(id);
+        schedules.retain(|it| workload.map_or(has_only_schedules, |name| name == it.schedule.name));
+        let name = &schedules.first()?.schedule.name;
+        let runs = schedules.iter().flat_map(|view| view.runs.iter().map(|run| (&view.schedule.name, run)));
+        Some(match runs.max_by_key(|(_, run)| (run.arrived, run.at)) {
+            Some((name, run)) => {
+                format!(
+                    "each run of schedule '{name}' has its own log: `tombolo logs {}` shows the latest",
+                    self.name(&run.id)?
+                )
+            }
+            None => format!(
+                "schedule '{name}' has no runs yet, so there is no log: `tombolo intents show {}` shows the next run",
+                state.intent().name
+            ),
+        })
+    }
+
     /// Sets the reason for which this node starts no runs, such as its removal from the domain.
     pub fn refuse_runs(&mut self, refusal: Option<Refusal>) {
         self.run_refusal = refusal;

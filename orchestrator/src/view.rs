@@ -14,7 +14,7 @@ use rear_proto::{
 use serde::{Deserialize, Serialize};
 
 pub use self::standing::{Change, Condition, Event, Standing};
-use crate::intent::Out;
+use crate::intent::{Calendar, Out, Schedule};
 
 /// Progress of an intent: that of its slowest replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -95,6 +95,9 @@ pub struct IntentView {
     /// Its state for people.
     #[serde(skip)]
     pub standing: Standing,
+    /// Its schedules, while it is live.
+    #[serde(skip)]
+    pub schedules: Vec<Timetable>,
     /// Number of the intent's story: 0 if everything runs here, 1 if another node of the domain offered capacity, 2 if
     /// a supernode of the domain was asked, 3 if the capacity is in another domain, 4 if a catalogue led to it.
     pub story: u8,
@@ -283,6 +286,43 @@ pub struct Need {
     pub ceiling: Option<Rate>,
     /// An image that restricts it to this node.
     pub local_build: Option<crate::intent::LocalBuild>,
+    /// What it waits for, if capacity elsewhere wouldn't help.
+    pub tie: Option<Tie>,
+}
+
+/// What keeps a waiting replica from starting at another provider.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tie {
+    /// This node has its data.
+    Data(NodeId),
+    /// This node may have its result, and it must not run twice.
+    Result(NodeId),
+    /// Its provider no longer has its data.
+    MissingData,
+}
+
+/// The times of a schedule.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Timetable {
+    /// Name of the schedule.
+    pub name: String,
+    /// A cron expression.
+    pub times: String,
+    /// The default is UTC.
+    pub time_zone: Option<String>,
+    /// Whether it starts no runs for now.
+    pub suspended: bool,
+}
+
+impl Timetable {
+    pub(crate) fn of(Schedule { name, times, time_zone, suspended, .. }: &Schedule) -> Self {
+        Self { name: name.clone(), times: times.clone(), time_zone: time_zone.clone(), suspended: *suspended }
+    }
+
+    /// Returns when the next run is due.
+    pub fn next_run(&self, now: Time) -> Option<Time> {
+        Calendar::new(&self.times, self.time_zone.as_deref()).ok()?.next(now).filter(|_| !self.suspended)
+    }
 }
 
 /// A replica whose program runs.

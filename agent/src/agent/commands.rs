@@ -46,8 +46,12 @@ impl Agent {
             Command::Control(id, control) => intents(orchestrator::Input::Control { ticket, id, control }),
             Command::Logs { intent, workload, from, wait } => {
                 let request = self.managers.orchestrator.request_of(&intent, workload.as_deref()).ok_or_else(|| {
+                    let hint = self.managers.orchestrator.schedule_log_hint(intent, workload.as_deref());
                     let which = workload.map_or_else(String::new, |name| format!(" with a workload '{name}'"));
-                    Refusal::new(Code::NotFound, format!("there is no running intent {intent}{which}"))
+                    Refusal::new(
+                        Code::NotFound,
+                        hint.unwrap_or_else(|| format!("there is no running intent {intent}{which}")),
+                    )
                 })?;
                 ManagerInput::Vfabric(vfabric::Input::Logs { ticket, request, from, wait })
             }

@@ -8,11 +8,11 @@ mod remedies;
 use std::{collections::BTreeMap, time::Duration};
 
 use agent::{Command, CommandResponse, Managers};
-use daemon_host::clock::Stopwatch;
+use daemon_host::clock::{self, Stopwatch};
 use daemon_http::{body::Path, problem::Problem};
 use discovery::messages::{Discovered, Why};
 use kernel::{DomainKey, IntentId, NodeId, Time};
-use orchestrator::{IntentView, Need, Phase, intent::LocalBuild};
+use orchestrator::{IntentView, Need, Phase, intent::LocalBuild, view::Tie};
 use rear_proto::{
     Code, Flavour, Selector,
     local::Candidate,
@@ -60,22 +60,25 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
         Some((orchestrator.intent(&id)?, orchestrator.needs(&id), orchestrator.wait(&id, now)))
     };
     let (view, needs, wait) = state.0.agent.read(read).await?.ok_or_else(|| unknown(&id))?;
-    let mut groups = Vec::<(Selector, Option<LocalBuild>, Vec<String>)>::new();
-    for Need { replica, mut selector, ceiling, local_build } in needs {
+    let mut groups = Vec::<(Selector, Option<LocalBuild>, Option<Tie>, Vec<String>)>::new();
+    for Need { replica, mut selector, ceiling, local_build, tie } in needs {
         // Other nodes don't learn the highest price, so only this node checks it.
         selector.filters.extend(ceiling.map(|ceiling| Filter::Price(Bounds::AtMost(ceiling))));
-        match groups.iter_mut().find(|(known, build, _)| *known == selector && *build == local_build) {
+        match groups
+            .iter_mut()
+            .find(|(known, build, tied, _)| *known == selector && *build == local_build && *tied == tie)
+        {
             Some((.., replicas)) => replicas.push(replica),
-            None => groups.push((selector, local_build, vec![replica])),
+            None => groups.push((selector, local_build, tie, vec![replica])),
         }
     }
     let mut workloads = Vec::new();
-    for (selector, local_build, replicas) in groups.into_iter().take(MAX_SEARCHES) {
+    for (selector, local_build, tie, replicas) in groups.into_iter().take(MAX_SEARCHES) {
         let placed = view.workloads.iter().filter(|workload| replicas.contains(&workload.name));
         let nodes = placed.clone().filter_map(|workload| workload.node).collect();
         let contracts = placed.filter_map(|workload| workload.contract).collect();
         let paths = paths::of(state, contracts).await?;
-        let explained = workload(state, selector, local_build, replicas, nodes, &view).await?;
+        let explained = workload(state, selector, local_build, tie, replicas, nodes, &view).await?;
         workloads.push(ExplainedWorkload { paths, ..explained });
     }
     let position = state.0.agent.read(move |managers, _| managers.orchestrator.positions().remove(&id)).await?;
@@ -89,6 +92,7 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
         waited_s: wait.map(|(waited, _)| waited.as_secs()),
         remaining_s: wait.and_then(|(_, remaining)| remaining).map(|remaining| remaining.as_secs()),
         position: position.map(daemon_views::jobs::position),
+        schedules: daemon_views::tables::schedules(&view.schedules, clock::wall()),
         workloads,
     }))
 }
@@ -102,6 +106,7 @@ async fn workload(
     state: &State,
     selector: Selector,
     local_build: Option<LocalBuild>,
+    tie: Option<Tie>,
     replicas: Vec<String>,
     nodes: Vec<NodeId>,
     intent: &IntentView,
@@ -165,6 +170,9 @@ async fn workload(
     let refused = intent.refusal().and_then(remedies::refused);
     let remedies = match capacity {
         _ if replica_count.waiting == 0 || has_ended && !has_given_up => Vec::new(),
+        _ if tie.is_some() && !has_ended => {
+            refused.into_iter().chain(tie.into_iter().flat_map(remedies::tied)).collect()
+        }
         capacity if capacity >= replica_count.waiting && has_given_up => vec![remedies::again()],
         capacity if capacity >= replica_count.waiting => refused.into_iter().collect(),
         _ if local_build.is_some() => local_build.iter().map(LocalBuild::remedy).collect(),

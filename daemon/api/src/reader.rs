@@ -14,7 +14,7 @@ use std::{
 use agent::Managers;
 use axum::body::Bytes;
 use daemon_host::{
-    clock::Stopwatch,
+    clock::{self, Stopwatch},
     host::{AgentHandle, NodeStopping},
 };
 use daemon_views::{
@@ -125,7 +125,7 @@ impl Intents {
 
     /// Returns one intent with its steps, and with the number of its latest change.
     pub(crate) fn shown(&self, id: &IntentId, version: u64) -> Option<schema::Intent> {
-        self.rows.get(id).map(|row| row.providers.add_to(view::intent(&row.view, version)))
+        self.rows.get(id).map(|row| row.providers.add_to(view::intent(&row.view, version, clock::wall())))
     }
 
     /// Returns the list as JSON.

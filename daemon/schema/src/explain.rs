@@ -28,6 +28,9 @@ pub struct Explanation {
     /// Its position while it waits for capacity, and left out otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<super::Position>,
+    /// Its schedules; left out if it has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub schedules: Vec<super::Schedule>,
     /// Its workloads. Replicas with the same requirements are grouped.
     pub workloads: Vec<ExplainedWorkload>,
 }

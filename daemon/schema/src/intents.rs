@@ -47,6 +47,9 @@ pub struct Intent {
     /// The data of its replicas that providers keep after their end or removal; left out if there is none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<KeptData>,
+    /// Its schedules; left out if it has none, and in the list of intents.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub schedules: Vec<Schedule>,
     /// Its tasks; left out if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tasks: Option<Tasks>,
@@ -64,6 +67,22 @@ pub struct Intent {
     /// Grows with every change; clients pass it as `after` to wait for the next one. Left out in the list of intents.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
+}
+
+/// The times at which an intent starts runs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Schedule {
+    /// Its name.
+    pub name: String,
+    /// Its cron expression.
+    pub times: String,
+    /// The time zone of that expression.
+    pub time_zone: String,
+    /// Whether it is suspended.
+    pub suspended: bool,
+    /// When its next run is due, in milliseconds since 1970; `null` if there is none.
+    pub next_run: Option<Time>,
 }
 
 /// A replica of a workload.

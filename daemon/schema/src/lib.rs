@@ -84,8 +84,8 @@ pub use flavours::{Aggregatable, Characteristics, Flavour, Location, OfferBody, 
 pub use gpus::{Gpu, GpuReadings, ReplicaGpu};
 pub use intents::{
     Address, ApplicationBody, Applied, CreateQuery, Created, DeleteQuery, Endpoint, Intent, IntentEvent, KeptData,
-    Phases, PlannedWorkload, ScaleBody, Silent, Step, SubmitBody, SubmitQuery, Submitted, SubmittedIntent, Uploaded,
-    Workload,
+    Phases, PlannedWorkload, ScaleBody, Schedule, Silent, Step, SubmitBody, SubmitQuery, Submitted, SubmittedIntent,
+    Uploaded, Workload,
 };
 pub use jobs::{
     Checkpoint, FailedTask, Failure, InputBody, JobInput, Position, ResultArchive, Results, RetryBody, RunningTask,

@@ -450,6 +450,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         kept: kept.collect(),
         tasks: view.tasks.as_ref().map(crate::jobs::tasks),
         position: view.position.map(crate::jobs::position),
+        schedules: Vec::new(),
         queue_deadline: view.standing.deadline,
         phases_ms: schema::Phases {
             discover: duration("discover"),
@@ -464,9 +465,26 @@ pub fn listed(view: &IntentView) -> schema::Intent {
 }
 
 /// Returns one intent with its steps, and the number of its latest change.
-pub fn intent(view: &IntentView, version: u64) -> schema::Intent {
+pub fn intent(view: &IntentView, version: u64, now: Time) -> schema::Intent {
     let steps = view.steps.iter().map(step).collect();
-    schema::Intent { steps: Some(steps), version: Some(version), ..listed(view) }
+    schema::Intent {
+        steps: Some(steps),
+        version: Some(version),
+        schedules: schedules(&view.schedules, now),
+        ..listed(view)
+    }
+}
+
+/// Returns schedules with their next runs.
+pub fn schedules(timetables: &[orchestrator::view::Timetable], now: Time) -> Vec<schema::Schedule> {
+    let schedules = timetables.iter().map(|it| schema::Schedule {
+        name: it.name.clone(),
+        times: it.times.clone(),
+        time_zone: it.time_zone.as_deref().unwrap_or("UTC").to_owned(),
+        suspended: it.suspended,
+        next_run: it.next_run(now),
+    });
+    schedules.collect()
 }
 
 fn step(step: &StepView) -> schema::Step {

@@ -37,6 +37,7 @@ fn lines(explanation: &Explanation) -> Vec<String> {
     }
     lines.extend(position.as_ref().map(|it| format!("It is {}.", super::cells::position(it))));
     lines.extend(reason.as_ref().map(|reason| format!("Reason: {}", names::in_text(&reason.cell()))));
+    lines.extend(explanation.schedules.iter().map(|it| format!("Schedule: {}", super::cells::schedule(it))));
     let has_ended = matches!(&**phase, "Succeeded" | "Failed" | "Deleted");
     for workload in workloads {
         lines.push(String::new());
@@ -97,7 +98,7 @@ fn workload_lines(workload: &ExplainedWorkload, has_ended: bool) -> Vec<String> 
     }
     if !remedies.is_empty() {
         lines.push("  Any of these would let it run:".to_owned());
-        lines.extend(remedies.iter().map(|remedy| format!("    - {}", remedy.cell())));
+        lines.extend(remedies.iter().map(|remedy| format!("    - {}", names::in_text(&remedy.cell()))));
     }
     lines
 }

@@ -108,6 +108,9 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
         .position
         .iter()
         .try_for_each(|it| terminal::print_line(&format!("position: {}", super::cells::position(it))))?;
+    for schedule in &intent.schedules {
+        terminal::print_line(&format!("schedule: {}", cells::schedule(schedule)))?;
+    }
     if intent.tasks.is_some() {
         terminal::print_line(&format!("tasks: {}", super::job_state::state(&intent)))?;
     }

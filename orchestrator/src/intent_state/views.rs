@@ -6,7 +6,7 @@ use super::IntentState;
 use crate::{
     batch::state::Batch,
     replica::{set::TargetState, state::Replica},
-    view::{Condition, IntentView, Log, LogPlace, Phase, Standing, TasksView, WorkloadView},
+    view::{Condition, IntentView, Log, LogPlace, Phase, Standing, TasksView, Timetable, WorkloadView},
 };
 
 /// The reason of an intent that was stopped by its number of replicas.
@@ -49,6 +49,7 @@ impl IntentState {
             reason: self.reason().map(str::to_owned),
             obstacle: self.set.obstacle(),
             standing: self.standing(),
+            schedules: self.intent().schedules.iter().filter(|_| self.set.is_live()).map(Timetable::of).collect(),
             story: self.set.steps().story(me),
             arrived: self.set.arrived(),
             workloads: self.workloads(),

@@ -45,6 +45,7 @@ use super::*;
 use crate::{
     check_story,
     intent::{Intent, Port},
+    messages::Control,
     parse,
     view::Phase,
 };

@@ -32,7 +32,7 @@ use super::{
 use crate::{
     context::{Context, TimerKind},
     intent::Intent,
-    view::{Obstacle, Phase},
+    view::{Obstacle, Phase, Tie},
 };
 
 /// Number of further searches for the result of a job: their pauses take a minute, in which a woken machine finds its network.
@@ -76,6 +76,15 @@ impl Replica {
     /// Returns whether its provider may have a result that it can't get again.
     pub(super) fn awaits_result(&self) -> bool {
         self.policy.runs_once() && self.exit.is_none() && self.needed_data().is_some_and(|data| !data.is_claimed)
+    }
+
+    pub(super) fn tie(&self) -> Option<Tie> {
+        let data = self.needed_data().filter(|_| self.awaits_data())?;
+        if self.has_data_to_find() {
+            Some(if data.is_gone { Tie::MissingData } else { Tie::Data(data.node) })
+        } else {
+            self.awaits_result().then_some(Tie::Result(data.node))
+        }
     }
 
     pub(super) const fn lacks_data(&self) -> bool {

@@ -93,6 +93,7 @@ impl ReplicaSet {
             selector: self.intent.selector(&replica.component, &replica.workload),
             ceiling: self.ceiling(index),
             local_build: self.local_build(index),
+            tie: replica.tie(),
         })
     }
 
@@ -163,6 +164,25 @@ impl ReplicaSet {
         self.set_aside(cx, index, keep);
         self.vacate(cx, index, keep);
         self.stop_replaced(cx, |replaced| replaced.by == index && replaced.left.is_some());
+    }
+
+    /// Releases a lost place without waiting for the workload to stop.
+    fn abandon(&mut self, cx: &mut Context<'_>, index: usize) {
+        if !self.replicas[index].awaits_result() {
+            self.stop(cx, index, self.keep(index, Stop::Loss));
+        }
+        self.release(cx, index);
+    }
+
+    /// Leaves a provider that still responds. If the end of the contract overtook the stop, the provider would keep everything for
+    /// a replica that never returns.
+    pub(super) fn withdraw(&mut self, cx: &mut Context<'_>, index: usize) {
+        let replica = &self.replicas[index];
+        if matches!(replica.on(), Some(Placement::Remote(_))) && replica.needed_data().is_none() {
+            self.vacate(cx, index, self.keep(index, Stop::Loss));
+        } else {
+            self.abandon(cx, index);
+        }
     }
 
     fn vacate(&mut self, cx: &mut Context<'_>, index: usize, keep: Keep) {
@@ -383,6 +403,18 @@ impl Placer {
 
     /// Handles the loss of a replica's place or reservation: releases the rest of it, and looks for a new place.
     pub(crate) fn replace(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
+        self.replace_with(cx, set, index, why, ReplicaSet::abandon);
+    }
+
+    /// Like [`replace`](Self::replace), but `leave` gives up the old place.
+    pub(super) fn replace_with(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        why: String,
+        leave: fn(&mut ReplicaSet, &mut Context<'_>, usize),
+    ) {
         let is_late = self.queue.is_out_of_time(set, cx.now) && !set[index].is_slot();
         let replica = &mut set.replicas[index];
         let was_adopted = matches!(replica.state, State::Reclaiming { .. });
@@ -399,12 +431,7 @@ impl Placer {
         set[index].note_custody(cx);
         self.note_trouble(set, cx.now, index, Trouble::Lost(why.clone()));
         let why = Why { text: set.about(index, &why), obstacle: Some(Obstacle::Lost) };
-        // Nothing depends any more on whether the old workload could be stopped, so don't wait for it.
-        let has_result = set[index].awaits_result();
-        if !has_result {
-            set.stop(cx, index, set.keep(index, Stop::Loss));
-        }
-        set.release(cx, index);
+        leave(set, cx, index);
         if is_late && (was_adopted || losses > cx.config.losses_before_running) {
             return self.fail(cx, set, why);
         }

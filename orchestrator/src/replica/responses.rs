@@ -290,7 +290,7 @@ impl Placer {
         if let Some(request) = set[index].request() {
             set.avoid_offer(cx, index, request);
         }
-        self.replace(cx, set, index, why);
+        self.replace_with(cx, set, index, why, ReplicaSet::withdraw);
     }
 }
 

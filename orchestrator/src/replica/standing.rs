@@ -41,8 +41,8 @@ impl Replica {
         let name = self.name_for_people();
         let text = cut(reason.text());
         let cause = match reason.cause {
-            _ if self.is_slot() => format!("{name} failed: {text}"),
             Some(Cause::NotStarted | Cause::TooLarge) => format!("{text}; {name} can't start"),
+            _ if self.is_slot() => format!("{name} failed: {text}"),
             Some(Cause::Exited(code)) => format!("{name} ended with code {code}"),
             Some(Cause::OutOfMemory) => {
                 format!("{name} ran out of its {} of memory", self.workload.resources.memory)

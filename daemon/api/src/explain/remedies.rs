@@ -6,6 +6,7 @@ use kernel::{Quantity, Resource, Resources};
 use orchestrator::{
     intent::{ALL_PORTS, UDP},
     survey,
+    view::Tie,
 };
 use rear_proto::{
     Code, Flavour, Selector,
@@ -84,6 +85,22 @@ pub(super) fn capacity(flavour: &Flavour, partition: &Resources) -> usize {
 /// Returns the remedy for an intent that has given up, if it would run now.
 pub(super) fn again() -> String {
     "submit it again: there is capacity for it now".to_owned()
+}
+
+/// Returns the remedies for a replica that can't use other providers.
+pub(super) fn tied(tie: Tie) -> Vec<String> {
+    let wait = |node, what| {
+        format!(
+            "wait for node {node}, which has its {what}: it must be online and offer you enough capacity. If it is drained, \
+             its operator can run `tombolo node drain --end`"
+        )
+    };
+    let start_empty = "give up its data and start empty: submit it again with --delete-data".to_owned();
+    match tie {
+        Tie::Data(node) => vec![wait(node, "data"), start_empty],
+        Tie::Result(node) => vec![wait(node, "result")],
+        Tie::MissingData => vec![start_empty],
+    }
 }
 
 /// Returns the remedy for a refusal, if offers match nevertheless.

@@ -420,3 +420,13 @@ fn a_replica_of_an_earlier_version_is_protected_once_its_provider_is_upgraded() 
     assert_eq!(harness.manager.data_at_risk(harness.now).count(), 0);
     assert_eq!(asked(&harness.handle(ended(request))), Some((RequestId(2), 5)));
 }
+
+#[test]
+fn only_a_replica_that_waits_for_its_data_is_tied_to_its_provider() {
+    for (intent, tie) in [(database(), Some(crate::view::Tie::Data(NodeId([5; 32])))), (job(Restart::Always), None)] {
+        let mut harness = running(intent);
+        assert_eq!(harness.manager.needs(&ID)[0].tie, None);
+        harness.handle(ended(RequestId(1)));
+        assert_eq!(harness.manager.needs(&ID)[0].tie, tie);
+    }
+}

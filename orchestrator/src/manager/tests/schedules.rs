@@ -230,3 +230,19 @@ fn a_removed_node_starts_no_runs_and_says_why() {
     assert_eq!(runs_until(&mut harness, NIGHT), []);
     assert_eq!(harness.view().reason.unwrap(), "schedule 'night' cannot start a run: this node was removed");
 }
+
+#[test]
+fn a_schedule_shows_its_next_run_and_points_to_the_log_of_the_latest() {
+    let mut harness = Harness::new();
+    harness.submit_intent(Intent { workloads: Vec::new(), ..site() });
+    let mut timetable = harness.view().schedules.remove(0);
+    assert_eq!(timetable.next_run(Time(0)), Some(Time(150 * 60_000)));
+    timetable.suspended = true;
+    assert_eq!(timetable.next_run(Time(0)), None);
+    assert!(harness.manager.schedule_log_hint(ID, None).unwrap().contains("no runs yet"));
+
+    let intent = harness.manager.run(Run { of: ID, schedule: "night".to_owned(), at: Time(60_000) }).unwrap();
+    harness.handle(Input::Submit { ticket: Ticket(1), id: IntentId([8; 16]), intent, contract: None });
+    assert!(harness.manager.schedule_log_hint(ID, None).unwrap().contains("`tombolo logs night-1`"));
+    assert_eq!(harness.manager.schedule_log_hint(ID, Some("other")), None);
+}

@@ -241,3 +241,27 @@ fn retry_after_a_restart_runs_only_the_failed_tasks() {
     batch.end(1, (2, 2), 0);
     assert_eq!((batch.harness.view().phase, batch.counts()), (Phase::Succeeded, (3, 0)));
 }
+
+fn fail_pull(batch: &mut Batch, seconds: u64) {
+    let reason = rear_proto::workload::Reason::new(Cause::NotStarted, "no image");
+    let status = Status::BackingOff { reason, delay: Span::secs(seconds) };
+    batch.handle(Input::Manager(ToOrchestrator::Status { request: batch.slots[0], status }));
+}
+
+#[test]
+fn slot_that_cannot_start_is_deleted_before_its_contract_ends() {
+    let mut batch = Batch::with("count: 1", |batch, _| batch.status = Status::Starting);
+    (1..=3).for_each(|seconds| fail_pull(&mut batch, seconds));
+    let is_released = |batch: &Batch| batch.effects.iter().any(|it| matches!(it, Effect::Rear(ToRear::Release { .. })));
+    assert_eq!((batch.kept(), batch.slots.len()), (vec![data::DELETED], 2));
+    assert!(!is_released(&batch));
+    batch.handle(Input::Manager(ToOrchestrator::Undeployed { request: batch.slots[0], is_confirmed: true }));
+    assert!(is_released(&batch));
+}
+
+#[test]
+fn job_that_retries_a_pull_is_not_called_failed() {
+    let mut batch = Batch::with("count: 1", |batch, _| batch.status = Status::Starting);
+    fail_pull(&mut batch, 1);
+    assert_eq!(batch.harness.view().standing.problem.unwrap(), "no image; a can't start; next try in 1 s");
+}
