@@ -423,3 +423,19 @@ spec:
         assert!(refused.stderr.contains(field), "{field}: {}", refused.stderr);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failure_counts_once_when_the_provider_restarts_before_the_next_try() {
+    let Some(mut pair) = containers().await else { return };
+    let file = pair.sandbox.path().join("job.yaml");
+    fs::write(&file, include_str!("containers/retries.yaml")).unwrap();
+    let id = submit(&pair.consumer, &file).await;
+    let has_ended = |intent: &Value| intent["phase"] == "Succeeded" || intent["phase"] == "Failed";
+    let is_pausing = |intent: &Value| intent["problem"].as_str().is_some_and(|it| it.contains("code 2"));
+    pair.consumer.follow(&id, |intent| is_pausing(intent) || has_ended(intent)).await.unwrap();
+    pair.provider.stop().await.unwrap();
+    pair.provider.start().await.unwrap();
+    let ended = pair.consumer.follow(&id, has_ended).await.unwrap();
+    assert_eq!(ended["phase"], "Succeeded", "{ended:#}");
+    pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
+}

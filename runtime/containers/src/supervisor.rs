@@ -18,6 +18,7 @@ use super::engine::{Engine, Exit, time};
 use super::errors::lost;
 use super::interruptions;
 use super::member::{Member, Purpose};
+use super::pod_folder;
 use super::probes::Probed;
 use super::workload::Workload;
 
@@ -43,8 +44,11 @@ impl Supervisor<'_> {
     /// runs for the first time.
     pub(super) async fn run(&self, started: &CancellationToken) -> Result<(), Reason> {
         let mut restarts = Restarts::new(self.restart, self.backoff);
+        let mut is_reported = self.member.is_adopted.load(Ordering::Relaxed)
+            && self.workload.folder.join(self.report_marker()).exists();
         let result = loop {
             let since = now();
+            let was_reported = std::mem::take(&mut is_reported);
             let next = match self.run_once(started, Purpose::Run).await {
                 // The failure is the task's, and the customer learns of it from the task's result.
                 Ended::Failure(reason) if self.salvage_task(&reason, started).await => continue,
@@ -54,9 +58,12 @@ impl Supervisor<'_> {
                 ended => restarts.next(ended, now() - since),
             };
             match next {
+                // The customer would count this failure twice.
+                Ok(_) if was_reported => self.report(State::Starting),
                 Ok((reason, after)) => {
                     let reason = self.named(reason);
                     self.workload.logs.note(reason.text());
+                    pod_folder::mark(&self.workload.folder, &self.report_marker()).await;
                     self.report(State::BackingOff { reason, after });
                     tokio::time::sleep(after).await;
                     self.report(State::Starting);
@@ -72,6 +79,11 @@ impl Supervisor<'_> {
         };
         self.report(State::Ended(result.clone()));
         result
+    }
+
+    /// Returns the name of the file that tells a restarted node that it has already reported the container's latest exit.
+    fn report_marker(&self) -> String {
+        format!("{}.reported", self.member.name)
     }
 
     /// Has a worker that was killed for lack of memory store the result of its task. Returns whether there is such a result.
@@ -112,6 +124,9 @@ impl Supervisor<'_> {
             Ok(time) => time,
             Err(ended) => return ended,
         };
+        if !is_adopted {
+            let _ = tokio::fs::remove_file(self.workload.folder.join(self.report_marker())).await;
+        }
         self.workload.has_run.store(true, Ordering::Relaxed);
         let ended = CancellationToken::new();
         let running = async {
