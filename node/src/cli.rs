@@ -186,7 +186,7 @@ enum Command {
     /// Run these commands at a supernode.
     #[command(subcommand)]
     Partner(PartnerCommand),
-    /// Describe this domain to partners, as an operator
+    /// Manage the details that partners see about this domain
     ///
     /// Run these commands at a supernode.
     #[command(subcommand)]

@@ -16,7 +16,7 @@ pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = W
         let first = all.next()?;
         let (more, list) = match all.count() {
             0 => (String::new(), String::new()),
-            more => (format!(", and {more} more"), format!("; {LIST} lists all")),
+            more => (format!(", and {more} more"), format!("; {LIST} lists them all")),
         };
         let text = format!("{problem}: {}{more}", described(managers, now, first));
         let remedy =

@@ -73,7 +73,7 @@ pub(crate) async fn doctor(global: &Global, args: &DoctorArgs) -> anyhow::Result
         let is_problem = |check: &&Check| matches!(check.result, Outcome::Failed | Outcome::Warning);
         checks.iter().filter(|check| args.all || is_problem(check)).try_for_each(print)?;
         let total = checks.len();
-        let more = if args.all { "" } else { "; `tombolo doctor --all` lists all" };
+        let more = if args.all { "" } else { "; `tombolo doctor --all` lists them all" };
         let summary = format!("{total} checks: {failed} failed, {}{more}", count(warnings, "warning"));
         terminal::print_line(&format!("{HEADING}{summary}{HEADING:#}"))?;
     }

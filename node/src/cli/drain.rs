@@ -46,8 +46,8 @@ pub(crate) async fn drain(global: &Global, DrainArgs { end, delete_data, timeout
     }
     response?;
     Ok(terminal::print_line(if end {
-        "this node offers its flavours again"
+        "this node is offering its capacity again"
     } else {
-        "nothing runs on this node; it offers nothing until its next start, or 'tombolo node drain --end'"
+        "this node is drained, and accepts no workloads until you restart it or run `tombolo node drain --end`"
     })?)
 }

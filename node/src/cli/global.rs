@@ -34,7 +34,7 @@ pub struct Global {
     /// Print JSON for programs
     #[arg(long, global = true, help_heading = HEADING)]
     json: bool,
-    /// The form of the output: `wide` cuts no column, the others are for programs
+    /// The output format: `wide` prints tables in full, and the others are for scripts
     #[arg(short = 'o', long = "format", global = true, help_heading = HEADING, value_name = "FORMAT", conflicts_with = "json")]
     format: Option<Format>,
     /// Print each step of the protocol, and log more; repeat for even more
@@ -141,7 +141,7 @@ impl Global {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Format {
-    /// Tables with whole columns.
+    /// Tables without truncated columns.
     Wide,
     /// The same as `--json`.
     Json,

@@ -306,7 +306,7 @@ impl Placer {
             return;
         }
         if replica.awaits_result() {
-            let text = format!("node {node} no longer has its result, and 'restart: never' prevents running it again");
+            let text = format!("node {node} lost the job's result, and 'restart: never' prevents running it again");
             let reason = Reason::new(Cause::Lost, text);
             return self.finish(cx, set, index, Status::Failed { reason }, Vec::new());
         }

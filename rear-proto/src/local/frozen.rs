@@ -31,7 +31,7 @@ use crate::{
 };
 
 /// An order to place.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OrderPlan {
     pub key: Key,
@@ -50,7 +50,7 @@ pub struct OrderPlan {
 }
 
 /// A bought contract.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BoughtContract {
     pub id: ContractId,
@@ -61,7 +61,7 @@ pub struct BoughtContract {
 }
 
 /// The result of the Virtual Fabric's look-up of a signed contract.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FoundContract {
     pub id: ContractId,
@@ -73,7 +73,7 @@ pub struct FoundContract {
 }
 
 /// All messages to the Contract Manager from other managers.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone)]
 pub enum ToContract {
     Start { request: RequestId, wish: Box<OrderPlan>, trace: Trace },
@@ -93,7 +93,7 @@ pub enum ToContract {
 }
 
 /// All messages to the Discovery Manager from other managers.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone)]
 pub enum ToDiscovery {
     OwnChanged(Box<Flavour>),
@@ -139,7 +139,7 @@ pub enum ToDiscovery {
 }
 
 /// A partner, with the data that other managers need.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Partner {
     pub domain: Domain,
@@ -149,7 +149,7 @@ pub struct Partner {
 }
 
 /// All messages to the Federation Manager from other managers.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone)]
 pub enum ToFederation {
     TakeQuota { order: AllocationId, quota_order: Box<QuotaOrder>, route: Result<OrderRoute, Refusal> },
@@ -158,7 +158,7 @@ pub enum ToFederation {
 }
 
 /// All messages to the Network Manager from other managers.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone)]
 pub enum ToNetwork {
     Deploy { contract: ContractId, side: Side, peer: Party, key: Key, remote_key: [u8; 32], trace: Trace },
@@ -169,7 +169,7 @@ pub enum ToNetwork {
 }
 
 /// The offers that `Find` looks for.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone)]
 pub enum OfferQuery {
     Matching(Selector),
@@ -178,7 +178,7 @@ pub enum OfferQuery {
 }
 
 /// Where an order for a flavour must go.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OrderRoute {
     Here(FlavourId),
@@ -186,7 +186,7 @@ pub enum OrderRoute {
 }
 
 /// The next hop of an order.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NextHop {
     pub seller: Party,
@@ -196,7 +196,7 @@ pub struct NextHop {
 }
 
 /// The behaviour of a peer, for its rating.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerOutcome {
     Kept,
@@ -206,7 +206,7 @@ pub enum PeerOutcome {
 }
 
 /// All messages to the orchestrator from other managers.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone)]
 pub enum ToOrchestrator {
     LookedUp {
@@ -263,7 +263,7 @@ pub enum ToOrchestrator {
 }
 
 /// All messages to the REAR Manager from other managers.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone)]
 pub enum ToRear {
     LookUp {
@@ -405,7 +405,7 @@ pub enum ToRear {
 }
 
 /// The parts of a workload that stay when it is stopped.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Keep {
     Nothing,
@@ -414,7 +414,7 @@ pub enum Keep {
 }
 
 /// Where a provider keeps the data of a replica after its contract.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DataPlace {
     Local(AllocationId),
@@ -422,7 +422,7 @@ pub enum DataPlace {
 }
 
 /// Data at another node. An order that names it gets the data, by any path to the node.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoteData {
     pub origin: FlavourId,
@@ -430,7 +430,7 @@ pub struct RemoteData {
 }
 
 /// How a provider treats the data of its customer.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DataTerms {
     pub kept_for: Span,
@@ -438,7 +438,7 @@ pub struct DataTerms {
 }
 
 /// All messages to the Virtual Fabric Manager from other managers.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone)]
 pub enum ToVfabric {
     Peer { allocation: AllocationId, contract: ContractId, provider: NodeId, trace: Trace },
@@ -458,7 +458,7 @@ pub enum ToVfabric {
 }
 
 /// A zone whose flavours partners may see, because it is shared with them and they have registered it.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenZone {
     pub id: ZoneId,
@@ -468,7 +468,7 @@ pub struct OpenZone {
 }
 
 /// A partner's terms in a zone.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ZoneTerms {
     pub supernode: Option<Party>,
@@ -477,7 +477,7 @@ pub struct ZoneTerms {
 }
 
 /// A partner's order for a flavour in a zone, which counts against its quota there.
-#[deprecated(note = "internal to a node, which no longer uses this type")]
+#[deprecated(note = "this internal type is no longer used by Tombolo")]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuotaOrder {
     pub partner: DomainKey,

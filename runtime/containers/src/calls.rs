@@ -140,7 +140,7 @@ impl Engine {
         };
         let id = match self.docker.create_exec(name, options).await {
             Ok(created) => created.id,
-            Err(_) if !self.runs(name).await => return Err("the container doesn't run".to_owned()),
+            Err(_) if !self.runs(name).await => return Err("the container isn't running".to_owned()),
             Err(error) => return Err(refused(error)),
         };
         let started = self.start_command(&id, wanted.tty).await.map_err(refused)?;

@@ -136,7 +136,7 @@ impl PullFailure {
             }
             Self::TooLarge => format!("{TOO_LARGE}, whose operator sets the limit in `runtime.max-image-gib`"),
             Self::NoRoom => NO_ROOM.to_owned(),
-            Self::Unreachable => format!("the provider's machine doesn't have it, and can't reach {registry}"),
+            Self::Unreachable => format!("the provider can't reach the registry {registry}"),
             Self::Other => "the container engine of the node refused it".to_owned(),
         };
         format!("cannot get image '{image}': {why}")
@@ -217,6 +217,6 @@ mod tests {
         assert!(!PullFailure::Unreachable.is_final() && !PullFailure::Other.is_final());
         assert!(!PullFailure::RateLimit.is_final());
         let reason = PullFailure::Unreachable.reason("mysite:2");
-        assert!(reason.ends_with("the provider's machine doesn't have it, and can't reach docker.io"), "{reason}");
+        assert!(reason.ends_with("the provider can't reach the registry docker.io"), "{reason}");
     }
 }

@@ -181,7 +181,7 @@ impl Workload {
         }
         // Podman enters the mounts of a container only while that runs.
         if !self.engine.runs(name).await {
-            return Err("the container doesn't run".to_owned());
+            return Err("the container isn't running".to_owned());
         }
         let options = UploadToContainerOptionsBuilder::default().path(&mount).no_overwrite_dir_non_dir("true").build();
         let archive = bollard::body_try_stream(ReaderStream::with_capacity(File::from_std(file), PIECE));
@@ -198,7 +198,7 @@ impl Engine {
             return Err((400, "a path in a container must be absolute, and without '..'".to_owned()));
         }
         if self.started_at(name).await.is_err() {
-            return Err((503, "the container doesn't run".to_owned()));
+            return Err((503, "the container isn't running".to_owned()));
         }
         let look = async |path: &Path| {
             let options = ContainerArchiveInfoOptionsBuilder::default().path(&path.to_string_lossy()).build();

@@ -188,7 +188,7 @@ fn report_failure(global: &Global, intent: &Intent, outcome: &str) {
     let help = if has_started {
         format!("`{}` prints its log", command("logs"))
     } else {
-        format!("`{}` tells more", command("explain"))
+        format!("`{}` shows more details", command("explain"))
     };
     match &*intent.phase {
         "Deleted" => {}

@@ -159,7 +159,7 @@ fn kind(flavour: &Flavour) -> String {
 
 /// Describes the data that a node keeps on an allocation.
 fn kept_data(kept: &KeptAllocation) -> String {
-    let size = kept.bytes.map_or_else(String::new, |bytes| format!("{} ", size(bytes)));
+    let size = kept.bytes.map_or_else(|| "data ".to_owned(), |bytes| format!("{} ", size(bytes)));
     let unnamed = if kept.unknown { "an unknown owner" } else { "this node" };
     let customer = kept.customer.map_or_else(|| unnamed.to_owned(), |node| short_node_id(&node));
     let left = Span::secs(kept.left_s).rounded();
