@@ -5,17 +5,17 @@ use rear_proto::{Code, Refusal};
 use serde::{Deserialize, Serialize};
 
 kernel::settings! {
-    /// Settings of the Contract Manager: agreeing and running contracts.
+    /// Settings for the Contract Manager, which negotiates, renews and ends contracts.
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Config {
         // -- asking ----------------------------------------------------------------------------------------
-        /// Timeout of RESERVE, PURCHASE and RENEW, all attempts together.
+        /// Timeout for a RESERVE, PURCHASE or RENEW request, including all retries.
         ///
         /// An agreement costs a round trip and a disk sync; this leaves half of the default *activate within* for the
         /// peering.
         pub answer_within: Span,
-        /// Maximum number of attempts to send RESERVE and PURCHASE within that time.
+        /// Maximum number of attempts to send RESERVE and PURCHASE requests before the `answer-within` timeout.
         ///
         /// One retry is enough for a lost message. A relay retries when half of its time has passed.
         pub tries: u32,
@@ -23,50 +23,51 @@ kernel::settings! {
         ///
         /// RELEASE is repeated for a whole lease, or until a contract that lasts without contact would have ended.
         pub repeat_after: Span,
-        /// Timeout of one RELEASE; must be longer than `capacity-back-within`.
+        /// Timeout for one request to end a contract (RELEASE). It must be longer than `capacity-back-within`.
         ///
         /// The response waits until the capacity is free.
         pub release_answer_within: Span,
 
         // -- relaying --------------------------------------------------------------------------------------
-        /// As a relay, which resells capacity: how much earlier the contract that it sells ends than the contract that
-        /// it bought. The margin is at most a tenth of the order's `activate-within`.
+        /// When this node resells capacity, the contract that it sells ends this much earlier than the contract that it
+        /// bought. The margin is at most a tenth of the order's `activate-within`.
         ///
         /// Thus the provider's end of a chain never ends first. The margin is at most a tenth of the shortest time
         /// promised.
         pub nesting_margin: Span,
-        /// As a relay: the part of a request's timeout that it reserves for its own work and for sending the response.
+        /// The part of a request's timeout that a node reselling capacity reserves for its own work and for sending the
+        /// response.
         ///
         /// Its own work is a disk sync.
         pub hop_margin: Span,
 
         // -- the three clocks ------------------------------------------------------------------------------
-        /// As a buyer: the time allowed for activating a contract by connecting to its provider. After that, the
-        /// contract expires at no cost.
+        /// How long this node has to activate a contract that it has bought, by connecting to the provider. After that,
+        /// the contract expires at no cost.
         ///
         /// An order can set a time of its own.
         pub activate_within: Span,
-        /// As a seller: the longest `activate-within` that a buyer may request.
+        /// The longest `activate-within` that a buyer may request from this node.
         ///
         /// For that time, capacity may stand idle unpaid.
         pub max_activate_within: Span,
-        /// As a seller: how long a buyer has to purchase a held reservation.
+        /// How long this node holds a reservation for the buyer to purchase it.
         pub purchase_within: Span,
         /// How long the other party may go without responding before it is considered unreachable. Keepalives are sent
         /// three times in this period.
         ///
         /// A contract lasts for longer without contact, if its parties have agreed on that: see *max away*.
         pub lease: Span,
-        /// As a seller: how long a contract may continue while its buyer is unreachable. With 0s, it ends after one
-        /// `lease` period.
+        /// How long a contract sold by this node may continue while its buyer is unreachable. With 0s, the contract
+        /// ends after one `lease` period.
         ///
         /// For that time, workloads go on while the buyer's machine sleeps, and their capacity is not sold again.
         pub max_away: Span,
-        /// As a seller: the longest term of a contract.
+        /// Maximum duration of a contract that this node sells, and of each renewal.
         pub max_term: Span,
-        /// As a seller: the longest duration of a contract with all its renewals.
+        /// Maximum duration of a contract that this node sells, including all renewals.
         pub max_total_term: Span,
-        /// The part of its term after which an active contract is renewed, in per cent.
+        /// Percentage of an active contract's duration that passes before the contract is renewed.
         ///
         /// Two thirds leave a third of the term for retries.
         pub renew_at_percent: u64,
@@ -74,7 +75,7 @@ kernel::settings! {
         // -- as a seller -----------------------------------------------------------------------------------
         /// Maximum difference between the clocks of buyer and seller.
         pub clock_skew: Span,
-        /// The longest that the response to a RELEASE waits for the workloads to stop.
+        /// Maximum time to wait for workloads to stop before answering a request to end their contract (RELEASE).
         ///
         /// The default is the grace period of 10 s, plus the time that a kill may take.
         pub capacity_back_within: Span,
@@ -91,18 +92,19 @@ kernel::settings! {
         ///
         /// The third lapse costs `unused-grace`, and each further one twice as much.
         pub max_pause: Span,
-        /// Maximum number of held reservations, and of contracts that are not active yet, of one buyer.
+        /// Maximum number of unused reservations (holds, and contracts that aren't active yet) per buyer.
         pub pending_per_buyer: usize,
-        /// The same limit for a supernode, of a partner or of this domain, since it buys for many nodes.
+        /// Maximum number of unused reservations per supernode, whether a partner's or this domain's. Supernodes have
+        /// their own limit because they buy for many nodes.
         pub pending_per_partner: usize,
-        /// The same limit for all buyers together.
+        /// Maximum number of unused reservations across all buyers.
         pub pending: usize,
         /// Maximum number of orders and renewals per hour from one buyer.
         ///
         /// The ledger keeps contracts that were active until `tombolo archive` moves them, with a kilobyte for each. A busy buyer
         /// needs less than the default.
         pub orders_per_hour: u32,
-        /// The same limit for a supernode.
+        /// Maximum number of orders and renewals per hour from one supernode.
         ///
         /// A supernode orders for many nodes: the default is enough for ten busy buyers.
         pub orders_per_hour_per_partner: u32,
@@ -110,11 +112,12 @@ kernel::settings! {
         // -- memory ----------------------------------------------------------------------------------------
         /// How long an order's idempotency key, which identifies retries, is remembered after the order has ended.
         pub keys_kept: Span,
-        /// Maximum number of remembered keys. At the limit, the oldest are forgotten.
+        /// Maximum number of remembered idempotency keys. At the limit, the oldest are forgotten.
         ///
         /// That is safe: an order older than a minute is refused anyway, so a forgotten key can't be used twice.
         pub max_keys: usize,
-        /// Maximum number of remembered refusals and early RELEASEs of one buyer.
+        /// Maximum number of refused orders remembered per buyer, including orders whose cancellation (RELEASE) arrived
+        /// before the order itself.
         ///
         /// An early RELEASE came before its RESERVE.
         pub max_refusals_per_buyer: usize,
@@ -125,9 +128,10 @@ kernel::settings! {
         ///
         /// Nobody owes anything for it. For contracts that an earlier version stored, the time counts from the upgrade.
         pub unused_kept: Span,
-        /// Maximum number of such contracts with one other node. At the limit, the oldest are dropped early.
+        /// Maximum number of never-activated contracts that the ledger keeps per peer. At the limit, the oldest are
+        /// dropped early.
         pub max_unused_per_peer: usize,
-        /// The same limit for all other nodes together.
+        /// Maximum number of never-activated contracts that the ledger keeps across all peers.
         pub max_unused: usize,
     }
 }

@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 use crate::subscriptions::Subscribe;
 
 kernel::settings! {
-    /// Settings of the Discovery Manager: finding offers of other nodes, and answering their queries.
+    /// Settings for the Discovery Manager, which finds other nodes' offers and answers their queries.
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Config {
-        /// Timeout of a LIST_FLAVOURS query to an endpoint.
+        /// How long to wait for another node to answer a query for offers (LIST_FLAVOURS).
         ///
         /// A response takes one round trip and no disk, so 2 s is many times the response time of a healthy node on
         /// another continent, and short enough that a dead node does not noticeably delay an intent's start.
         pub list_deadline: Span,
-        /// How long after the start a query waits for a first connection if there is none yet.
+        /// How long after startup a query for offers may wait for the node's first connection.
         ///
         /// Connections that existed before a restart are back within a second; a running intent that continues after
         /// the restart must not be told in the meantime that no node has room.
@@ -25,7 +25,7 @@ kernel::settings! {
         ///
         /// The others take about as long, since all endpoints are dialled at once.
         pub gather: Span,
-        /// Maximum number of endpoints that receive a query if no supernode is connected.
+        /// Maximum number of nodes that receive a query if no supernode is connected.
         ///
         /// A query costs one message for each endpoint; 32 responses with some offers each are more choice than ranking
         /// can use.
@@ -39,18 +39,19 @@ kernel::settings! {
         ///
         /// Without random ones, distant nodes would never be found, however free or cheap.
         pub explore: usize,
-        /// Maximum number of offers in a response, both requested and sent (at most 256).
+        /// Maximum number of offers that this node requests or sends in one response (at most 256).
         ///
         /// At half a kilobyte for an offer, the default keeps a response at some tens of kilobytes. 256 is the
         /// protocol's own limit.
         pub answer_limit: u32,
-        /// Maximum number of nodes that a query of this node may pass, including supernodes of partners (at most 16).
+        /// Maximum number of nodes that a query from this node may pass through, including supernodes of partners (at
+        /// most 16).
         ///
         /// Higher values count as 16, the protocol's own limit. A supernode, a partner's supernode and a reseller are
         /// three; each further reseller adds its margin to the price. The offers that a reseller remembers of its
         /// partners count as its own, so an offer may have passed more nodes than the query.
         pub max_hops: u8,
-        /// Minimum time before a second supernode is queried too.
+        /// Minimum time to wait for a supernode's answer before also querying a second supernode.
         ///
         /// The wait is the 95th percentile of the supernode's response times; for a nearby supernode that is a
         /// millisecond or two, and a second query at each small delay would double the load of both.
@@ -64,8 +65,8 @@ kernel::settings! {
         ///
         /// If all partners publish at a catalogue, that is enough.
         pub ask_partners: bool,
-        /// Whether this node, as a supernode, sends partners a summary of its available offers, and queries partners
-        /// whose summary rules out a match only if nobody else has a match.
+        /// Whether this node, as a supernode, sends partners a summary of its available offers. If a partner's summary
+        /// shows no match for a search, that partner is only queried when nobody else has a match.
         ///
         /// The summaries are capacity digests.
         pub digests: bool,
@@ -75,23 +76,24 @@ kernel::settings! {
         /// contract frees several partitions within some tens of milliseconds, and users still perceive this delay as
         /// immediate.
         pub digest_growth: Span,
-        /// How long after a decrease of capacity all offers are checked again to inform partners.
+        /// How long to wait after capacity decreases before recalculating the summary of offers that partners receive.
         ///
         /// A partner that has not been informed sends one useless query. Under load all offers are checked at this
         /// interval, which takes some milliseconds for a thousand offers, and each partner is informed if its digest
         /// changes.
         pub digest_shrink: Span,
-        /// Interval at which unchanged summaries are sent again; after three intervals without one, partners query this
-        /// domain again. At least 1 s.
+        /// How often to resend an unchanged summary of offers to partners (at least 1 s). After three intervals without
+        /// a summary, partners go back to querying this domain.
         ///
         /// With a hundred partners this is one small message in two seconds. A shorter interval is not needed: a lost
         /// digest is retried anyway, and a digest counts no longer once its connection has ended.
         pub digest_heartbeat: Span,
-        /// As a supernode: the margin added to the price of offers that it passes to or from other domains.
+        /// The markup that a supernode adds to the price of offers that it passes to or from other domains.
         ///
         /// Nothing by default: domains that share capacity do not aim to earn on each other's offers.
         pub margin: Margin,
-        /// Maximum time to keep a candidate without an update, even if its offer states a longer one.
+        /// Maximum time to cache another node's offer without an update, even if the offer claims to be valid for
+        /// longer.
         ///
         /// Offers usually state a minute; this limit keeps an offer that states a month from outliving its node.
         pub longest_life: Span,
@@ -100,17 +102,17 @@ kernel::settings! {
         ///
         /// 100,000 small offers take some hundred megabytes, which is more than one domain's nodes offer.
         pub candidates: usize,
-        /// The same limit at a supernode, which stores the offers of its whole domain and of partners.
+        /// Maximum number of cached offers on a supernode, which stores the offers of its whole domain and of partners.
         ///
         /// By default, they take some gigabytes at most.
         pub candidates_at_supernode: usize,
-        /// Maximum number of candidates of one provider.
+        /// Maximum number of cached offers from one provider.
         ///
         /// Thus one node can't push out all others.
         pub candidates_per_provider: usize,
-        /// Maximum number of candidates of one supernode, which represents a whole domain.
+        /// Maximum number of cached offers from one supernode, which represents a whole domain.
         pub candidates_per_supernode: usize,
-        /// Maximum size of a stored offer, in bytes on the wire; typical offers have half a kilobyte.
+        /// Maximum size of a stored offer, in bytes on the wire; typical offers take up half a kilobyte.
         pub offer_bytes: usize,
         /// Maximum number of received queries that are remembered, so that a repeated one gets the same response.
         ///
@@ -123,14 +125,16 @@ kernel::settings! {
         pub save_every: Span,
         /// Maximum number of excluded offers for which an explanation gives the reason.
         pub explained: usize,
-        /// Maximum number of rejected published offers that are remembered for explanations.
+        /// Maximum number of untrusted published offers that the node remembers, so that it can explain why it rejected
+        /// them.
         pub disbelieved: usize,
         /// How long to batch changes to offers before notifying supernodes, catalogues and subscribers.
         ///
         /// Under load, offers change many times a second; data a second old is fresh enough for an index that RESERVE
         /// does not rely on.
         pub feed_every: Span,
-        /// How long a node may take to confirm such an update before it is sent all offers again.
+        /// How long another node may take to confirm an update about offers. After that, all offers are sent to it
+        /// again.
         ///
         /// Nothing waits for the confirmation; the largest message takes some seconds on a slow line.
         pub feed_deadline: Span,
@@ -140,7 +144,7 @@ kernel::settings! {
         ///
         /// A provider that has lost the subscription has it again by then; each renewal costs a snapshot.
         pub subscribe_within: Span,
-        /// Maximum number of subscribers; one domain may have 16 at most.
+        /// Maximum number of subscribers to this node's offers. At most 16 may come from any one domain.
         pub subscribers: usize,
         /// Maximum number of messages about offers per minute from one node of another domain.
         ///
@@ -151,20 +155,21 @@ kernel::settings! {
         /// A partner's supernode queries for its whole domain, so it may send a hundred a second; each costs a look-up
         /// of some milliseconds at most, and a response that is remembered.
         pub asked_per_minute: u32,
-        /// As a catalogue: maximum number of stored offers, about 2 KiB each.
+        /// Maximum number of offers that a catalogue stores, at about 2 KiB each.
         pub catalogue_offers: usize,
-        /// As a catalogue: maximum number of stored offers of one domain.
+        /// Maximum number of offers that a catalogue stores from one domain.
         pub catalogue_offers_per_domain: usize,
-        /// As a catalogue: maximum number of stored offers of one supernode.
+        /// Maximum number of offers that a catalogue stores from one supernode.
         pub catalogue_offers_per_publisher: usize,
-        /// At a supernode: the offers for which partners or catalogues should send updates automatically. One
-        /// `[[discovery.subscribe]]` table for each subscription; the first that matches applies. `to`: the local name
-        /// of a partner, or "catalogues" for all catalogues. `selector`: which offers; all by default.
+        /// The offers for which a supernode gets automatic updates from partners or catalogues. Write one
+        /// `[[discovery.subscribe]]` table for each subscription; the first that matches applies. `to` is your name for
+        /// a partner, or "catalogues" for all catalogues. `selector` filters the offers, and matches all of them by
+        /// default.
         pub subscribe: Vec<Subscribe>,
-        /// At a supernode: the offers that partners can see; none by default. One `[[discovery.expose]]` table for each
-        /// rule, after the other settings of `[discovery]`. `partners`: the local names of the partners, or "*" for
-        /// all. `what`: which offers, as a selector like that of `tombolo discover`; all by default. `resale`: whether
-        /// the rule also applies to offers of other partners.
+        /// The offers that a supernode shows to partners; none by default. Write one `[[discovery.expose]]` table for
+        /// each rule, after the other settings of `[discovery]`. `partners` lists your names for the partners, or "*"
+        /// for all. `what` filters the offers as in `tombolo discover`, and matches all of them by default. `resale`
+        /// says whether the rule also applies to offers from other partners.
         pub expose: Vec<Expose>,
     }
 }

@@ -7,31 +7,33 @@ use serde::{Deserialize, Serialize};
 use crate::catalogues::CatalogueAddress;
 
 kernel::settings! {
-    /// Settings of the Federation Manager: membership of the domain, and partners.
+    /// Settings for the Federation Manager, which keeps track of the domain's members and partners.
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Config {
-        /// Lifetime of a certificate, which is renewed halfway through that time.
+        /// Lifetime of a node's membership certificate, which is renewed halfway through that time.
         ///
         /// 30 days: a node can be off for a fortnight without needing a new token, and a removed node is locked out
         /// after a month at the latest, even if no other node hears of its removal.
         pub certificate_life: Span,
-        /// Lifetime of the domain's description, which an issuer renews halfway through that time.
+        /// Lifetime of the domain's signed description. An issuer (a node that may admit members) renews it halfway
+        /// through that time.
         pub descriptor_life: Span,
-        /// Lifetime of the list of issuers; only the domain's key can sign another one.
+        /// Lifetime of the list of issuers, the nodes that may admit members. A new list can only be signed with the
+        /// domain's key.
         ///
         /// Ten years, since that key may be stored offline. `init --domain` creates the list.
         pub list_life: Span,
-        /// Timeout of HELLO and JOIN.
+        /// Timeout for greeting another node (HELLO) and for joining a domain (JOIN).
         pub hello_deadline: Span,
         /// Delay before an unanswered HELLO is repeated; it doubles up to 32 times this value.
         pub hello_retry: Span,
-        /// Minimum interval between two rounds of HELLOs that pass on changes.
+        /// Minimum interval between two rounds of HELLO messages that tell other nodes about changes to the domain.
         ///
         /// It bounds the delay of each hop, so a removal reaches the whole domain within a second; many removals at
         /// once cost one round.
         pub spread_every: Span,
-        /// Delay before this node retries to renew its certificate.
+        /// Delay before this node tries again to renew its certificate.
         pub renew_retry: Span,
         /// Maximum number of known members. At the limit, disconnected ones whose certificates expire first are
         /// forgotten.
@@ -40,11 +42,11 @@ kernel::settings! {
         ///
         /// Each connection costs keepalives and a socket; the default is twice the number of endpoints of one LIST.
         pub keep_connected: usize,
-        /// As a supernode: maximum number of partners' supernodes and catalogues to which it stays connected.
+        /// Maximum number of catalogues and partners' supernodes that a supernode stays connected to.
         pub keep_abroad: usize,
         /// Maximum number of members that a new member is told about.
         pub peers: usize,
-        /// Maximum number of tokens that have not expired.
+        /// Maximum number of unexpired tokens for joining the domain.
         ///
         /// Used tokens count, too.
         pub tokens: usize,
@@ -52,21 +54,22 @@ kernel::settings! {
         ///
         /// Operators forget tokens that are valid for longer.
         pub longest_ttl: Span,
-        /// Maximum number of HELLOs from one node within `rate-window`.
+        /// Maximum number of greetings (HELLO) from one node within `rate-window`.
         ///
         /// A node sends one to connect, and one for each change that it passes on.
         pub hellos: u32,
-        /// Maximum number of JOINs from one node within `rate-window`.
+        /// Maximum number of requests to join the domain (JOIN) from one node within `rate-window`.
         ///
         /// A secret has 128 bits, so nobody needs many attempts.
         pub joins: u32,
-        /// Maximum number of ACCEPTs from one node within `rate-window`.
+        /// Maximum number of requests to become partners (ACCEPT) from one node within `rate-window`.
         ///
         /// The reason is the same as for JOINs.
         pub accepts: u32,
-        /// The time window of these three limits.
+        /// The time window for the rate limits `hellos`, `joins` and `accepts`.
         pub rate_window: Span,
-        /// Minimum interval between two descriptions of the domain that differ only in its supernodes' addresses.
+        /// Minimum interval between updates to the domain's signed description if only its supernodes' addresses have
+        /// changed.
         ///
         /// At least a second: each description goes to every member and partner.
         pub describe_every: Span,
@@ -74,27 +77,27 @@ kernel::settings! {
         ///
         /// It includes the time to connect.
         pub accept_deadline: Span,
-        /// Whether partners may introduce this domain to their own partners. If so, this domain also tells them about
-        /// its other partners that allow introductions.
+        /// Whether partners may introduce this domain to their own partners. If so, this domain also tells each partner
+        /// about its other partners that allow introductions.
         pub introductions: bool,
         /// Whether domains may request a partnership without a token; an operator approves each request
         /// (`partner requests`).
         ///
         /// Off by default, since every node that can connect could send such requests.
         pub requests: bool,
-        /// Whether a partner that uses HTTP may renew its certificate without an operator's approval, if the authority
-        /// or the key stays the same.
+        /// Whether a partner that uses HTTP may renew its certificate without an operator's approval, if the
+        /// certificate authority or the key stays the same.
         pub renewals: bool,
-        /// Time for which the previous certificate of such a partner stays accepted after the new one was first seen.
+        /// How long an HTTP partner's previous certificate is still accepted after its new one is first seen.
         ///
         /// A week lets a partner with several machines install the new one on all of them.
         pub renewal_overlap: Span,
-        /// As a supernode: the multiaddresses to announce to other domains, such as "/dns/edge.example.org/tcp/7401".
-        /// Members still get all addresses. If the list is empty, so do other domains.
+        /// The multiaddresses that a supernode announces to other domains, such as "/dns/edge.example.org/tcp/7401".
+        /// Members still get all addresses. If the list is empty, other domains also get all addresses.
         pub outer_addresses: Vec<String>,
         /// Maximum number of known partners, including recently removed ones.
         pub partners: usize,
-        /// Maximum number of invitations to become a partner that have not expired.
+        /// Maximum number of unexpired invitations to become a partner.
         ///
         /// Used invitations count, too.
         pub invitations: usize,
@@ -102,8 +105,8 @@ kernel::settings! {
         ///
         /// Each can bring 64 KiB of removals to remember.
         pub visitors: usize,
-        /// As a supernode: catalogues, of any domain, to which offers are published and which are queried, such as
-        /// `["/ip4/192.0.2.1/udp/7401/quic-v1/p2p/12D3KooW…"]`.
+        /// The catalogues where a supernode publishes and searches for offers. They may belong to any domain. Give
+        /// their addresses, such as `["/ip4/192.0.2.1/udp/7401/quic-v1/p2p/12D3KooW…"]`.
         pub catalogues: Vec<CatalogueAddress>,
         /// Ids of nodes whose requests are all refused, even with valid credentials.
         pub blocked: Vec<NodeId>,

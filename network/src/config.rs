@@ -3,12 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 kernel::settings! {
-    /// Settings of the Network Manager: virtual routers.
+    /// Settings for the Network Manager, whose virtual routers carry each contract's traffic.
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Config {
-        /// Maximum number of open streams of one contract, both directions together. Each connection to a port is one.
-        /// The other end has a limit, too.
+        /// Maximum number of open streams per contract, counting both directions. Each connection to a workload's port
+        /// uses one stream. The other party applies its own limit as well.
         ///
         /// A chat has one for each visitor, and a pool of a database some hundreds. A stream takes about 100 KiB at
         /// each end, and half a MiB more while its reader is slow.

@@ -105,7 +105,7 @@ enum IntentCommand {
 enum Command {
     /// Run a demonstration on this machine
     ///
-    /// Real daemons run a workload, and then clean up.
+    /// The demonstration starts real daemons, runs a workload on them, and then cleans up.
     Demo(DemoArgs),
     /// Lend this machine to another organisation with an invitation
     ///
@@ -215,23 +215,23 @@ enum Command {
     Peers(TableArgs),
     /// List this node's offers, or change them
     Flavours(FlavoursArgs),
-    /// List the offers of other nodes that this node knows
+    /// List the offers that this node has received from other nodes
     Candidates(TableArgs),
-    /// List reservations, as buyer and as seller
+    /// List the reservations that this node has made or granted
     Reservations(TableArgs),
-    /// List contracts, as provider and as consumer
+    /// List this node's contracts to buy or sell capacity
     Contracts(TableArgs),
     /// List this node's resources that are in use
     Allocations(TableArgs),
-    /// List the virtual routers, one per contract
+    /// List the virtual routers that carry each contract's traffic
     Routers(TableArgs),
-    /// List the ratings of other nodes
+    /// List this node's reliability ratings of other nodes
     Ratings(TableArgs),
-    /// Query other nodes for flavours now (LIST_FLAVOURS)
+    /// Search other nodes for offers (sends LIST_FLAVOURS)
     Discover(DiscoverArgs),
-    /// Reserve a flavour manually
+    /// Manually reserve capacity from an offer (a flavour)
     Reserve(ReserveArgs),
-    /// Purchase a reserved flavour
+    /// Buy the capacity that you reserved with `reserve --hold`
     Purchase {
         /// The reservation's id, or a prefix of it
         #[arg(add = complete::reservations())]
@@ -269,11 +269,11 @@ enum Command {
     Intents(IntentsArgs),
     /// Write an archive for a bug report
     ///
-    /// It contains no keys, tokens or data of workloads.
+    /// The archive contains no keys, tokens or workload data.
     Debug(DebugArgs),
     /// Check this node for problems, and suggest fixes
     ///
-    /// It works without a daemon, too.
+    /// This command also works when the daemon isn't running.
     Doctor(DoctorArgs),
     /// Explain why an intent is waiting, and what would help
     Explain {
@@ -295,23 +295,25 @@ enum Command {
     Scale(scale::ScaleArgs),
     /// Wait for an intent's jobs to finish
     ///
-    /// Exits with their exit code.
+    /// Exits with the exit code of the jobs.
     Wait(WaitArgs),
     /// Delete intents and stop their workloads
     Delete(delete::DeleteArgs),
-    /// Verify the ledger, alone or against another node's
+    /// Verify the contract ledger, or compare it with another node's
     Audit(maintenance::AuditArgs),
     /// Move ended contracts from the ledger to signed files
     ///
-    /// The ledger shrinks, and `audit` verifies the files with it. The daemon may be running.
+    /// This makes the ledger smaller, and `audit` still verifies the archived contracts. You don't need to stop the
+    /// daemon.
     Archive(archive::ArchiveArgs),
-    /// Rebuild the tables from the ledger
+    /// Rebuild the node's database tables from its ledger
     ///
     /// The daemon must not be running.
     Repair,
-    /// Copy the node to a new directory
+    /// Back up this node to a new directory
     ///
-    /// The copy has its ledger, keys, configuration and components. The daemon may be running.
+    /// The backup contains the node's ledger, keys, configuration and WebAssembly components. You don't need to stop
+    /// the daemon.
     Backup {
         /// The directory to create
         #[arg(value_parser = paths())]
@@ -328,11 +330,11 @@ enum Command {
         /// The backup that `tombolo backup` made
         #[arg(value_parser = paths())]
         dir: PathBuf,
-        /// Restore the system-wide node, and start it; needs the package and root privileges
+        /// Restore the system-wide node, and start it; requires root privileges and Tombolo's system package
         #[arg(long, conflicts_with = "data_dir")]
         system: bool,
     },
-    /// Simulate thousands of nodes and their faults, from a seed
+    /// Simulate thousands of nodes, with reproducible random faults
     Sim(SimArgs),
     /// Print shell completions
     Completions {

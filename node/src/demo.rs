@@ -50,10 +50,10 @@ pub(crate) struct DemoArgs {
     /// Keep the data directories and print their path
     #[arg(long)]
     pub(crate) keep: bool,
-    /// Leave the nodes and the workload of story 4 running, and open the dashboard of one of them, until Ctrl-C
+    /// Keep the nodes and the workload of story 4 running until you press Ctrl-C, and open one node's dashboard
     #[arg(long, conflicts_with_all = ["stories", "keep", "runtime"])]
     pub(crate) open: bool,
-    /// `docker` runs an application of three containers instead; needs Docker or Podman
+    /// Pass `docker` to demonstrate an application with three containers instead; requires Docker or Podman
     #[arg(long, value_name = "RUNTIME", conflicts_with = "stories")]
     pub(crate) runtime: Option<String>,
 }

@@ -4,7 +4,7 @@ use kernel::Span;
 use serde::{Deserialize, Serialize};
 
 kernel::settings! {
-    /// Settings of the orchestrator: intents, and where they run.
+    /// Settings for the orchestrator, which decides where submitted workloads (intents) run.
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Config {
@@ -26,8 +26,8 @@ kernel::settings! {
         pub longest_retry: Span,
         /// How long a replica must run before its retry delay and its count of lost providers are reset.
         pub steady_after: Span,
-        /// How many times in a row a replica may lose its provider before its intent fails, if the intent has never run and its
-        /// time to wait for capacity is over.
+        /// How many times in a row a replica may lose its provider before its intent fails. This only applies to an
+        /// intent that has never run and has used up its time to wait for capacity.
         ///
         /// Users must learn that the intent can't start.
         pub losses_before_running: u32,

@@ -16,35 +16,37 @@ kernel::settings! {
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Config {
-        /// Number of candidates requested and ranked at a time.
+        /// Number of offers from other nodes that are requested and ranked at a time.
         ///
         /// A refusal costs one round trip, so a dozen attempts already take longer than a user is willing to wait.
         pub candidates: usize,
-        /// Maximum age of a candidate that is tried without querying other nodes first.
+        /// How old a cached offer may be for this node to try it without searching again first.
         ///
         /// RESERVE checks again, so an outdated candidate costs a round trip; half of the usual lifetime keeps that
         /// rare.
         pub max_age: Span,
-        /// Maximum number of searches for a request: a first one, and wider ones after all candidates have refused.
+        /// Maximum number of searches for each request for capacity. If all the providers found by one search refuse, a
+        /// wider search follows.
         pub rounds: u32,
         /// Percentage by which an offer's price may rise between finding the offer and ordering it.
         pub tolerance_percent: u64,
         /// Weights for ranking candidates.
         pub ranking: Weights,
-        /// How long after a restart the node keeps saved allocations of capacity that nothing has claimed yet.
+        /// How long the node waits after a restart before it frees previously allocated capacity that nothing has
+        /// claimed again.
         ///
         /// Contracts and intents claim their allocations right after the start, so this is only a safety margin.
         pub settle: Span,
         /// How long to keep a workload's data after its contract ends, or after one of this node's own intents ends. 0s
-        /// deletes it immediately. If you leave this unset, the data of applications that still exist is marked as
-        /// overdue instead of being deleted, provided that they belong to this domain or use a free loan.
+        /// deletes it immediately. If you leave this unset, expired data is kept and marked as overdue as long as its
+        /// application still exists. This exception only covers applications from this domain or on a free loan.
         ///
         /// The time in which this node is off doesn't count.
         pub keep_data: Span,
-        /// Percentage of an offer's storage that retained data may use. Above it, the customers with the most retained
-        /// data can't create new volumes.
+        /// Percentage of an offer's storage that retained data may use. Above this level, the customers with the most
+        /// retained data can't create new volumes.
         pub kept_storage: u64,
-        /// Number of released allocations that are still shown.
+        /// Number of released allocations that `tombolo allocations` still lists.
         ///
         /// The default is about as many as a person scrolls through.
         pub released_shown: usize,
@@ -72,17 +74,17 @@ kernel::settings! {
         pub restore: Option<Key>,
     }
 
-    /// Weights of the criteria for ranking candidates; only their proportions matter.
+    /// How much each criterion counts when offers are ranked. Only the ratios between the weights matter.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Weights {
         /// How closely the capacity that must be bought matches what the workload needs.
         pub fit: u32,
-        /// The price, compared with the other candidates.
+        /// The weight of an offer's price, compared with the other offers.
         pub price: u32,
-        /// The latency.
+        /// The weight of an offer's latency.
         pub latency: u32,
-        /// The rating of the provider.
+        /// The weight of the provider's reliability rating.
         pub rating: u32,
     }
 }

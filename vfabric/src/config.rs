@@ -16,7 +16,8 @@ const USUAL_GRACE: Span = Span::secs(10);
 const POD_GRACE: Span = Span::secs(30);
 
 kernel::settings! {
-    /// Settings of the Virtual Fabric Manager: peerings, virtual nodes and workloads.
+    /// Settings for the Virtual Fabric Manager, which manages virtual nodes, workloads, and the sessions between
+    /// customers and providers (peerings).
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Config {
@@ -27,16 +28,16 @@ kernel::settings! {
         ///
         /// Retrying for longer is pointless: a contract without a peering lapses after *activate within*, 10 s.
         pub open_within: Span,
-        /// Interval at which the remote end of an open peering is asked whether it still knows the peering.
+        /// How often to check that the other party to a contract still has its session (peering) open.
         ///
         /// A provider behind a relay restarts unnoticed: its allocation is then inactive and has one lease, 60 s, to
         /// become active again. A third of that, as for a keepalive, leaves room for two lost messages.
         pub check_every: Span,
-        /// Timeout of a request to the remote end, after which it is repeated.
+        /// How long to wait for the other party to a contract to answer a request before sending it again.
         ///
         /// A response that makes a promise waits for a disk sync, which takes 10 ms, or a second on a very busy disk.
         pub answer_within: Span,
-        /// Timeout for sending a component.
+        /// Timeout for sending a WebAssembly component to a provider.
         ///
         /// The default is enough for 64 MiB over a link of 2 Mbit/s.
         pub ship_within: Span,

@@ -42,11 +42,11 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .list(Read, "/v1/virtual-nodes", overview::virtual_nodes, "Virtual nodes of this node's cluster")
         .get(Read, "/metrics", routes::metrics, "Metrics for Prometheus")
         .get(Admin, "/v1/log", routes::log, "The last 2,000 lines of the daemon's log")
-        .get(Read, "/v1/events", events::stream, "Changes, as server-sent events")
+        .get(Read, "/v1/events", events::stream, "Streams changes to this node's state as server-sent events")
         .list(Admin, "/v1/tokens", tokens::list, "The tokens of this API")
         .post(Admin, "/v1/tokens", tokens::create, "Creates a token")
         .delete(Admin, "/v1/tokens/{name}", tokens::revoke, "Revokes a token")
-        .post(Read, "/v1/sessions", sessions::open, "Creates a code with which a browser gets the rights of this token")
+        .post(Read, "/v1/sessions", sessions::open, "Creates a login code that gives a browser the caller's permissions")
         .delete(Read, "/v1/sessions", sessions::log_out, "Logs the calling browser out")
         .list(
             Operate,
@@ -54,9 +54,9 @@ pub(super) fn guarded(modules: usize) -> Routes {
             reachability::test,
             "Asks up to four connected nodes whether they can open connections to this one",
         )
-        .get(Operate, "/v1/doctor", doctor::check, "Checks this node and its surroundings")
+        .get(Operate, "/v1/doctor", doctor::check, "Runs the checks of `tombolo doctor`")
         .group("Intents")
-        .list(Read, "/v1/intents", routes::intents, "All intents, without their steps")
+        .list(Read, "/v1/intents", routes::intents, "All intents, without the `steps` field")
         .post(Operate, "/v1/intents", routes::submit, "Submits an intent")
         .get(
             Read,
@@ -64,7 +64,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             routes::intent,
             "An intent; with `after`, waits until its `version` exceeds that value",
         )
-        .put(Operate, "/v1/intents/{id}", routes::update, "Changes a live intent")
+        .put(Operate, "/v1/intents/{id}", routes::update, "Updates an active intent")
         .delete(
             Operate,
             "/v1/intents/{id}",
@@ -75,7 +75,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Operate,
             "/v1/intents/{id}/data",
             routes::delete_data,
-            "Deletes the data that providers keep for an intent; replicas that wait for it start empty",
+            "Deletes the data that providers keep for an intent; replicas waiting for that data start with empty volumes",
         )
         .post(
             Operate,
@@ -122,7 +122,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Operate, "/v1/applications", applications::apply, "Runs or changes an application")
         .group("Jobs")
         .post(Operate, "/v1/inputs", jobs::input, "Makes uploaded files the input of a job")
-        .get(Operate, "/v1/intents/{id}/results", jobs::results, "The ended attempts of a job's tasks")
+        .get(Operate, "/v1/intents/{id}/results", jobs::results, "The result of each finished attempt to run a job's tasks")
         .get(Operate, "/v1/intents/{id}/results/{digest}", jobs::archive, "The bytes of a large result")
         .get(Operate, "/v1/intents/{id}/stored", jobs::stored, "Checks a job's results, and lists its checkpoints")
         .get(Operate, "/v1/intents/{id}/checkpoints/{task}", jobs::checkpoint, "A task's latest checkpoint, as tar")
@@ -130,9 +130,9 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Operate,
             "/v1/intents/{id}/output",
             jobs::output,
-            "New output of a running task; waits up to a second for some",
+            "New output of a running task; waits up to a second if there is none",
         )
-        .post(Operate, "/v1/intents/{id}/stop", jobs::stop, "Stops a job; its results stay")
+        .post(Operate, "/v1/intents/{id}/stop", jobs::stop, "Stops a job, but keeps its results")
         .post(Operate, "/v1/intents/{id}/retry", jobs::retry, "Retries the tasks of a job that have not succeeded")
         .group("Offers and contracts")
         .list(Read, "/v1/flavours", routes::flavours, "This node's offers")
@@ -164,7 +164,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             "Withdraws all capacity of this node, or offers it again; repeat the call until `left` is 0",
         )
         .list(Read, "/v1/allocations", routes::allocations, "Allocated capacity")
-        .list(Read, "/v1/routers", routes::routers, "Virtual routers")
+        .list(Read, "/v1/routers", routes::routers, "The virtual routers that carry each contract's traffic")
         .list(Read, "/v1/ratings", routes::ratings, "Ratings of other nodes")
         .group("Domain")
         .get(Read, "/v1/domain", overview::domain, "The capacity of the whole domain, and a page of its nodes")
@@ -184,25 +184,25 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Admin, "/v1/partners/accept", partners::accept, "Accepts an invitation")
         .delete(Admin, "/v1/partners/{name}", partners::remove, "Ends a partnership")
         .post(Admin, "/v1/partners/request", operators::request, "Asks another domain for a partnership")
-        .list(Read, "/v1/partners/requests", operators::requests, "Requests of other domains")
-        .post(Admin, "/v1/partners/requests/{domain}/approve", operators::approve, "Accepts a request")
-        .post(Admin, "/v1/partners/requests/{domain}/reject", operators::reject, "Rejects a request")
+        .list(Read, "/v1/partners/requests", operators::requests, "Partnership requests from other domains")
+        .post(Admin, "/v1/partners/requests/{domain}/approve", operators::approve, "Accepts a partnership request")
+        .post(Admin, "/v1/partners/requests/{domain}/reject", operators::reject, "Rejects a partnership request")
         .list(Read, "/v1/partners/known", operators::known, "Domains that partners have introduced")
         .post(Admin, "/v1/partners/{name}/ping", operators::ping, "Measures the round-trip time to a partner")
-        .post(Admin, "/v1/partners/{name}/register", operators::register_with, "Registers with a partner")
-        .post(Admin, "/v1/partners/{name}/deregister", operators::deregister_from, "Ends a registration")
+        .post(Admin, "/v1/partners/{name}/register", operators::register_with, "Requests access to a partner's zones")
+        .post(Admin, "/v1/partners/{name}/deregister", operators::deregister_from, "Gives up access to a partner's zones")
         .put(Admin, "/v1/partners/{name}/secret", operators::set_secret, "Changes the secret for a partner")
         .put(
             Admin,
             "/v1/partners/{name}/certificate",
             operators::set_certificate,
-            "Accepts another certificate of a partner that uses HTTP",
+            "Accepts a new certificate from a partner that uses HTTP",
         )
         .list(
             Read,
             "/v1/partners/{name}/leave-plan",
             operators::leave_plan,
-            "The steps before a partnership can end; those without a `command` are up to the partner",
+            "The steps needed to end a partnership; the partner must take those that have no `command`",
         )
         .post(Admin, "/v1/partners/{name}/suspend", partners::suspend, "Suspends a partnership")
         .post(Admin, "/v1/partners/{name}/resume", partners::resume, "Resumes a partnership")
@@ -215,10 +215,10 @@ pub(super) fn guarded(modules: usize) -> Routes {
             "Accepts an invitation, and registers the lender's zones",
         )
         .group("Zones")
-        .get(Read, "/v1/federator", zones::federator, "This domain's description as an operator")
-        .put(Admin, "/v1/federator", zones::describe, "Changes that description")
-        .delete(Admin, "/v1/federator", zones::undescribe, "Deletes that description")
-        .post(Admin, "/v1/federator/secret", zones::secret, "Creates the secret with which planned partners connect")
+        .get(Read, "/v1/federator", zones::federator, "The details that partners see about this domain")
+        .put(Admin, "/v1/federator", zones::describe, "Changes the details that partners see about this domain")
+        .delete(Admin, "/v1/federator", zones::undescribe, "Deletes the details that partners see about this domain")
+        .post(Admin, "/v1/federator/secret", zones::secret, "Creates the secret that other operators need to add this domain as a partner")
         .list(Read, "/v1/zones", zones::list, "This domain's zones, and those that partners share with it")
         .post(Admin, "/v1/zones", zones::create, "Creates a zone")
         .delete(Admin, "/v1/zones/{zone}", zones::delete, "Deletes a zone")
@@ -239,12 +239,12 @@ pub(super) fn guarded(modules: usize) -> Routes {
             zones::unshare_from_federation,
             "Stops sharing a zone with a federation",
         )
-        .post(Admin, "/v1/zones/{zone}/register", zones::register, "Registers for a partner's zone")
-        .post(Admin, "/v1/zones/{zone}/deregister", zones::deregister, "Ends a registration")
+        .post(Admin, "/v1/zones/{zone}/register", zones::register, "Registers a partner's zone, so that searches include its offers")
+        .post(Admin, "/v1/zones/{zone}/deregister", zones::deregister, "Deregisters a partner's zone")
         .list(Read, "/v1/subscriptions", subscriptions::list, "Subscriptions to offers of partners")
         .post(Operate, "/v1/subscriptions", subscriptions::create, "Subscribes to offers of a partner")
         .delete(Operate, "/v1/subscriptions/{id}", subscriptions::remove, "Ends a subscription")
-        .post(Operate, "/v1/subscriptions/{id}/run", subscriptions::run, "Asks the partner now")
+        .post(Operate, "/v1/subscriptions/{id}/run", subscriptions::run, "Fetches a subscription's offers now")
         .group("Federations")
         .list(Read, "/v1/federations", federations::list, "Federations, without their decisions")
         .post(Admin, "/v1/federations", federations::create, "Proposes a federation")
@@ -253,17 +253,17 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Admin, "/v1/federations/{which}/proposals", federations::propose, "Submits a proposal")
         .post(Admin, "/v1/proposals/{proposal}/vote", federations::vote, "Votes on a proposal")
         .group("Library")
-        .list(Read, "/v1/library", library::list, "Revisions of items")
-        .get(Admin, "/v1/library/login", library::login, "The login of this library's registry")
+        .list(Read, "/v1/library", library::list, "All revisions of the items in the library")
+        .get(Admin, "/v1/library/login", library::login, "The credentials for the library's container registry")
         .get(Operate, "/v1/library/blobs/{digest}", library::download, "The bytes of a file")
-        .post(Operate, "/v1/library/check", library::check, "Checks the names of a draft before its upload")
-        .post(Operate, "/v1/library/revisions", library::publish, "Creates a draft of uploaded files")
-        .post(Operate, "/v1/library/images", library::import, "Creates a draft of an uploaded image")
+        .post(Operate, "/v1/library/check", library::check, "Validates a draft's item, revision and file names before uploading")
+        .post(Operate, "/v1/library/revisions", library::publish, "Creates a draft revision from uploaded files")
+        .post(Operate, "/v1/library/images", library::import, "Creates a draft revision from an uploaded image")
         .post(
             Operate,
             "/v1/local-images",
             local_images::plan,
-            "Selects the client's images that an intent needs in the library",
+            "Determines which local images must be imported into the library to run an intent",
         )
         .post(Operate, "/v1/library/files", library::files, "The files of a revision")
         .post(
@@ -280,7 +280,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .list(Read, "/v1/library/subscriptions", library::subscriptions, "Subscriptions to libraries of partners")
         .post(Operate, "/v1/library/subscriptions", library::subscribe, "Subscribes to a partner's library")
         .delete(Operate, "/v1/library/subscriptions/{id}", library::unsubscribe, "Ends a subscription")
-        .post(Operate, "/v1/library/subscriptions/{id}/run", library::ask, "Asks the partner now")
+        .post(Operate, "/v1/library/subscriptions/{id}/run", library::ask, "Checks for new revisions now")
         .merge(interconnect::routes(""))
         .merge(interconnect::routes("/auth"))
         .limit(DefaultBodyLimit::max(MAX_BODY));
@@ -291,7 +291,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .limit(DefaultBodyLimit::disable());
     let components = Routes::new()
         .group("Intents")
-        .post(Operate, "/v1/modules", routes::upload, "Stores a component for an intent")
+        .post(Operate, "/v1/modules", routes::upload, "Uploads a WebAssembly component")
         .limit(DefaultBodyLimit::max(modules));
     let bundles = Routes::new()
         .group("Intents")
@@ -313,10 +313,14 @@ pub(super) fn guarded(modules: usize) -> Routes {
 pub(super) fn public() -> Routes {
     Routes::new()
         .group("This node")
-        .public("/healthz", routes::healthy, "Whether the daemon runs")
+        .public("/healthz", routes::healthy, "Whether the daemon is running")
         .public("/readyz", routes::ready, "Whether the daemon is ready to answer requests")
         .public_post("/v1/sessions/exchange", sessions::exchange, "Logs a browser in")
-        .public_post("/v1/sessions/resume", sessions::resume, "Logs a browser in again, with its key")
+        .public_post(
+            "/v1/sessions/resume",
+            sessions::resume,
+            "Logs a browser in again, using the key from an earlier login",
+        )
         .public("/openapi.json", description, "This API as an OpenAPI 3.1 document")
 }
 

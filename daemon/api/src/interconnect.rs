@@ -69,8 +69,8 @@ pub(super) fn routes(prefix: &'static str) -> Routes {
             create_self,
             "Describes this domain, and returns the secret for partners",
         )
-        .post(Admin, "/federator/self/update", update_self, "Changes that description")
-        .post(Admin, "/federator/self/delete", delete_self, "Deletes that description")
+        .post(Admin, "/federator/self/update", update_self, "Changes the details that partners see about this domain")
+        .post(Admin, "/federator/self/delete", delete_self, "Deletes the details that partners see about this domain")
         .post(Admin, "/federator/self/show", show_self, "This domain's description")
         .post(Admin, "/federator/self/generateapikey", new_key, "Creates a new secret for partners")
         .post(Admin, "/federator/self/zone/create", create_zone, "Creates a zone")
@@ -83,8 +83,8 @@ pub(super) fn routes(prefix: &'static str) -> Routes {
         .post(Admin, "/federation/create", federations::create, "Adds a partner")
         .post(Admin, "/federation/delete", federations::delete, "Removes a partner")
         .post(Admin, "/federation/show", federations::show, "The partners")
-        .post(Admin, "/federation/register", federations::register, "Registers with a partner")
-        .post(Admin, "/federation/deregister", federations::deregister, "Ends a registration")
+        .post(Admin, "/federation/register", federations::register, "Requests access to a partner's zones")
+        .post(Admin, "/federation/deregister", federations::deregister, "Gives up access to a partner's zones")
         .post(Admin, "/federation/partner/setapikey", federations::set_key, "Changes the secret for a partner")
         .post(Admin, "/federation/self/zone/show", federations::show_shared, "Zones that this domain shares")
         .post(Admin, "/federation/partner/zone/show", federations::show_offered, "Zones that partners share")

@@ -35,14 +35,14 @@ kernel::settings! {
         /// stores the offers of its nodes; or "catalogue", which stores offers of other domains. It must match the node's
         /// certificate; only the first node of a domain may become a supernode.
         pub role: Role,
-        /// Whether `init` chose the role by default. If so, `tombolo node run` starts this supernode with a warning
-        /// instead of refusing to start it.
+        /// Whether `tombolo init` made this node a supernode because no role was given. If so, `tombolo node run`
+        /// starts it with a warning instead of refusing to start a supernode.
         pub role_is_default: bool,
         /// The name shown for this node within its domain. Defaults to the machine's name. Partners only see it in an
         /// invitation from `tombolo lend`, and only if the domain is named "home".
         pub name: String,
         /// Multiaddresses on which to accept other nodes, over QUIC and TCP; port 0 lets the system choose. Behind a
-        /// firewall, choose fixed ports and open them. `[]` for a node that only connects to others.
+        /// firewall, choose fixed ports and open them. Use `[]` for a node that only makes outgoing connections.
         pub listen: Vec<String>,
         /// Whether to announce this node's addresses to others. With `false`, the node only makes outgoing connections,
         /// and others reach it through a supernode of its domain. Hole punching and discovery on the local network are
@@ -64,8 +64,8 @@ kernel::settings! {
         /// The address of an OpenTelemetry collector that gets the steps of each intent as a trace, such as
         /// "http://127.0.0.1:4318/v1/traces". None by default.
         pub traces: String,
-        /// Addresses and ports of the gateway for partners that use HTTP, over mutual TLS. Only supernodes have a
-        /// gateway. The first address is announced to partners. None by default.
+        /// Addresses and ports of the gateway, which serves partners that connect over HTTP with mutual TLS. Only
+        /// supernodes have a gateway. The first address is announced to partners. None by default.
         pub gateway: Vec<SocketAddr>,
         /// The local address at which the ports of this node's own workloads are reachable.
         pub expose: IpAddr,
@@ -100,7 +100,7 @@ kernel::settings! {
         pub federation: federation::Config,
     }
 
-    /// Settings of the connections to other nodes.
+    /// Settings for connections to other nodes.
     #[derive(Debug, Clone, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Transport {
@@ -124,8 +124,8 @@ kernel::settings! {
     #[derive(Debug, Clone, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Storage {
-        /// Minimum free disk space, in MiB. Below it, the node refuses new contracts and library files, so that it can
-        /// still record the end of existing contracts.
+        /// Minimum free disk space, in MiB. Below this level, the node refuses new contracts and library files, so that
+        /// it can still record the end of existing contracts.
         pub floor_mib: u64,
     }
 }
@@ -142,8 +142,8 @@ kernel::settings! {
         ///
         /// The room is the space that this node's own files leave.
         pub kept_share: u8,
-        /// Library space allowed for a contract's files and images if the contract includes less storage than this. A
-        /// contract can only exceed its allowance while there is enough space for others.
+        /// Minimum library space allowed for each contract's files and images. A contract that includes more storage
+        /// gets that amount instead. A contract can only exceed its allowance while there is enough space for others.
         pub least_allowance: Quantity,
     }
 }

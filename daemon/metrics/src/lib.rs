@@ -139,10 +139,10 @@ impl Metrics {
             "Events queued for the agent, the node's main event loop",
             whole(agent.queued() as u64),
         );
-        to.register("agent_events", "Events that the agent has handled", counted.events.clone());
+        to.register("agent_events", "Events handled by the agent, the node's main event loop", counted.events.clone());
         to.register(
             "requests",
-            "Requests of other nodes; the outcome is `ok` or the name of a refusal",
+            "Requests received from other nodes; the outcome is `ok` or an error code",
             counted.requests.clone(),
         );
         let text = "Time taken to answer requests from other nodes, by kind";
@@ -158,7 +158,7 @@ impl Metrics {
         );
         to.register("ledger_sync_duration_seconds", "Time taken to sync the ledger to disk", counted.syncs.clone());
         let LedgerMetrics { commits, syncs, durable, applied, .. } = ledger();
-        to.register("ledger_batches", "Batches that the ledger has stored", ConstCounter::new(commits));
+        to.register("ledger_batches", "Batches of changes written to the ledger", ConstCounter::new(commits));
         to.register("ledger_syncs", "Number of times that the ledger was synced to disk", ConstCounter::new(syncs));
         let text = "Ledger batches not yet applied to the tables; run `tombolo repair` if it stays above 0";
         to.register("ledger_unapplied_batches", text, whole(durable.0.saturating_sub(applied.0)));
@@ -168,7 +168,7 @@ impl Metrics {
         for (direction, count) in [("to_provider", traffic.0), ("to_consumer", traffic.1)] {
             bytes.get_or_create(&vec![("direction", direction.to_owned())]).inc_by(count);
         }
-        to.register("router_bytes", "Traffic of contracts", bytes);
+        to.register("router_bytes", "Bytes of network traffic carried for contracts", bytes);
         sums.add_to(to);
         let mut text = String::new();
         // A String accepts everything.

@@ -126,7 +126,11 @@ impl Sums {
         let rows = self.peers.iter().map(|((realm, is_connected), count)| {
             (vec![("realm", (*realm).to_owned()), ("connected", is_connected.to_string())], *count as f64)
         });
-        to.register("peers", "Other nodes, by realm and connection", family(rows));
+        to.register(
+            "peers",
+            "Other nodes, by their relationship to this domain (realm) and whether they are connected",
+            family(rows),
+        );
         let [ready, others] = self.virtual_nodes;
         let rows = [(true, ready), (false, others)]
             .map(|(is_ready, count)| (vec![("ready", is_ready.to_string())], count as f64));
@@ -135,7 +139,7 @@ impl Sums {
             self.partners.into_iter().map(|(name, is_up)| (vec![("partner", name)], if is_up { 1.0 } else { 0.0 }));
         to.register(
             "partner_connected",
-            "Whether a supernode of the partner is connected; only at supernodes",
+            "Whether a supernode of the partner is connected; only supernodes report this metric",
             family(rows),
         );
     }

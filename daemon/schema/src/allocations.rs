@@ -9,46 +9,46 @@ use super::{Amounts, EnumValue};
 /// Allocated capacity, at this node or another one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Allocation {
-    /// Its id.
+    /// The allocation's id.
     pub id: AllocationId,
     /// `Node`, `VirtualNode`, `Forwarding`, `Local`, or `Found` for data that has no record in the ledger.
     #[serde(rename = "type")]
     pub kind: EnumValue,
-    /// `Inactive`, `Active`, `Released`, or `Kept` if only the data of its workloads is left.
+    /// `Inactive`, `Active`, `Released`, or `Kept` if only the data of the allocation's workloads is left.
     pub status: EnumValue,
-    /// The contract that uses it.
+    /// The contract that uses the allocation.
     pub contract: Option<ContractId>,
-    /// The flavour of this node that it is allocated from.
+    /// The offer (flavour) of this node that the capacity comes from.
     pub flavour: Option<FlavourId>,
     /// The allocated amounts.
     pub resources: Amounts,
-    /// The data that this node keeps there; left out in other states.
+    /// The workload data that this node retains for the allocation; left out unless `status` is `Kept`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<KeptAllocation>,
 }
 
-/// Data that a node keeps after a contract, or after an intent of its own.
+/// Workload data that a node retains after a contract or one of its own intents has ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KeptAllocation {
-    /// The customer to whom it belongs; `null` for this node's own intents, and if it is unknown.
+    /// The customer to whom the data belongs; `null` for this node's own intents, or if the customer is unknown.
     pub customer: Option<NodeId>,
-    /// The workloads that have written it.
+    /// The workloads that have written the data.
     pub workloads: Vec<String>,
-    /// Its size; `null` if it is unknown.
+    /// The data's size; `null` if it is unknown.
     pub bytes: Option<u64>,
-    /// When it was last in use, in milliseconds since 1970.
+    /// When the data was last in use, in milliseconds since 1970.
     pub since: Time,
-    /// Seconds left in its retention period. Only time during which the node is running counts.
+    /// Seconds left in the data's retention period. Only time during which the node is running counts.
     #[schemars(transform = crate::volatile::mark)]
     pub left_s: u64,
-    /// Whether it is kept after its retention period, until somebody deletes it.
+    /// Whether the data is kept after its retention period, until somebody deletes it.
     #[serde(default)]
     pub becomes_overdue: bool,
-    /// Whether its retention period has passed.
+    /// Whether the data's retention period has passed.
     #[serde(default)]
     pub overdue: bool,
-    /// Whether the node has found it without a record, as after a restore from a backup. Such data never expires.
+    /// Whether the node has found the data without a record, as after a restore from a backup. Such data never expires.
     #[serde(default)]
     pub unknown: bool,
 }

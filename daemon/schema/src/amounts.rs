@@ -14,11 +14,11 @@ use super::EnumValue;
 #[serde(from = "Known")]
 pub struct Amounts(pub Resources);
 
-/// The resources that this program knows; all others are ignored.
+/// Amounts of the resources that Tombolo supports. Other resources are ignored.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 struct Known {
-    /// Cores.
+    /// Number of CPU cores.
     cpu: Quantity,
     /// Bytes of memory.
     memory: Quantity,
@@ -57,7 +57,7 @@ impl fmt::Display for Amounts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AmountsBody {
-    /// Cores.
+    /// Number of CPU cores.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu: Option<Quantity>,
     /// Bytes of memory.
@@ -121,10 +121,10 @@ pub struct Price {
     /// The amount per period.
     #[serde(flatten)]
     pub rate: Rate,
-    /// The resources that determine the price of a partition.
+    /// The resources that determine the price when only part of the offer is bought.
     pub priced: Vec<EnumValue>,
-    /// The part of the amount that each GPU costs; a partition then pays its share of the rest on top. Left out if GPUs have no
-    /// price of their own.
+    /// The price of each GPU, which is included in `amount`. A buyer of part of the offer pays for its GPUs, plus its
+    /// share of the remaining amount. Left out if GPUs have no price of their own.
     #[serde(rename = "perGpu", default, skip_serializing_if = "Option::is_none")]
     pub per_gpu: Option<Money>,
 }

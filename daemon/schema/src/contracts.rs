@@ -10,9 +10,9 @@ use super::{Amounts, EnumValue, Rate};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Contract {
-    /// Its id.
+    /// The contract's id.
     pub id: ContractId,
-    /// The digest of its bytes, which is the same for both parties.
+    /// The hash of the encoded contract, which is the same for both parties.
     pub digest: Digest,
     /// The buying node.
     pub buyer: NodeId,
@@ -20,21 +20,22 @@ pub struct Contract {
     pub seller: NodeId,
     /// The flavour.
     pub flavour: FlavourId,
-    /// The partition of the flavour.
+    /// The part of the offer's capacity that was bought.
     pub partition: Amounts,
     /// The price.
     pub price: Rate,
-    /// When it started, in milliseconds since 1970.
+    /// When the contract started, in milliseconds since 1970.
     pub start: Time,
-    /// When it ends, in milliseconds since 1970.
+    /// When the contract ends, in milliseconds since 1970.
     pub end: Time,
     /// `Signed`, `Active`, `Released`, `Expired` or `Lost`.
     pub state: EnumValue,
-    /// Why it has ended.
+    /// Why the contract has ended.
     pub reason: Option<EnumValue>,
-    /// The digest of the contract that backs it.
+    /// For resold capacity, the digest of the contract under which the seller bought it.
     pub backed_by: Option<Digest>,
-    /// The role of this node: `consumer`, `provider`, or `forwarder` for both contracts that a relay joins.
+    /// The role of this node: `consumer`, `provider`, or `forwarder` if it buys capacity and resells it (both contracts
+    /// then have this role).
     pub role: EnumValue,
 }
 

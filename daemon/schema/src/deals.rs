@@ -19,7 +19,7 @@ pub enum Deal {
         state: EnumValue,
         /// The price that the contract will have.
         price: Rate,
-        /// The seconds left to purchase it.
+        /// The number of seconds left to purchase the reservation.
         purchase_within_s: u64,
     },
     /// A contract is signed.
@@ -44,9 +44,9 @@ pub enum Deal {
     },
     /// The node is being drained, or no longer.
     Draining {
-        /// Whether it is being drained.
+        /// Whether the node is being drained.
         draining: bool,
-        /// The number of allocations that still have capacity of this node.
+        /// The number of allocations that still hold capacity on this node.
         left: usize,
     },
     /// Capacity is released.
@@ -62,7 +62,8 @@ pub enum Deal {
 pub struct DrainBody {
     /// Whether to drain the node, or to offer its flavours again.
     pub on: bool,
-    /// Whether workloads may lose the data of their volumes, because `rear.keep-data` is 0s. For those of customers, this needs the scope `admin`.
+    /// Whether to drain even if the data in volumes would be deleted because `rear.keep-data` is 0s. Deleting
+    /// customers' data requires the `admin` scope.
     #[serde(default)]
     pub delete_data: bool,
 }
@@ -81,8 +82,8 @@ pub struct ArchiveBody {
 pub struct ReleaseBody {
     /// The id of a reservation, a contract or an allocation.
     pub id: String,
-    /// Whether to remove the data that this node keeps there. Unless the data belongs to the node's own intents, this
-    /// needs the scope `admin`.
+    /// Whether to remove the data that this node retains for the contract or allocation. Unless the data belongs to the
+    /// node's own intents, this needs the scope `admin`.
     #[serde(default)]
     pub delete_data: bool,
 }

@@ -13,7 +13,7 @@ pub struct ReportedOffer {
     /// The offer.
     #[serde(flatten)]
     pub flavour: Flavour,
-    /// The node that has reported it.
+    /// The node that has reported the offer.
     pub seen_via: NodeId,
     /// Seconds since the offer was last reported.
     #[schemars(transform = crate::volatile::mark)]
@@ -30,9 +30,9 @@ pub struct Candidate {
     /// The offer.
     #[serde(flatten)]
     pub seen: ReportedOffer,
-    /// Its rank among the usable candidates, from 1; `null` for the others.
+    /// The offer's rank among the usable candidates, from 1; `null` for the others.
     pub rank: Option<usize>,
-    /// The reason for its rank.
+    /// The reason for the offer's rank.
     pub why: String,
 }
 
@@ -65,7 +65,7 @@ pub struct Discovered {
     pub silent: u32,
     /// Number of queried nodes.
     pub asked: u32,
-    /// Partners that have reported to have no match, one sentence each; only if an explanation was requested.
+    /// One sentence for each partner that reported having no matching offer; only if an explanation was requested.
     #[serde(default)]
     pub remarks: Vec<String>,
 }
@@ -75,13 +75,13 @@ pub struct Discovered {
 pub struct ExcludedOffer {
     /// The offer.
     pub candidate: ReportedOffer,
-    /// The filter that it doesn't match; left out if it is not trusted.
+    /// The filter that the offer doesn't match; left out if the offer is not trusted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub filter: Option<String>,
-    /// Its actual value; left out if it is not trusted.
+    /// The offer's value for the property that the filter tests; left out if the offer is not trusted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has: Option<String>,
-    /// Why it is not trusted; left out if a filter has excluded it.
+    /// Why the offer is not trusted; left out if a filter has excluded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejected: Option<String>,
     /// Former name of `rejected`.

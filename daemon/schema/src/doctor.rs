@@ -17,9 +17,9 @@ pub struct Checkup {
 /// One of the checks made by `tombolo doctor`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Check {
-    /// Its name, which stays the same in later versions.
+    /// The check's name, which stays the same in later versions.
     pub id: EnumValue,
-    /// Its result.
+    /// The check's result.
     pub result: Outcome,
     /// What the check found.
     pub found: String,

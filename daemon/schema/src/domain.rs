@@ -9,17 +9,18 @@ use super::{Capacity, EnumValue};
 /// The domain as a whole, with a page of its nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WholeDomain {
-    /// The name that its members use for it.
+    /// The name that the domain's members use for it.
     pub name: Option<String>,
-    /// Number of its nodes.
+    /// Number of the domain's nodes.
     pub members: usize,
-    /// Number of its nodes that are connected to this one, including itself.
+    /// Number of the domain's nodes that are connected to this one, including itself.
     pub connected: usize,
-    /// The sum of all its offers that this node knows.
+    /// The sum of all the domain's offers that this node knows.
     pub offered: Capacity,
     /// The offered capacity that is still free.
     pub free: Capacity,
-    /// A page of its nodes: this one, then those that are not connected, then the others, each by name.
+    /// One page of the domain's nodes. This node comes first, then disconnected nodes, then connected ones, with each
+    /// group sorted by name.
     pub nodes: Vec<DomainNode>,
 }
 
@@ -27,20 +28,20 @@ pub struct WholeDomain {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DomainNode {
-    /// Its id.
+    /// The node's id.
     pub node: NodeId,
-    /// Its name, if it has announced one.
+    /// The node's name, if it has announced one.
     pub name: Option<String>,
     /// `node`, `supernode` or `catalogue`.
     pub role: EnumValue,
-    /// Whether it is this node.
+    /// Whether this entry describes the node that answered the request.
     #[serde(rename = "self")]
     pub is_self: bool,
-    /// Whether it is connected to this node.
+    /// Whether the node is connected to this node.
     pub connected: bool,
-    /// The time of its last message, in milliseconds since 1970.
+    /// The time of the node's last message, in milliseconds since 1970.
     pub last_heard_at: Option<Time>,
-    /// The sum of its offers; `null` if this node knows none.
+    /// The sum of the node's offers; `null` if this node knows none.
     pub offered: Option<Capacity>,
     /// The offered capacity that is still free.
     pub free: Option<Capacity>,

@@ -12,26 +12,26 @@ use super::{EnumValue, Rate};
 pub struct Explanation {
     /// The intent.
     pub id: IntentId,
-    /// Its name.
+    /// The intent's name.
     pub name: String,
-    /// Its phase.
+    /// The intent's phase.
     pub phase: EnumValue,
-    /// The reason for its phase, if there is one.
+    /// The reason for the intent's phase, if there is one.
     pub reason: Option<String>,
-    /// The code of the refusal in that reason, such as `QuotaExceeded`; `null` for other reasons.
+    /// The error code if `reason` describes a refused request, such as `QuotaExceeded`; `null` otherwise.
     #[serde(default)]
     pub refusal: Option<EnumValue>,
-    /// Seconds for which it has waited to run; `null` if it has run.
+    /// Seconds for which the intent has waited to run; `null` once it has started running.
     pub waited_s: Option<u64>,
-    /// Seconds until it stops waiting; `null` if it has run.
+    /// Seconds until the intent stops waiting; `null` once it has started running.
     pub remaining_s: Option<u64>,
-    /// Its position while it waits for capacity, and left out otherwise.
+    /// The intent's position in the queue; left out unless it is waiting for capacity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<super::Position>,
-    /// Its schedules; left out if it has none.
+    /// The intent's schedules; left out if it has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub schedules: Vec<super::Schedule>,
-    /// Its workloads. Replicas with the same requirements are grouped.
+    /// The intent's workloads. Replicas with the same requirements are grouped.
     pub workloads: Vec<ExplainedWorkload>,
 }
 
@@ -39,14 +39,14 @@ pub struct Explanation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExplainedWorkload {
-    /// The names of its replicas.
+    /// The names of the workload's replicas.
     pub replicas: Vec<String>,
-    /// The nodes that run its replicas.
+    /// The nodes that run the workload's replicas.
     pub nodes: Vec<NodeId>,
     /// The nodes in `nodes` that are currently disconnected.
     #[serde(default)]
     pub disconnected: Vec<NodeId>,
-    /// The paths from this node to the other nodes that run its replicas.
+    /// The paths from this node to the other nodes that run the workload's replicas.
     #[serde(default)]
     pub paths: Vec<TrafficPath>,
     /// The conditions on an offer, as for `tombolo discover`.
@@ -55,16 +55,16 @@ pub struct ExplainedWorkload {
     pub offers: usize,
     /// The offers that meet all conditions, best first.
     pub matching: Vec<MatchingOffer>,
-    /// The conditions that offers fail.
+    /// The conditions that some offers don't meet.
     pub failed: Vec<FailedCondition>,
-    /// Changes that would let it run, a sentence each.
+    /// Changes that would let the workload run, with one sentence per entry.
     pub remedies: Vec<String>,
 }
 
 /// The path of the traffic between this node and a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TrafficPath {
-    /// The next node on it.
+    /// The next node on the path.
     pub via: NodeId,
     /// `direct`; `punched`, for a direct connection made by hole punching; or `supernode`, if a supernode relays the
     /// traffic.
@@ -74,19 +74,19 @@ pub struct TrafficPath {
 /// An offer that meets all conditions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MatchingOffer {
-    /// Its provider.
+    /// The offer's provider.
     pub node: NodeId,
-    /// The price of the smallest part that suffices.
+    /// The price of the smallest part of the offer that fits the workload.
     pub price: Rate,
-    /// The reason for its rank.
+    /// The reason for the offer's rank.
     pub why: String,
 }
 
-/// A condition that offers fail.
+/// A condition that some offers don't meet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailedCondition {
     /// The condition.
     pub condition: String,
-    /// Number of offers that fail it.
+    /// Number of offers that fail the condition.
     pub offers: usize,
 }

@@ -10,36 +10,36 @@ use super::EnumValue;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Federation {
-    /// Its id.
+    /// The federation's id.
     pub id: FederationId,
-    /// Its name.
+    /// The federation's name.
     pub name: Option<String>,
-    /// Its purpose.
+    /// The federation's purpose.
     pub description: Option<String>,
     /// `Pending`, `Activated`, `Failed` or `Dissolved`.
     pub state: EnumValue,
     /// How votes are counted: `OneVoteVeto`, `Majority` or `All`.
     pub policy: Option<EnumValue>,
-    /// Whether members may trade only with members.
+    /// Whether members are forbidden to trade with domains outside the federation.
     pub closed: Option<bool>,
     /// The minimum term of a contract between members.
     pub least_term: Option<Span>,
-    /// Its members.
+    /// The federation's members.
     pub members: Vec<FederationMember>,
-    /// Its former members.
+    /// The federation's former members.
     #[serde(default)]
     pub former_members: Vec<FormerMember>,
     /// Former name of `formerMembers`.
     #[schemars(extend("deprecated" = true))]
     pub parted: Vec<FormerMember>,
-    /// Its networks.
+    /// The federation's networks.
     #[serde(default)]
     pub networks: Vec<FederationNetwork>,
     /// The open proposals.
     pub proposals: Vec<Proposal>,
-    /// Identifies the membership that results from its decisions.
+    /// Identifies the current version of the federation's membership, which results from its decisions.
     pub epoch: Option<Digest>,
-    /// Number of decisions, without those on networks.
+    /// Number of decisions, excluding decisions about networks.
     pub decisions: u64,
     /// Number of proven contradictions, such as two different votes of one member on the same proposal.
     pub contradictions: usize,
@@ -52,32 +52,32 @@ pub struct Federation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FederationMember {
-    /// The domain's own name.
+    /// The name that the domain uses for itself.
     pub domain: String,
-    /// Its key.
+    /// The member's key.
     pub key: DomainKey,
-    /// Whether it has proposed the federation.
+    /// Whether the member has proposed the federation.
     pub initiator: bool,
-    /// The proposal that made it a member.
+    /// The proposal that admitted the member.
     pub joined_by: Digest,
-    /// When it became a member, in milliseconds since 1970.
+    /// When the member joined, in milliseconds since 1970.
     pub joined_at: Time,
 }
 
-/// A private set of names that some members of a federation share.
+/// A private network in which the workloads of some federation members reach each other by name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FederationNetwork {
-    /// The proposal that created it.
+    /// The proposal that created the network.
     pub id: Digest,
-    /// Its name.
+    /// The network's name.
     pub name: String,
-    /// The names that its member domains use for themselves.
+    /// The names that the network's member domains use for themselves.
     pub members: Vec<String>,
-    /// When it was created, in milliseconds since 1970.
+    /// When the network was created, in milliseconds since 1970.
     pub created_at: Time,
-    /// The names that this node finds in it now, such as `trainer.alpha:8080`; left out in the list of federations, and
-    /// at domains that are not its members.
+    /// The names that this node finds in the network now, such as `trainer.alpha:8080`; left out in the list of
+    /// federations, and at domains that are not its members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<Vec<String>>,
 }
@@ -85,13 +85,13 @@ pub struct FederationNetwork {
 /// A former member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FormerMember {
-    /// The domain's own name, or its key.
+    /// The name that the domain uses for itself, or its key.
     pub domain: String,
-    /// Its key.
+    /// The former member's key.
     pub key: DomainKey,
-    /// The proposal that ended its membership.
+    /// The proposal that ended the domain's membership.
     pub by: Digest,
-    /// When its membership ended, in milliseconds since 1970.
+    /// When the domain's membership ended, in milliseconds since 1970.
     pub at: Time,
 }
 
@@ -99,20 +99,20 @@ pub struct FormerMember {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Proposal {
-    /// Its id.
+    /// The proposal's id.
     pub id: Digest,
-    /// Its type, such as `AddMember`.
+    /// The proposal's type, such as `AddMember`.
     pub purpose: EnumValue,
-    /// A human-readable description of its subject.
+    /// A human-readable description of the proposal's subject.
     pub about: String,
-    /// The key of the domain that has proposed it.
+    /// The key of the domain that made the proposal.
     pub initiator: DomainKey,
-    /// The name or key of the domain that proposed it.
+    /// The name or key of the domain that made the proposal.
     pub by: String,
     /// Seconds until voting ends.
     #[schemars(transform = crate::volatile::mark)]
     pub ends_in_s: u64,
-    /// When it ends, in milliseconds since 1970.
+    /// When voting ends, in milliseconds since 1970.
     #[serde(default)]
     pub ends_at: Option<Time>,
     /// Number of votes in favour.
@@ -125,18 +125,18 @@ pub struct Proposal {
     pub waits_for: Vec<String>,
 }
 
-/// A decision. Unreadable parts are `null`.
+/// A signed decision of a federation. Fields that can't be decoded are `null`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SignedDecision {
-    /// The id of its proposal.
+    /// The id of the decision's proposal.
     pub proposal: Option<Digest>,
     /// The type of the proposal, such as `AddMember`.
     pub purpose: Option<EnumValue>,
-    /// A human-readable description of its subject.
+    /// A human-readable description of the decision's subject.
     pub about: Option<String>,
     /// The result of the vote.
     pub outcome: Option<EnumValue>,
-    /// When it was decided, in milliseconds since 1970.
+    /// When the decision was made, in milliseconds since 1970.
     pub at: Option<Time>,
     /// The signed decision, in Base64.
     pub signed: String,
@@ -148,7 +148,7 @@ pub struct SignedDecision {
 pub struct StatuteBody {
     /// How votes are counted: `OneVoteVeto`, `Majority` or `All`.
     pub policy: Option<String>,
-    /// Whether members may trade only with members.
+    /// Whether members are forbidden to trade with domains outside the federation.
     pub closed: Option<bool>,
     /// The minimum term of a contract between members.
     pub least_term: Option<Span>,
@@ -158,16 +158,16 @@ pub struct StatuteBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CreateFederationBody {
-    /// Its name.
+    /// The federation's name.
     pub name: String,
-    /// Its purpose.
+    /// The federation's purpose.
     #[serde(default)]
     pub description: String,
-    /// The other members, by their local names.
+    /// The other members, using your names for these partners.
     pub members: Vec<String>,
     /// How votes are counted: `OneVoteVeto`, `Majority` or `All`.
     pub policy: Option<String>,
-    /// Whether members may trade only with members.
+    /// Whether members are forbidden to trade with domains outside the federation.
     pub closed: Option<bool>,
     /// The minimum term of a contract between members.
     pub least_term: Option<Span>,
@@ -181,7 +181,7 @@ pub struct CreateFederationBody {
 pub enum ProposeBody {
     /// Adds a member.
     AddMember {
-        /// The partner, by its local name.
+        /// Your name for the partner.
         member: String,
         /// How long voting lasts.
         lasts: Option<Span>,
@@ -190,7 +190,7 @@ pub enum ProposeBody {
     RemoveMember {
         /// The member's name or key.
         member: String,
-        /// Whether existing contracts with it end at once instead of running out.
+        /// Whether existing contracts with the removed member end immediately instead of expiring.
         #[serde(default)]
         at_once: bool,
         /// How long voting lasts.
@@ -210,23 +210,23 @@ pub enum ProposeBody {
     },
     /// Creates a network of this domain and other members.
     CreateNetwork {
-        /// Its name.
+        /// The network's name.
         name: String,
-        /// The names or keys of its members; this domain is always one.
+        /// The names or keys of the network's members; this domain is always included.
         members: Vec<String>,
         /// How long voting lasts.
         lasts: Option<Span>,
     },
     /// Dissolves a network.
     DissolveNetwork {
-        /// Its name.
+        /// The network's name.
         name: String,
         /// How long voting lasts.
         lasts: Option<Span>,
     },
     /// Takes this domain out of a network, at once.
     LeaveNetwork {
-        /// Its name.
+        /// The network's name.
         name: String,
     },
 }

@@ -4,21 +4,21 @@ use rear_proto::operator::Description;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// An operator's description; a partner may omit any part of it.
+/// The details that a domain publishes about its operator. A partner may omit any of them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Federator {
-    /// Its federation id: the domain's key, or the id chosen by a partner that uses HTTP.
+    /// The federation id, which is the domain's key, or the id chosen by a partner that uses HTTP.
     pub federation_id: Option<String>,
     /// The operator's name.
     pub operator: Option<String>,
-    /// Its country's two-letter code.
+    /// The operator's country, as a two-letter code.
     pub country: Option<String>,
-    /// Its mobile country code.
+    /// The operator's mobile country code.
     pub mcc: Option<String>,
-    /// Its mobile network codes.
+    /// The operator's mobile network codes.
     pub mnc: Vec<String>,
-    /// The address of its locator service.
+    /// The address of the operator's locator service.
     pub locator: Option<String>,
 }
 
@@ -36,7 +36,7 @@ impl From<&Description> for Federator {
     }
 }
 
-/// This domain's description.
+/// The details that partners see about this domain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct OwnFederator {
     /// The description that partners receive.
@@ -52,17 +52,17 @@ pub struct OwnFederator {
 pub struct FederatorBody {
     /// The operator's name.
     pub operator: Option<String>,
-    /// Its country's two-letter code.
+    /// The operator's country, as a two-letter code.
     pub country: Option<String>,
-    /// Its mobile country code.
+    /// The operator's mobile country code.
     pub mcc: Option<String>,
-    /// Its mobile network codes.
+    /// The operator's mobile network codes.
     pub mnc: Option<Vec<String>>,
-    /// The address of its locator service.
+    /// The address of the operator's locator service.
     pub locator: Option<String>,
 }
 
-/// The secret with which planned partners may connect to this domain.
+/// The secret that other operators need to add this domain as a partner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Secret {
     /// 32 hexadecimal digits.

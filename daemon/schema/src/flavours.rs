@@ -17,29 +17,29 @@ use super::{Amounts, EnumValue, Price};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Flavour {
-    /// Stays the same as long as the flavour is offered.
+    /// The offer's id, which stays the same for as long as the offer exists.
     pub id: FlavourId,
-    /// Changes with every update of the flavour.
+    /// The offer's version, which changes with every update.
     pub epoch: String,
     /// `K8Slice`, `VM`, `Service` or `Sensor`.
     pub kind: EnumValue,
-    /// The node with the capacity; for a flavour of another domain, the supernode that represents it.
+    /// The node with the capacity; for a flavour of another domain, the supernode that represents that domain.
     pub owner: NodeId,
-    /// The owner domain's own name.
+    /// The name that the owner's domain uses for itself.
     pub domain: String,
-    /// The node at which to reserve it.
+    /// The node at which to reserve the offer.
     pub provider: NodeId,
-    /// Its kind-specific data, and its total capacity.
+    /// The offer's total capacity, and the details specific to its kind.
     pub characteristics: Characteristics,
-    /// Its remaining capacity.
+    /// The offer's remaining capacity.
     pub available: Amounts,
-    /// How it may be divided or combined.
+    /// How the offer may be divided or combined.
     pub policies: Policies,
     /// Further properties.
     pub properties: Properties,
     /// The price of the whole flavour.
     pub price: Price,
-    /// Its location.
+    /// The offer's location.
     pub location: Option<Location>,
     /// Seconds for which this information is valid without an update.
     #[schemars(transform = crate::volatile::mark)]
@@ -61,13 +61,13 @@ impl JsonSchema for OfferBody {
             "description": "The body of `POST /v1/flavours`: an offer as in the configuration.",
             "type": "object",
             "properties": {
-                "name": { "type": "string", "description": "Its name, unique among this node's offers." },
+                "name": { "type": "string", "description": "The offer's name, unique among this node's offers." },
                 "kind": { "enum": ["K8Slice", "VM", "Service", "Sensor"], "description": "`K8Slice` by default." },
-                "characteristics": { "type": "object", "description": "Its capacity, and the data of its kind." },
+                "characteristics": { "type": "object", "description": "The offer's capacity, and the details specific to its kind." },
                 "price": { "type": "object", "description": "The price of the whole offer." },
-                "policies": { "type": "object", "description": "How it may be divided or combined." },
+                "policies": { "type": "object", "description": "How the offer may be divided or combined." },
                 "properties": { "type": "object", "description": "Further properties." },
-                "location": { "type": "object", "description": "Its location." },
+                "location": { "type": "object", "description": "The offer's location." },
             },
             "required": ["name", "characteristics", "price"],
         })
@@ -81,13 +81,13 @@ pub struct Characteristics {
     /// Its total capacity.
     #[serde(flatten)]
     pub base: Amounts,
-    /// For a slice or a virtual machine: the processor architecture, in Kubernetes' naming.
+    /// For a `K8Slice` or `VM` offer: the processor architecture, in Kubernetes' naming.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub architecture: Option<String>,
-    /// For a slice: the drivers that can run workloads.
+    /// For a `K8Slice` offer: the runtimes that can run workloads.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub runtimes: Option<Vec<String>>,
-    /// For a slice or a virtual machine with GPUs: their model. `properties.additional` has the other facts about them.
+    /// For a `K8Slice` or `VM` offer with GPUs: their model. `properties.additional` has the other facts about them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gpu_model: Option<String>,
     /// For a virtual machine: its operating system.
@@ -122,13 +122,13 @@ pub struct Characteristics {
 /// How a flavour may be divided or combined.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Policies {
-    /// The permitted partitions; without them, it is only available as a whole.
+    /// The sizes in which part of the offer can be bought. If this is absent, the offer is only sold whole.
     pub partitionable: Option<Partitionable>,
-    /// How many of it may be combined.
+    /// How many instances of an offer (a flavour) may be combined.
     pub aggregatable: Option<Aggregatable>,
 }
 
-/// The permitted partitions of a flavour: a minimum, and steps above it.
+/// The sizes in which part of an offer (a partition) can be bought, given as a minimum and a step size.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Partitionable {
     /// The smallest partition.
@@ -137,7 +137,7 @@ pub struct Partitionable {
     pub step: Amounts,
 }
 
-/// How many of a flavour may be combined.
+/// How many instances of an offer (a flavour) may be combined.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Aggregatable {
@@ -151,13 +151,13 @@ pub struct Aggregatable {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Properties {
-    /// The latency stated by its owner, in milliseconds.
+    /// The latency stated by the offer's owner, in milliseconds.
     pub latency_ms: Option<u32>,
-    /// The security standards with which it complies.
+    /// The security standards with which the offer complies.
     pub security_standards: Vec<String>,
     /// Search tags.
     pub tags: Vec<String>,
-    /// Other properties by name; `zone` is the partner's zone to which it belongs.
+    /// Other properties by name; `zone` is the partner's zone to which the offer belongs.
     pub additional: BTreeMap<String, String>,
 }
 

@@ -11,15 +11,15 @@ use super::EnumValue;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GpuReadings {
-    /// Its model, or else its vendor.
+    /// The GPU's model, or its vendor if the model is unknown.
     pub model: String,
-    /// Its total memory.
+    /// The GPU's total memory.
     pub memory_bytes: Option<u64>,
-    /// Its used memory.
+    /// The GPU's used memory.
     pub memory_used_bytes: Option<u64>,
-    /// Its recent utilisation, as a percentage.
+    /// The GPU's recent utilisation, as a percentage.
     pub busy_percent: Option<u8>,
-    /// Its temperature.
+    /// The GPU's temperature.
     pub celsius: Option<u16>,
 }
 
@@ -27,18 +27,18 @@ pub struct GpuReadings {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Gpu {
-    /// Its name for the container engine.
+    /// The name that the container engine uses for the GPU.
     pub device: String,
     /// `nvidia`, `amd` or `intel`.
     pub vendor: Option<EnumValue>,
-    /// Its model and readings.
+    /// The GPU's model and readings.
     #[serde(flatten)]
     pub readings: GpuReadings,
     /// `free`, `allocated`, `faulty` or `not-offered`.
     pub state: EnumValue,
-    /// `gone`, `memory-errors`, `overheated` or `unchecked`, if it is faulty.
+    /// `gone`, `memory-errors`, `overheated` or `unchecked`, if the GPU is faulty.
     pub fault: Option<EnumValue>,
-    /// The allocation that has it.
+    /// The allocation that has the GPU.
     pub allocation: Option<AllocationId>,
 }
 
@@ -48,11 +48,11 @@ pub struct Gpu {
 pub struct ReplicaGpu {
     /// The replica.
     pub workload: String,
-    /// Its number among those of the replica, from 0.
+    /// The index of the GPU within the replica, starting at 0.
     pub number: usize,
-    /// The container that has it.
+    /// The container that has the GPU.
     pub container: String,
-    /// Its model and readings.
+    /// The GPU's model and readings.
     #[serde(flatten)]
     pub readings: GpuReadings,
 }

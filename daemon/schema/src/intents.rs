@@ -13,58 +13,62 @@ use super::{Amounts, EnumValue, Position, Rate, Tasks};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Intent {
-    /// Its id.
+    /// The intent's id.
     pub id: IntentId,
-    /// The name given by its user.
+    /// The name that the user gave the intent.
     pub name: String,
     /// `Pending`, `Discovering`, `Reserving`, `Peering`, `Deploying`, `Running`, `Succeeded`, `Failed` or `Deleted`.
     pub phase: EnumValue,
-    /// The reason for its phase, if there is one.
+    /// The reason for the intent's phase, if there is one.
     pub reason: Option<String>,
-    /// A summary of its state. This is the first of these values that applies to any replica: `failed`, `silent`,
-    /// `restarting`, `waiting`, `starting`, `running`, `done`, `stopped` or `deleted`.
+    /// A summary of the intent's state. This is the first of these values that applies to any replica: `failed`,
+    /// `silent`, `restarting`, `waiting`, `starting`, `running`, `done`, `stopped` or `deleted`.
     #[serde(default)]
     pub state: EnumValue,
-    /// The sum of its replicas' restarts.
+    /// The total number of restarts across the intent's replicas.
     #[serde(default)]
     pub restarts: u32,
-    /// The most urgent problem of its replicas, as a human-readable sentence.
+    /// The most urgent problem of the intent's replicas, as a human-readable sentence.
     #[serde(default)]
     pub problem: Option<String>,
-    /// Number of suitable offers that its search has found at other nodes; left out if there was no such search.
+    /// Number of suitable offers that the intent's search has found at other nodes; left out if there was no such
+    /// search.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offers: Option<u32>,
-    /// The number of its story, as in `tombolo demo`; 0 if everything runs on this node.
+    /// The number of the workflow (story) that placed the intent, as in `tombolo demo`; 0 if everything runs on this
+    /// node.
     pub story: u8,
-    /// When it was submitted, in milliseconds since 1970.
+    /// When the intent was submitted, in milliseconds since 1970.
     #[serde(default)]
     pub created_at: Option<Time>,
-    /// Its replicas.
+    /// The intent's replicas.
     pub workloads: Vec<Workload>,
     /// One address for each port of each workload, which spreads connections over the ready replicas.
     #[serde(default)]
     pub addresses: Vec<Address>,
-    /// The data of its replicas that providers keep after their end or removal; left out if there is none.
+    /// The data that providers retain from replicas that have ended or been removed; left out if there is none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<KeptData>,
-    /// Its schedules; left out if it has none, and in the list of intents.
+    /// The intent's schedules; left out if it has none, and in the list of intents.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub schedules: Vec<Schedule>,
-    /// Its tasks; left out if it has none.
+    /// The intent's tasks; left out if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tasks: Option<Tasks>,
-    /// Its position while it waits for capacity, and left out otherwise.
+    /// The intent's position in the queue; left out unless it is waiting for capacity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<Position>,
-    /// When it gives up waiting for capacity, in milliseconds since 1970; left out if it isn't waiting, or never gives up.
+    /// When the intent gives up waiting for capacity, in milliseconds since 1970; left out if it isn't waiting, or
+    /// never gives up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue_deadline: Option<Time>,
     /// The duration of each phase.
     pub phases_ms: Phases,
-    /// The steps taken for it, in order of time; left out in the list of intents.
+    /// The steps taken for the intent, in order of time; left out in the list of intents.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub steps: Option<Vec<Step>>,
-    /// Grows with every change; clients pass it as `after` to wait for the next one. Left out in the list of intents.
+    /// A number that increases with every change. Pass it as `after` to wait for the next change. Left out in the list
+    /// of intents.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
 }
@@ -73,60 +77,60 @@ pub struct Intent {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Schedule {
-    /// Its name.
+    /// The schedule's name.
     pub name: String,
-    /// Its cron expression.
+    /// When runs start, as a cron expression.
     pub times: String,
-    /// The time zone of that expression.
+    /// The time zone of the cron expression.
     pub time_zone: String,
-    /// Whether it is suspended.
+    /// Whether the schedule is suspended.
     pub suspended: bool,
-    /// When its next run is due, in milliseconds since 1970; `null` if there is none.
+    /// When the next run is due, in milliseconds since 1970; `null` if there is none.
     pub next_run: Option<Time>,
 }
 
 /// A replica of a workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Workload {
-    /// Its name.
+    /// The replica's name.
     pub name: String,
-    /// The name of its workload in the intent.
+    /// The name of the replica's workload in the intent.
     #[serde(default)]
     pub workload: String,
-    /// A summary of its state, with the same values as an intent's `state`.
+    /// A summary of the replica's state, with the same values as an intent's `state`.
     #[serde(default)]
     pub state: EnumValue,
-    /// Number of times that its program has restarted since this node started.
+    /// Number of times that the replica's program has restarted since this node started.
     #[serde(default)]
     pub restarts: u32,
-    /// The cause that keeps it from running, as a human-readable sentence.
+    /// The cause that keeps the replica from running, as a human-readable sentence.
     #[serde(default)]
     pub problem: Option<String>,
-    /// The node that runs it, once chosen.
+    /// The node that runs the replica, once chosen.
     pub node: Option<NodeId>,
-    /// The name of the partner that runs it, or else of its node; left out if it is unknown.
+    /// The name of the partner that runs the replica, or else the name of the node that does; left out if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<String>,
-    /// Its state, as one word.
+    /// The replica's state, as one word.
     pub status: String,
-    /// The provider's reason for its `status`, if any.
+    /// The provider's reason for the replica's `status`, if any.
     pub reason: Option<String>,
     /// The cause of a failure or a restart: `NotStarted`, `TooLarge`, `Exited`, `Crashed`, `OutOfMemory`, `TimeLimit`,
-    /// `DiskLimit`, `Unhealthy` or `Lost`; `null` if it is unknown.
+    /// `DiskLimit`, `Unhealthy` or `Lost`; `null` if the cause is unknown.
     pub cause: Option<EnumValue>,
     /// The program's exit code, if `cause` is `Exited`.
     #[serde(rename = "exitCode")]
     pub exit_code: Option<i32>,
-    /// Its contract, if it runs on another node.
+    /// The replica's contract, if it runs on another node.
     pub contract: Option<ContractId>,
-    /// The price of its contract.
+    /// The price of the replica's contract.
     pub price: Option<Rate>,
-    /// The local addresses of its ports.
+    /// The local addresses of the replica's ports.
     pub endpoints: Vec<Endpoint>,
-    /// Set while its provider does not respond, and left out otherwise.
+    /// Set while the replica's provider does not respond, and left out otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent: Option<Silent>,
-    /// Sentences about its data and its grace period; left out if there are none.
+    /// Notes about the replica's data and its grace period; left out if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
 }
@@ -134,7 +138,7 @@ pub struct Workload {
 /// An event in the life of an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct IntentEvent {
-    /// When it last occurred, in milliseconds since 1970.
+    /// When the event last occurred, in milliseconds since 1970.
     pub at: Time,
     /// `submitted`, `resumed`, `changed`, `waiting`, `placed`, `moved`, `started`, `ended`, `done`, `lost`, `silent`, `heard`,
     /// `failed` or `deleted`.
@@ -143,9 +147,9 @@ pub struct IntentEvent {
     pub workload: Option<String>,
     /// The event as a human-readable sentence.
     pub text: String,
-    /// Whether it is a problem.
+    /// Whether the event is a problem.
     pub warning: bool,
-    /// Number of consecutive times that it occurred.
+    /// Number of consecutive times that the event occurred.
     pub count: u32,
 }
 
@@ -154,7 +158,7 @@ pub struct IntentEvent {
 pub struct Silent {
     /// The provider.
     pub node: NodeId,
-    /// When it stopped responding, in milliseconds since 1970.
+    /// When the provider stopped responding, in milliseconds since 1970.
     pub since: Time,
     /// When the replica will move to another provider; `null` if it won't move.
     pub until: Option<Time>,
@@ -163,14 +167,14 @@ pub struct Silent {
 /// Data that a provider keeps after the end of an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KeptData {
-    /// The replica that has written it.
+    /// The replica that has written the data.
     pub workload: String,
     /// The provider.
     pub node: NodeId,
-    /// When the provider removes it, in milliseconds since 1970.
+    /// When the provider removes the data, in milliseconds since 1970.
     pub until: Time,
-    /// Whether it becomes overdue at `until` instead of being removed, and stays until the provider's administrator
-    /// deletes it; left out if not.
+    /// Whether the data is kept past `until`, marked as overdue, until the provider's administrator deletes it; left
+    /// out if false.
     #[serde(default, rename = "becomesOverdue", skip_serializing_if = "std::ops::Not::not")]
     pub becomes_overdue: bool,
 }
@@ -210,9 +214,9 @@ pub struct DeleteQuery {
 pub struct Endpoint {
     /// The port's name.
     pub name: String,
-    /// Its address.
+    /// The port's address.
     pub url: String,
-    /// Its address for browsers. It has its own host name, so it doesn't receive other local programs' cookies.
+    /// The address for browsers. It has its own host name, so it doesn't receive other local programs' cookies.
     #[serde(default)]
     pub page: Option<String>,
 }
@@ -242,31 +246,31 @@ pub struct ScaleBody {
 /// The duration of each phase in milliseconds; `null` until it is complete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Phases {
-    /// Finding a suitable offer for every replica.
+    /// Time spent finding a suitable offer for every replica.
     pub discover: Option<u64>,
-    /// Signing every contract.
+    /// Time spent signing the contracts.
     pub reserve: Option<u64>,
-    /// Setting up every peering.
+    /// Time spent connecting to the providers (peering).
     pub peer: Option<u64>,
-    /// Starting all replicas.
+    /// Time spent starting all replicas.
     pub deploy: Option<u64>,
     /// All phases together.
     pub total: Option<u64>,
 }
 
-/// A step of a story.
+/// One step in the workflow (story) that places a replica on a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Step {
-    /// Its number in the table of its story; 0 if it is not listed there.
+    /// The step's number in its story's table of steps; 0 if it is not listed there.
     pub step: u8,
-    /// The number of its story.
+    /// The number of the step's story.
     pub story: u8,
     /// The node that took the step; for nodes of other domains, only the letter of their role.
     pub node: String,
-    /// The manager that took the step.
+    /// The manager (part of the daemon) that took the step.
     pub manager: EnumValue,
-    /// Its time, in milliseconds since the intent arrived.
+    /// The step's time, in milliseconds since the intent arrived.
     pub at_ms: u64,
     /// The replica concerned; `null` for all of them.
     pub workload: Option<String>,
@@ -278,9 +282,9 @@ pub struct Step {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SubmitBody {
-    /// The intent: resolved, or a document as users write it.
+    /// The intent, either as users write it or in the resolved form that `tombolo submit` sends.
     pub intent: Value,
-    /// An existing contract on which to run it.
+    /// An existing contract on which to run the intent.
     pub contract: Option<String>,
 }
 
@@ -289,9 +293,9 @@ pub struct SubmitBody {
 pub struct Created {
     /// The intent's id.
     pub id: IntentId,
-    /// Its name.
+    /// The intent's name.
     pub name: Option<String>,
-    /// Warnings about a job, a sentence each; left out if there are none.
+    /// Warnings about a job, with one sentence per entry; left out if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
 }
@@ -313,12 +317,12 @@ pub struct ApplicationBody {
     pub names: Option<Vec<String>>,
 }
 
-/// The response to an application.
+/// The response to submitting an application.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Applied {
-    /// The id of its intent.
+    /// The id of the application's intent.
     pub id: IntentId,
-    /// Its name.
+    /// The application's name.
     pub name: String,
     /// `created`, `changed` or `unchanged`.
     pub outcome: EnumValue,
@@ -327,26 +331,26 @@ pub struct Applied {
 /// An intent from `POST /v1/manifests`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SubmittedIntent {
-    /// Its id; `null` after a dry run.
+    /// The intent's id; `null` after a dry run.
     pub id: Option<IntentId>,
-    /// Its name.
+    /// The intent's name.
     pub name: String,
     /// `created`, `changed` or `unchanged`; `checked` after a dry run.
     pub outcome: EnumValue,
-    /// Its workloads.
+    /// The intent's workloads.
     pub workloads: Vec<PlannedWorkload>,
-    /// Objects and fields that are left out or changed, a sentence each.
+    /// Objects and fields that are left out or changed, with one sentence per entry.
     pub notes: Vec<String>,
 }
 
 /// A workload that is to run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PlannedWorkload {
-    /// Its name.
+    /// The workload's name.
     pub name: String,
     /// Number of replicas.
     pub replicas: u16,
-    /// Its images, or the digest of its component.
+    /// The workload's images, or the digest of its component.
     pub images: Vec<String>,
     /// The resources of each replica.
     pub resources: Amounts,
@@ -355,8 +359,8 @@ pub struct PlannedWorkload {
 /// The response to the upload of a component.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Uploaded {
-    /// Its digest, by which intents refer to it.
+    /// The digest that intents use to refer to the uploaded file.
     pub digest: Digest,
-    /// Its size in bytes.
+    /// The upload's size in bytes.
     pub size: usize,
 }

@@ -29,19 +29,19 @@ pub struct Tasks {
     /// The literal names of further files that are copied back.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub out_files: Vec<String>,
-    /// The reference of its input; left out if it has none.
+    /// The reference of the job's input; left out if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub input: Option<String>,
-    /// The original sources of its input, each as `SOURCE[:PATH]`; left out unless there are several.
+    /// The original sources of the job's input, each as `SOURCE[:PATH]`; left out unless there are several.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<String>,
-    /// Whether it runs an imported copy of a local image; left out if not.
+    /// Whether the job runs an imported copy of a local image; left out if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub imported: bool,
-    /// The references of its container images; left out if it has none.
+    /// The references of the job's container images; left out if it has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub images: Vec<String>,
-    /// Whether other nodes get its registry logins; left out if not.
+    /// Whether other nodes get the job's registry logins; left out if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shares_logins: bool,
 }
@@ -49,28 +49,28 @@ pub struct Tasks {
 /// A task that runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RunningTask {
-    /// Its number.
+    /// The task's number.
     pub task: u32,
-    /// The replica that runs it.
+    /// The replica that runs the task.
     pub workload: String,
-    /// Its provider.
+    /// The task's provider.
     pub node: NodeId,
 }
 
 /// A task that has failed and has no retries left.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailedTask {
-    /// Its number.
+    /// The task's number.
     pub task: u32,
-    /// Its last failure.
+    /// The task's last failure.
     pub failure: Failure,
 }
 
-/// The failure of an attempt.
+/// Why an attempt to run a task failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Failure {
-    /// Its cause, as for workloads.
+    /// The cause of the failure, with the same values as a workload's `cause`.
     pub cause: EnumValue,
     /// The program's exit code, if `cause` is `Exited`.
     pub exit_code: Option<i32>,
@@ -82,13 +82,15 @@ pub struct Failure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Position {
-    /// Its number, from 1.
+    /// The position in the queue, starting at 1.
     pub number: u32,
-    /// Its estimated start time, in milliseconds since 1970; `null` until two intents ahead of it have started.
+    /// The intent's estimated start time, in milliseconds since 1970; `null` until two intents ahead of it have
+    /// started.
     pub starts_at: Option<Time>,
 }
 
-/// Ended attempts of a job, in the order of their arrival. A task has at most one that has succeeded.
+/// The finished attempts to run a job's tasks, in the order in which their results arrived. Each task has at most one
+/// successful attempt.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Results {
     /// The attempts.
@@ -101,7 +103,7 @@ pub struct Results {
     pub ended: bool,
 }
 
-/// An ended attempt of a task.
+/// A finished attempt to run a task.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TaskResult {
@@ -109,26 +111,28 @@ pub struct TaskResult {
     pub task: u32,
     /// The number of the attempt, from 1.
     pub attempt: u32,
-    /// The id of its run.
+    /// The id of the attempt's run.
     pub run: u64,
-    /// The values of the task, with spaces between them.
+    /// The task's parameter values, separated by spaces.
     pub value: String,
-    /// `null` after a success.
+    /// Why the attempt failed; `null` if it succeeded.
     pub failure: Option<Failure>,
-    /// Its provider; `null` if that was lost.
+    /// The provider that ran the attempt; `null` if the provider was lost.
     pub node: Option<NodeId>,
-    /// When it started, in milliseconds since 1970.
+    /// When the attempt started, in milliseconds since 1970.
     pub started_at: Time,
-    /// Its duration in milliseconds.
+    /// The attempt's duration in milliseconds.
     pub duration_ms: u64,
-    /// Its output and its files; `null` if it has neither.
+    /// The attempt's output and its files; `null` if it has neither.
     pub archive: Option<ResultArchive>,
-    /// Whether the user or the provider stopped it. Its `failure` is then `Lost`, and the same attempt may run again.
+    /// Whether the user or the provider stopped the attempt. Its `failure` is then `Lost`, and the same attempt may run
+    /// again.
     #[serde(default)]
     pub interrupted: bool,
-    /// The peak memory use of its container in bytes; `null` if it wasn't measured.
+    /// The peak memory use of the attempt's container in bytes; `null` if it wasn't measured.
     pub peak_memory: Option<u64>,
-    /// Sentences on how it differed from a local run. They may come from the provider, so escape them.
+    /// Notes on how the attempt differed from running the command locally. They may come from the provider, so escape
+    /// them before displaying them.
     #[serde(default)]
     pub notes: Vec<String>,
 }
@@ -150,7 +154,7 @@ pub struct Checkpoint {
     pub task: u32,
     /// The size of the archive in bytes.
     pub size: u64,
-    /// When this node stored it, in milliseconds since 1970.
+    /// When this node stored the checkpoint, in milliseconds since 1970.
     pub saved_at: Time,
 }
 
@@ -158,13 +162,14 @@ pub struct Checkpoint {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RetryBody {
-    /// The reference of a new working folder, from `POST /v1/inputs`. The values and the standard input stay the same.
+    /// The reference of a new working folder, from `POST /v1/inputs`. The tasks keep their `--each` values and standard
+    /// input.
     pub input: Option<String>,
     /// The memory of each task.
     pub memory: Option<Quantity>,
     /// The time limit of each task.
     pub time: Option<Span>,
-    /// The disk space of each slot, including its input.
+    /// The disk space for each of the job's containers, including the input files.
     pub storage: Option<Quantity>,
     /// Whether to delete the checkpoints, so that the tasks start over. The job must have ended.
     #[serde(default, rename = "fromStart")]
@@ -181,9 +186,9 @@ pub struct RetryBody {
 /// extracting it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ResultArchive {
-    /// Its digest.
+    /// The archive's digest.
     pub digest: Digest,
-    /// Its size in bytes.
+    /// The archive's size in bytes.
     pub size: u64,
     /// The archive in Base64, if it is small. Larger archives must be requested separately.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -193,12 +198,12 @@ pub struct ResultArchive {
 /// New output of a running task.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct TaskOutput {
-    /// The id of its run; `null` if no worker runs the task now. If it differs from the requested run, the output
-    /// starts from the beginning.
+    /// The id of the task's run; `null` if no worker runs the task now. If it differs from the requested run, the
+    /// output starts from the beginning.
     pub run: Option<u64>,
-    /// Its standard output, in Base64.
+    /// The task's standard output, in Base64.
     pub stdout: String,
-    /// Its standard error, in Base64.
+    /// The task's standard error, in Base64.
     pub stderr: String,
 }
 
@@ -213,6 +218,6 @@ pub struct InputBody {
 /// The stored input of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JobInput {
-    /// Its reference, for `in`.
+    /// The reference to use in the job's `in` field.
     pub reference: String,
 }

@@ -126,9 +126,9 @@ pub type EnumValue = Cow<'static, str>;
 /// Whether a partner has confirmed a change that concerns it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Done {
-    /// Whether the partner has confirmed it; while `false`, the daemon keeps notifying the partner.
+    /// Whether the partner has confirmed the change; while `false`, the daemon keeps notifying the partner.
     pub done: bool,
-    /// Why the partner has not confirmed it yet; left out once it has.
+    /// Why the partner has not confirmed the change yet; left out once it has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// A limitation of the change; left out if there is none.

@@ -10,21 +10,21 @@ use super::EnumValue;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Revision {
-    /// The item's name. Copies begin with the partner's name.
+    /// The item's name. If the item was copied from a partner, its name begins with the partner's name.
     pub item: String,
     /// The revision's name.
     pub revision: String,
     /// `Draft`, `Released` or `Withdrawn`.
     pub state: EnumValue,
-    /// Why it is withdrawn.
+    /// Why the revision is withdrawn.
     pub reason: Option<String>,
     /// The number of bytes.
     pub bytes: u64,
     /// Number of the revision's bytes that are stored on this machine.
     pub present_bytes: u64,
-    /// The SHA-256 of its manifest.
+    /// The SHA-256 of the revision's manifest.
     pub digest: Option<Digest>,
-    /// The partner that it was copied from; `null` for this domain's own.
+    /// The partner that the revision was copied from; `null` if it was published in this domain.
     pub from: Option<String>,
     /// The licence, as an SPDX expression; `null` for a draft.
     pub licence: Option<String>,
@@ -38,9 +38,9 @@ pub struct Revision {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LibraryFile {
-    /// Its name, with `/` between folders.
+    /// The file's name, with `/` between folders.
     pub name: String,
-    /// The SHA-256 of its bytes.
+    /// The SHA-256 of the file's bytes.
     pub digest: Digest,
 }
 
@@ -52,7 +52,7 @@ pub struct PublishBody {
     pub item: String,
     /// The revision's name.
     pub revision: String,
-    /// Its files, whose bytes were uploaded before.
+    /// The revision's files, which must already have been uploaded.
     pub files: Vec<LibraryFile>,
 }
 
@@ -74,9 +74,9 @@ pub struct ImportBody {
 pub struct LocalImagesBody {
     /// The intent that the client is about to submit.
     pub intent: serde_json::Value,
-    /// Whether it replaces the live intent of the same name.
+    /// Whether the intent replaces the live intent of the same name.
     pub replace: bool,
-    /// The names that it may have, as in `POST /v1/applications`.
+    /// The names that the intent may have, as in `POST /v1/applications`.
     pub names: Option<Vec<String>>,
     /// The intent's images that the client's engine has built, with their ids.
     pub present: std::collections::BTreeMap<String, String>,
@@ -89,7 +89,8 @@ pub struct LocalImagesBody {
 /// The response to `POST /v1/local-images`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LocalImages {
-    /// The images to import into the library. A missing one is listed if the live intent runs a local image of that name.
+    /// The images to import into the library. An image that the client couldn't find is listed if the active intent
+    /// uses a local image of that name.
     pub import: Vec<String>,
     /// The images that only this node will run, each with the reference that pins its present build.
     #[serde(default)]
@@ -104,7 +105,7 @@ pub struct CheckRevisionBody {
     pub item: String,
     /// The revision's name.
     pub revision: String,
-    /// The names of its files.
+    /// The names of the revision's files.
     pub files: Vec<String>,
 }
 
@@ -141,7 +142,7 @@ pub struct RevisionBody {
 pub struct ShareItemBody {
     /// The item's name.
     pub item: String,
-    /// The partner's local name.
+    /// Your name for the partner.
     pub partner: String,
     /// Whether the partner may pass the item on.
     #[serde(default)]
@@ -152,9 +153,9 @@ pub struct ShareItemBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LibrarySubscription {
-    /// Its number.
+    /// The subscription's number.
     pub id: u64,
-    /// The partner's local name, or its key if it is no longer a partner.
+    /// Your name for the partner, or its key if it is no longer a partner.
     pub partner: String,
     /// Selects items by name; `*` matches any characters.
     pub pattern: String,
@@ -170,9 +171,9 @@ pub struct LibrarySubscription {
     /// Selects revisions of at most this size.
     #[serde(default)]
     pub max_bytes: Option<u64>,
-    /// The time between two requests.
+    /// How often to check for new revisions.
     pub interval: String,
-    /// Whether files are copied at once.
+    /// Whether the files of new revisions are copied as soon as they are found.
     pub files: bool,
     /// How many revisions of an item are kept.
     pub keep: u32,
@@ -182,7 +183,7 @@ pub struct LibrarySubscription {
     /// The time of the latest request, in milliseconds since 1970.
     #[serde(default)]
     pub asked_at: Option<Time>,
-    /// Why it has failed.
+    /// Why the last check for new revisions failed.
     pub failure: Option<String>,
 }
 
@@ -190,7 +191,7 @@ pub struct LibrarySubscription {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct FollowLibraryBody {
-    /// The partner's local name.
+    /// Your name for the partner.
     pub partner: String,
     /// Selects items by name; all by default.
     pub pattern: Option<String>,
@@ -206,9 +207,9 @@ pub struct FollowLibraryBody {
     /// Selects revisions of at most this size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_bytes: Option<u64>,
-    /// The time between two requests; an hour by default.
+    /// How often to check for new revisions; an hour by default.
     pub interval: Option<String>,
-    /// Whether to copy files at once.
+    /// Whether to copy the files of new revisions as soon as they are found.
     #[serde(default)]
     pub files: bool,
     /// How many revisions of an item to keep; 2 by default.

@@ -12,9 +12,11 @@ use super::{AmountsBody, Flavour, Limits};
 pub struct LoanBody {
     /// The member whose machine is lent; by default this node.
     pub node: Option<String>,
-    /// The borrower's local name; by default the machine's only borrower. The first borrower keeps its own name.
+    /// Your name for the borrower; by default the machine's only borrower. For a first loan, the default is the name
+    /// that the borrower uses for itself.
     pub to: Option<String>,
-    /// The maximum that it may use; by default the previous one, or else all offers of the machine.
+    /// The maximum resources that the borrower may use; defaults to the previous limit, or else to everything that the
+    /// machine offers.
     pub limit: Option<AmountsBody>,
     /// How long the invitation is valid; an hour by default.
     pub ttl: Option<Span>,
@@ -31,16 +33,16 @@ impl LoanBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Loan {
-    /// Its local name.
+    /// Your name for the borrower.
     pub to: String,
-    /// The maximum that it may use.
+    /// The maximum resources that the borrower may use.
     pub limit: Limits,
     /// Whether the borrower is already a partner with access to the machine. Otherwise, the first domain to use the
     /// invitation gets access.
     pub partner: bool,
     /// Whether the borrower has joined, and so needs no invitation.
     pub joined: bool,
-    /// When its unused invitation expires, in milliseconds since 1970.
+    /// When the borrower's unused invitation expires, in milliseconds since 1970.
     pub invited_until: Option<Time>,
 }
 
@@ -53,9 +55,9 @@ pub struct Lent {
     pub loan: Loan,
     /// The invitation, for `tombolo join`; `null` if the borrower has joined.
     pub token: Option<String>,
-    /// Why the borrower may not reach this node.
+    /// Why the borrower might be unable to reach this node.
     pub warning: Option<String>,
-    /// The zone with the machine.
+    /// The zone that contains the lent machine.
     pub zone: String,
     /// Other zones through which the borrower can use the machine, each with a limit of its own.
     pub other_zones: Vec<String>,
@@ -71,7 +73,7 @@ pub struct Lent {
 pub struct EndLoanBody {
     /// The member whose machine is lent; by default this node.
     pub node: Option<String>,
-    /// The borrower's local name; by default the machine's only borrower.
+    /// Your name for the borrower; by default the machine's only borrower.
     pub to: Option<String>,
 }
 
@@ -79,9 +81,9 @@ pub struct EndLoanBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LoanEnded {
-    /// The borrower's local name.
+    /// Your name for the borrower.
     pub to: String,
-    /// Number of its contracts that have ended with the loan.
+    /// Number of the borrower's contracts that have ended with the loan.
     pub contracts: usize,
     /// Number of allocations in which this node keeps the borrower's data; `null` if the machine is another node.
     #[serde(default)]
@@ -96,6 +98,7 @@ pub struct LoanEnded {
 pub struct BorrowBody {
     /// The lender's invitation.
     pub token: String,
-    /// The lender's local name; by default its name as a partner, or else the one in the invitation.
+    /// Your name for the lender. Defaults to its current name if it is already a partner, or else to the name in the
+    /// invitation.
     pub name: Option<String>,
 }

@@ -17,7 +17,8 @@ pub struct Logs {
     pub ended: bool,
     /// The replica that has printed the lines.
     pub workload: Option<String>,
-    /// Changes when the replica is placed again, which starts a new log; absent once it has ended.
+    /// An id that changes whenever the replica is placed again, which starts a new log; left out once the replica has
+    /// ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<String>,
 }
@@ -25,7 +26,7 @@ pub struct Logs {
 /// A line of a log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LogLine {
-    /// Its number, from 0.
+    /// The line's number, from 0.
     pub seq: u64,
     /// `stdout` or `stderr`.
     pub stream: EnumValue,

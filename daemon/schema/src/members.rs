@@ -13,31 +13,31 @@ use super::EnumValue;
 pub struct Member {
     /// The member's node id.
     pub node: NodeId,
-    /// Its name, if it has announced one.
+    /// The member's name, if it has announced one.
     #[serde(default)]
     pub name: Option<String>,
     /// `node`, `supernode` or `catalogue`.
     pub role: EnumValue,
-    /// Its addresses; none for a node that only connects to others.
+    /// The member's addresses; none for a node that only connects to others.
     pub addresses: Vec<String>,
-    /// Whether it is connected.
+    /// Whether the member is connected.
     pub connected: bool,
-    /// Seconds since its last message.
+    /// Seconds since the member's last message.
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_s: Option<u64>,
-    /// The time of its last message, in milliseconds since 1970.
+    /// The time of the member's last message, in milliseconds since 1970.
     #[serde(default)]
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
-    /// Seconds until its certificate expires.
+    /// Seconds until the member's certificate expires.
     #[schemars(transform = crate::volatile::mark)]
     pub expires_in_s: u64,
-    /// When its certificate expires, in milliseconds since 1970.
+    /// When the member's certificate expires, in milliseconds since 1970.
     #[serde(default)]
     pub expires_at: Option<Time>,
-    /// Whether it was removed from the domain.
+    /// Whether the member was removed from the domain.
     pub revoked: bool,
-    /// Whether it is this node, which is listed first.
+    /// Whether the member is this node, which is listed first.
     #[serde(rename = "self", default)]
     pub is_self: bool,
 }
@@ -68,12 +68,12 @@ pub struct Invited {
     pub domain: String,
     /// The role of the new member.
     pub role: EnumValue,
-    /// The node that will admit it.
+    /// The node that will admit the new member.
     pub issuer: NodeId,
     /// The command for the other machine.
     #[serde(default)]
     pub command: Option<String>,
-    /// Why the other machine may not reach this one.
+    /// Why the other machine might be unable to reach this one.
     #[serde(default)]
     pub warning: Option<String>,
 }

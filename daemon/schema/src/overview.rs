@@ -19,50 +19,50 @@ pub struct Map {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MapNode {
-    /// Its id.
+    /// The node's id.
     pub node: NodeId,
-    /// Its name, if it has announced one.
+    /// The node's name, if it has announced one.
     pub name: Option<String>,
     /// `node`, `supernode` or `catalogue`.
     pub role: EnumValue,
-    /// Whether it is connected.
+    /// Whether the node is connected.
     pub connected: bool,
-    /// The time of its last message, in milliseconds since 1970.
+    /// The time of the node's last message, in milliseconds since 1970.
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
-    /// The CPU that it offers, in thousandths of a core.
+    /// The CPU that the node offers, in thousandths of a core.
     pub offered_millicores: u64,
-    /// Its free CPU, in thousandths of a core.
+    /// The node's free CPU, in thousandths of a core.
     pub free_millicores: u64,
 }
 
 /// A partner on the map.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MapDomain {
-    /// Its local name.
+    /// Your name for the partner.
     pub name: String,
-    /// Its state, as for a partner.
+    /// The partner's state, with the same values as in `GET /v1/partners`.
     pub state: EnumValue,
-    /// Number of its nodes' offers that are known here.
+    /// Number of offers from the partner that are known to this node.
     pub offers: usize,
-    /// Number of contracts in force under which this node uses its capacity.
+    /// Number of contracts in force under which this node uses the partner's capacity.
     pub borrowed: usize,
-    /// Number of contracts in force under which it uses capacity of this node.
+    /// Number of contracts in force under which the partner uses capacity of this node.
     pub lent: usize,
 }
 
 /// A workload of another node that runs here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HostedWorkload {
-    /// Its name.
+    /// The workload's name.
     pub workload: String,
-    /// Its contract.
+    /// The workload's contract.
     pub contract: ContractId,
     /// The node that has bought the capacity.
     pub customer: NodeId,
-    /// Its state, as one word.
+    /// The workload's state, as one word.
     pub status: Option<String>,
-    /// Why it has failed.
+    /// Why the workload has failed.
     pub reason: Option<String>,
     /// The start of the contract, in milliseconds since 1970.
     pub since: Option<Time>,
@@ -75,20 +75,20 @@ pub struct HostedWorkload {
 /// A virtual node of this node's cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct VirtualNode {
-    /// The intent that buys its capacity.
+    /// The intent that buys the virtual node's capacity.
     pub id: IntentId,
     /// `Pending`, `Open`, `Failed` or `Ending`.
     pub phase: EnumValue,
-    /// Why it has failed.
+    /// Why the virtual node has failed.
     pub reason: Option<String>,
-    /// Whether its provider answers, so that pods run there.
+    /// Whether the virtual node's provider answers, so that pods run there.
     pub ready: bool,
-    /// Its contract.
+    /// The virtual node's contract.
     pub contract: Option<ContractId>,
-    /// Its capacity.
+    /// The virtual node's capacity.
     pub resources: Amounts,
-    /// Number of its pods.
+    /// Number of the virtual node's pods.
     pub pods: usize,
-    /// The price of its contract.
+    /// The price of the virtual node's contract.
     pub price: Option<Rate>,
 }

@@ -10,29 +10,30 @@ use super::{EnumValue, Federator, an_hour};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Partner {
-    /// Its local name.
+    /// Your name for the partner.
     pub name: String,
-    /// Its own name; `null` if it has never connected.
+    /// The name that the partner uses for itself; `null` if it has never connected.
     pub domain: Option<String>,
-    /// Its key.
+    /// The partner's key.
     pub key: DomainKey,
-    /// The decision of this domain's operator, or else whether the partner is reachable: `Active`, `Silent`, `On`,
-    /// `Suspended`, `Removed`, `Left`, `Planned`, `Requested` or `Rejected`.
+    /// The state that this domain's operator has set for the partner or, if none is set, whether the partner is
+    /// reachable. One of `Active`, `Silent`, `On`, `Suspended`, `Removed`, `Left`, `Planned`, `Requested` or
+    /// `Rejected`.
     pub state: EnumValue,
-    /// Seconds since its last message.
+    /// Seconds since the partner's last message.
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_s: Option<u64>,
-    /// The time of its last message, in milliseconds since 1970.
+    /// The time of the partner's last message, in milliseconds since 1970.
     #[serde(default)]
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
-    /// Whether this domain may use the partner's exposed offers, as last reported by the partner.
+    /// Whether this domain may use the offers that the partner shows it, as last reported by the partner.
     pub uses: Option<bool>,
-    /// Whether the partner may use this domain's exposed offers.
+    /// Whether the partner may use the offers that this domain shows it.
     pub used_by: bool,
     /// Why a federation's rules forbid new contracts between the two domains, if they do.
     pub barred: Option<EnumValue>,
-    /// Its supernodes.
+    /// The partner's supernodes.
     pub supernodes: Vec<Supernode>,
     /// Registrations between the two domains as operators.
     #[serde(flatten)]
@@ -64,11 +65,11 @@ pub struct Registrations {
 /// A supernode of a partner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Supernode {
-    /// Its node id.
+    /// The supernode's node id.
     pub node: NodeId,
-    /// Its addresses.
+    /// The supernode's addresses.
     pub addresses: Vec<String>,
-    /// Whether it is connected to this node.
+    /// Whether the supernode is connected to this node.
     pub connected: bool,
 }
 
@@ -79,13 +80,13 @@ pub struct ListedPartner {
     /// The partner.
     #[serde(flatten)]
     pub partner: Partner,
-    /// Number of failed attempts to send it pending changes; `null` if none are pending.
+    /// Number of failed attempts to send the partner pending changes; `null` if none are pending.
     #[serde(default)]
     pub failed_notifications: Option<u32>,
     /// Former name of `failedNotifications`.
     #[schemars(extend("deprecated" = true))]
     pub told_in_vain: Option<u32>,
-    /// Why it has not received the last changes, or which part of its response is unusable.
+    /// Why the partner has not received the last changes, or which part of its response is unusable.
     pub trouble: Option<String>,
 }
 
@@ -97,7 +98,7 @@ pub enum PartnerRemoved {
     Met(Box<Partner>),
     /// It was only planned, and never connected.
     Planned {
-        /// Its local name.
+        /// Your name for the partner.
         name: String,
         /// `Removed`.
         state: EnumValue,
@@ -108,7 +109,7 @@ pub enum PartnerRemoved {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PartnerInviteBody {
-    /// The partner's future local name.
+    /// The name that you want to use for the other domain.
     pub name: String,
     /// How long the token is valid; an hour by default.
     pub ttl: Option<Span>,
@@ -126,7 +127,7 @@ impl PartnerInviteBody {
 pub struct PartnerInvited {
     /// The token, for `tombolo partner accept` in the other domain.
     pub token: String,
-    /// The partner's future local name.
+    /// The name that you want to use for the other domain.
     pub name: String,
     /// This domain's own name.
     pub domain: String,
@@ -135,7 +136,7 @@ pub struct PartnerInvited {
     /// The command for a supernode of the other domain.
     #[serde(default)]
     pub command: Option<String>,
-    /// Why the other domain may not reach this one.
+    /// Why the other domain might be unable to reach this one.
     #[serde(default)]
     pub warning: Option<String>,
 }
@@ -146,7 +147,7 @@ pub struct PartnerInvited {
 pub struct AcceptBody {
     /// The token from the other domain.
     pub token: String,
-    /// The other domain's future local name.
+    /// The name that you want to use for the other domain.
     pub name: String,
 }
 
@@ -154,15 +155,16 @@ pub struct AcceptBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PlanBody {
-    /// Its future local name.
+    /// The name that you want to use for the other domain.
     pub name: String,
-    /// Its federation id.
+    /// The other domain's federation id.
     pub federation_id: String,
-    /// Its supernode's multiaddress with `/p2p/…`, or its gateway as `https://HOST:PORT#FINGERPRINT`.
+    /// The multiaddress of the other domain's supernode, including `/p2p/…`, or the address of the domain's gateway as
+    /// `https://HOST:PORT#FINGERPRINT`.
     pub address: String,
-    /// Its secret; for a partner that uses HTTP, the API key that it expects.
+    /// The other domain's secret; for a partner that uses HTTP, the API key that it expects.
     pub secret: String,
-    /// Whether to register with it, too.
+    /// Whether to also request access to the other domain's zones.
     #[serde(default)]
     pub register: bool,
 }
@@ -187,13 +189,13 @@ pub struct SecretBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RequestBody {
-    /// The domain's future local name.
+    /// The name that you want to use for the other domain.
     pub name: String,
-    /// Its federation id.
+    /// The other domain's federation id.
     pub federation_id: String,
-    /// Its supernode's multiaddress with `/p2p/…`.
+    /// The multiaddress of the other domain's supernode, including `/p2p/…`.
     pub address: String,
-    /// A message for its operator.
+    /// A message for the other domain's operator.
     #[serde(default)]
     pub message: String,
 }
@@ -202,11 +204,11 @@ pub struct RequestBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PartnershipRequest {
-    /// The domain's own name.
+    /// The name that the domain uses for itself.
     pub domain: String,
-    /// Its key.
+    /// The domain's key.
     pub key: DomainKey,
-    /// Its operator's message.
+    /// The message from the domain's operator.
     pub message: String,
     /// The supernode that has sent the request.
     pub supernode: NodeId,
@@ -224,7 +226,7 @@ pub struct PartnershipRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ApproveBody {
-    /// The domain's future local name.
+    /// The name that you want to use for the other domain.
     pub name: String,
 }
 
@@ -232,13 +234,13 @@ pub struct ApproveBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct IntroducedDomain {
-    /// The domain's own name.
+    /// The name that the domain uses for itself.
     pub domain: String,
-    /// Its key.
+    /// The domain's key.
     pub federation_id: DomainKey,
-    /// Its supernode's multiaddress with `/p2p/…`.
+    /// The multiaddress of the domain's supernode, including `/p2p/…`.
     pub address: Option<String>,
-    /// The local name of the partner that introduced it.
+    /// Your name for the partner that introduced it.
     pub via: String,
 }
 
@@ -252,11 +254,11 @@ pub struct Pong {
     pub federator: Option<Federator>,
 }
 
-/// An obstacle to leaving a partner.
+/// Something that must be resolved before a partnership can end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Obstacle {
-    /// Its explanation.
+    /// A description of the obstacle.
     pub what: String,
-    /// The command that removes it; `null` if only the partner can.
+    /// The command that removes the obstacle; `null` if only the partner can.
     pub command: Option<String>,
 }

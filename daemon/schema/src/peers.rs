@@ -10,29 +10,30 @@ use super::EnumValue;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Peer {
-    /// Its node id.
+    /// The peer's node id.
     pub node: NodeId,
-    /// Its name, if it belongs to this domain and has announced one.
+    /// The peer's name, if it belongs to this domain and has announced one.
     #[serde(default)]
     pub name: Option<String>,
     /// `node`, `supernode` or `catalogue`.
     pub role: EnumValue,
-    /// The name of its domain, if known.
+    /// The name of the peer's domain, if known.
     pub domain: Option<String>,
-    /// `own` for the own domain, `partner`, or `catalogue` for one of another domain.
+    /// `own` for a node in this domain, `partner` for a partner's node, or `catalogue` for a catalogue in another
+    /// domain.
     pub realm: EnumValue,
-    /// Its addresses; none for a node that only connects to others.
+    /// The peer's addresses; none for a node that only connects to others.
     pub addresses: Vec<String>,
-    /// Whether it is connected.
+    /// Whether the peer is connected.
     pub connected: bool,
-    /// Seconds since its last message.
+    /// Seconds since the peer's last message.
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_s: Option<u64>,
-    /// The time of its last message, in milliseconds since 1970.
+    /// The time of the peer's last message, in milliseconds since 1970.
     #[serde(default)]
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
-    /// The connection to it, if there is one.
+    /// The connection to the peer, if there is one.
     #[serde(default)]
     pub connection: Option<Connection>,
 }
@@ -42,7 +43,7 @@ pub struct Peer {
 pub struct Reachability {
     /// The id of the other node.
     pub node: NodeId,
-    /// Its name, or that of its domain if it belongs to a partner.
+    /// The other node's name, or that of its domain if it belongs to a partner.
     pub name: Option<String>,
     /// This node's addresses that the other node reached.
     pub reached: Vec<String>,
@@ -57,7 +58,7 @@ pub struct Connection {
     pub address: String,
     /// Whether this node opened the connection.
     pub dialled: bool,
-    /// Whether it was established by hole punching, with the help of a supernode.
+    /// Whether the connection was established by hole punching, with the help of a supernode.
     #[serde(default)]
     pub punched: bool,
 }

@@ -22,7 +22,7 @@ pub struct ApiError {
     pub status: u16,
     /// The details of this error.
     pub detail: String,
-    /// The name of the refusal.
+    /// The error code, such as `NotFound`.
     pub reason: EnumValue,
     /// The delay before a retry, in milliseconds.
     pub retry_after_ms: Option<u64>,

@@ -8,20 +8,20 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Rating {
-    /// Its node id.
+    /// The node's id.
     pub peer: NodeId,
     /// From 0 to 1; 0.5 for a node with no history.
     pub score: f64,
-    /// Number of contracts with it.
+    /// Number of contracts with the node.
     pub contracts: u64,
-    /// Number of contracts with it that failed.
+    /// Number of contracts with the node that failed.
     pub failures: u64,
     /// The typical round-trip time in milliseconds.
     pub round_trip_ms: Option<u32>,
-    /// Seconds since its last message.
+    /// Seconds since the node's last message.
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_s: u64,
-    /// The time of its last message, in milliseconds since 1970; none if it has never sent one.
+    /// The time of the node's last message, in milliseconds since 1970; none if it has never sent one.
     #[serde(default)]
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,

@@ -6,24 +6,24 @@ use serde::{Deserialize, Serialize};
 
 use super::{Amounts, AmountsBody, EnumValue, an_hour};
 
-/// A held partition of a flavour.
+/// A part of an offer that is set aside for a buyer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Reservation {
-    /// Its id.
+    /// The reservation's id.
     pub id: Key,
     /// The flavour.
     pub flavour: FlavourId,
-    /// The partition.
+    /// The reserved resources.
     pub partition: Amounts,
-    /// The node that may purchase it.
+    /// The node that may purchase the reservation.
     pub buyer: NodeId,
     /// The node that has set the capacity aside.
     pub seller: NodeId,
-    /// The seconds left to purchase it.
+    /// The number of seconds left to purchase the reservation.
     #[schemars(transform = crate::volatile::mark)]
     pub purchase_within_s: u64,
-    /// The deadline for purchasing it, in milliseconds since 1970.
+    /// The deadline for purchasing the reservation, in milliseconds since 1970.
     #[serde(default)]
     pub purchase_by: Option<Time>,
     /// `Held`, `Purchased`, `Released` or `Expired`.
@@ -41,13 +41,13 @@ pub struct ReserveBody {
     /// The requested amounts.
     #[serde(default)]
     pub resources: AmountsBody,
-    /// Whether only to hold it, for a later purchase.
+    /// Whether to reserve the capacity without buying it yet.
     #[serde(default)]
     pub hold: bool,
     /// The term of the contract.
     #[serde(default = "an_hour")]
     pub term: Span,
-    /// The time limit for the first use; after it the contract lapses.
+    /// How soon the buyer must start using the contract; otherwise the contract expires.
     #[serde(default = "five_minutes")]
     pub activate_within: Span,
 }

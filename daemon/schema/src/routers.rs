@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Router {
-    /// The contract; at a relay, the one that this node has sold.
+    /// The contract. If this node resells the capacity, this is the contract that it sold.
     pub contract: ContractId,
-    /// At a relay: the contract under which streams continue.
+    /// If this node resells the capacity, the contract that it bought and forwards the traffic to.
     pub backed_by: Option<ContractId>,
     /// The next node on the way to the consumer, or `here`.
     pub towards_consumer: String,

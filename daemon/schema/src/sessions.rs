@@ -20,7 +20,7 @@ pub struct SessionBody {
 pub struct SessionCode {
     /// The code.
     pub code: String,
-    /// When it ends, in milliseconds since 1970.
+    /// When the code expires, in milliseconds since 1970.
     pub expires_at: Time,
 }
 
@@ -30,7 +30,7 @@ pub struct SessionCode {
 pub struct ExchangeBody {
     /// The code.
     pub code: String,
-    /// Whether the browser wants a key, with which it opens later sessions.
+    /// Whether the browser wants a key that lets it log in again later.
     #[serde(default)]
     pub remember: bool,
     /// The browser's existing key. If it was issued for the same code, reusing the code doesn't end the session.
@@ -50,16 +50,17 @@ pub struct ResumeBody {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Session {
-    /// Its token.
+    /// The session's token.
     pub token: String,
-    /// Its rights: those of the token that has created the code.
+    /// The session's permissions, which are those of the token that created the login code.
     pub scope: Scope,
-    /// When it ends, in milliseconds since 1970.
+    /// When the session ends, in milliseconds since 1970.
     pub expires_at: Time,
-    /// A new key for the browser, which lasts 30 days; left out if it has asked for none, or has one from this code.
+    /// A new key for the browser, which lasts 30 days; left out if the browser didn't ask for a key, or already got one
+    /// with this login code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// Whether it may only read, because the node has restarted since the browser got its key.
+    /// Whether the session is read-only, because the node has restarted since the browser got its key.
     #[serde(default)]
     pub reduced: bool,
 }

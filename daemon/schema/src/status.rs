@@ -12,25 +12,25 @@ use super::{EnumValue, Gpu};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
-    /// Its node id.
+    /// The node's id.
     pub id: NodeId,
-    /// Its name, if it has one.
+    /// The node's name, if it has one.
     #[serde(default)]
     pub name: Option<String>,
     /// `node`, `supernode` or `catalogue`.
     pub role: Option<EnumValue>,
-    /// Its domain.
+    /// The node's domain.
     pub domain: Domain,
-    /// Whether it may admit nodes to the domain.
+    /// Whether the node may admit nodes to the domain.
     pub issuer: bool,
-    /// Seconds until its certificate expires.
+    /// Seconds until the node's certificate expires.
     #[schemars(transform = crate::volatile::mark)]
     pub certificate_expires_in_s: Option<u64>,
-    /// When its certificate expires, in milliseconds since 1970.
+    /// When the node's certificate expires, in milliseconds since 1970.
     #[serde(default)]
     pub certificate_expires_at: Option<Time>,
-    /// A problem that its operator should solve: an expiring certificate, a wrong clock, a full disk, or a removal from
-    /// the domain.
+    /// A problem that the node's operator should solve: an expiring certificate, a wrong clock, a full disk, or a
+    /// removal from the domain.
     pub warning: Option<String>,
     /// The problems in `warning`, as separate entries.
     #[serde(default)]
@@ -50,37 +50,37 @@ pub struct Status {
     /// The domain's federations, as supernodes know them.
     #[serde(default)]
     pub federations: Vec<FederationState>,
-    /// Number of offers that it stores as a catalogue.
+    /// Number of offers that the node stores as a catalogue.
     pub catalogued: usize,
-    /// Number of its contracts in force.
+    /// Number of the node's contracts in force.
     pub contracts: usize,
-    /// Number of its intents.
+    /// Number of the node's intents.
     pub intents: usize,
     /// Number of intents in each `state`, excluding deleted ones.
     #[serde(default)]
     pub states: BTreeMap<String, usize>,
-    /// Number of its jobs that have not ended, whether or not a command is following them.
+    /// Number of the node's jobs that have not ended, whether or not a command is following them.
     #[serde(default)]
     pub unfinished_jobs: usize,
-    /// Its ten oldest unfinished jobs.
+    /// The node's ten oldest unfinished jobs.
     #[serde(default)]
     pub jobs: Vec<UnfinishedJob>,
-    /// Number of ended contracts and intents whose data it keeps.
+    /// Number of ended contracts and intents whose data the node keeps.
     #[serde(default)]
     pub kept: usize,
-    /// The size of the data that it keeps for ended contracts and intents, as far as it is known.
+    /// The size of the data that the node keeps for ended contracts and intents, as far as it is known.
     #[serde(default)]
     pub kept_bytes: u64,
-    /// The GPUs that its container engine can give to workloads.
+    /// The GPUs that the node's container engine can give to workloads.
     #[serde(default)]
     pub gpus: Vec<Gpu>,
     /// The state of Docker or Podman, if the node uses one of them: `testing`, `ready` or `unusable`.
     #[serde(default)]
     pub engine: Option<EnumValue>,
-    /// How a ready engine isolates the containers of other domains, as human-readable text.
+    /// A description of how Docker or Podman isolates other domains' containers, once `engine` is `ready`.
     #[serde(default)]
     pub isolation: Option<String>,
-    /// Number of times that it has started.
+    /// Number of times that the node has started.
     pub starts: u32,
     /// Number of requests refused because of overload.
     #[serde(default)]
@@ -95,38 +95,38 @@ pub struct Status {
 /// A job that has not ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UnfinishedJob {
-    /// The id of its intent.
+    /// The id of the job's intent.
     pub id: IntentId,
-    /// Its name.
+    /// The job's name.
     pub name: String,
-    /// Its state, as for intents.
+    /// The job's state, with the same values as an intent's `state`.
     pub state: EnumValue,
-    /// What it is waiting for, as a human-readable sentence.
+    /// What the job is waiting for, as a human-readable sentence.
     pub problem: Option<String>,
 }
 
 /// The domain of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Domain {
-    /// The name that its members use for it.
+    /// The name that the domain's members use for it.
     pub name: Option<String>,
-    /// Its key, which identifies it regardless of its name.
+    /// The domain's key, which identifies it regardless of its name.
     pub key: DomainKey,
 }
 
 /// Another supernode of the domain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PeerSupernode {
-    /// Its node id.
+    /// The supernode's node id.
     pub node: NodeId,
-    /// Whether it is connected to this one.
+    /// Whether the supernode is connected to this one.
     pub connected: bool,
 }
 
 /// A federation of the node's domain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FederationState {
-    /// Its name.
+    /// The federation's name.
     pub name: Option<String>,
     /// `Pending`, `Activated`, `Failed` or `Dissolved`.
     pub state: EnumValue,
@@ -136,11 +136,11 @@ pub struct FederationState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DuplicateNode {
-    /// Its address.
+    /// The other node's address.
     pub address: String,
     /// Whether members accept the other node and refuse this one.
     pub refused: bool,
-    /// The member that has reported it, or this node itself.
+    /// The member that has reported the other node, or this node itself.
     pub reported_by: NodeId,
     /// Former name of `reportedBy`.
     #[schemars(extend("deprecated" = true))]
@@ -155,9 +155,9 @@ pub struct Warning {
     pub kind: EnumValue,
     /// The problem.
     pub text: String,
-    /// The way to solve it.
+    /// How to fix the problem.
     pub remedy: String,
-    /// The intents that its text names; left out if there are none.
+    /// The intents that the warning's text names; left out if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub intents: Vec<NamedIntent>,
 }
@@ -165,9 +165,9 @@ pub struct Warning {
 /// An intent that a warning names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NamedIntent {
-    /// Its id.
+    /// The intent's id.
     pub id: IntentId,
-    /// Its name.
+    /// The intent's name.
     pub name: String,
 }
 

@@ -10,9 +10,9 @@ use super::EnumValue;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Subscription {
-    /// Its number.
+    /// The subscription's number.
     pub id: u64,
-    /// The partner's local name, or its key if it is no longer a partner.
+    /// Your name for the partner, or its key if it is no longer a partner.
     pub partner: String,
     /// Which offers to fetch.
     pub selector: String,
@@ -30,7 +30,7 @@ pub struct Subscription {
     pub ran_at: Option<Time>,
     /// Number of fetched offers.
     pub offers: usize,
-    /// The changes found by the last run; `null` if it has failed.
+    /// The changes found by the last run; `null` if that run failed.
     pub last: Option<Changes>,
     /// Why the last run has failed: the failed operations, from the outermost to the innermost.
     pub failure: Option<Vec<String>>,
@@ -51,7 +51,7 @@ pub struct Changes {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SubscribeBody {
-    /// The partner's local name.
+    /// Your name for the partner.
     pub partner: String,
     /// Which offers to fetch; all if empty.
     #[serde(default)]
@@ -67,6 +67,6 @@ pub struct SubscribeBody {
 /// The response to a change of a subscription.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SubscriptionChanged {
-    /// Its number.
+    /// The subscription's number.
     pub id: u64,
 }

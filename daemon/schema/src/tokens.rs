@@ -6,7 +6,7 @@ use kernel::{Span, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The rights of a token. Each scope includes those before it.
+/// The rights of a token. `operate` includes `read`, and `admin` includes both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Scope {
@@ -42,15 +42,15 @@ impl FromStr for Scope {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Token {
-    /// Its name.
+    /// The token's name.
     pub name: String,
-    /// Its rights.
+    /// The token's permissions.
     pub scope: Scope,
-    /// When it was created, in milliseconds since 1970.
+    /// When the token was created, in milliseconds since 1970.
     pub created_at: Time,
-    /// When it ends, in milliseconds since 1970.
+    /// When the token expires, in milliseconds since 1970.
     pub expires_at: Time,
-    /// Seconds until it expires.
+    /// Seconds until the token expires.
     #[schemars(transform = crate::volatile::mark)]
     pub expires_in_s: u64,
 }
@@ -61,9 +61,9 @@ pub struct Token {
 pub struct TokenBody {
     /// A name that identifies the token.
     pub name: String,
-    /// The rights.
+    /// The token's permissions.
     pub scope: Scope,
-    /// How long it is valid; 90 days by default.
+    /// How long the token is valid; 90 days by default.
     pub ttl: Option<Span>,
 }
 
@@ -71,13 +71,13 @@ pub struct TokenBody {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NewToken {
-    /// Its name.
+    /// The token's name.
     pub name: String,
-    /// Its rights.
+    /// The token's permissions.
     pub scope: Scope,
     /// The token itself.
     pub token: String,
-    /// When it ends, in milliseconds since 1970.
+    /// When the token expires, in milliseconds since 1970.
     pub expires_at: Time,
 }
 

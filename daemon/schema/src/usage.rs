@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct Capacity {
     /// CPU, in thousandths of a core.
     pub millicores: u64,
-    /// Memory.
+    /// Memory, in bytes.
     pub memory_bytes: u64,
     /// Number of GPUs.
     pub gpus: u64,
@@ -37,9 +37,9 @@ impl From<Resources> for Capacity {
 /// The resource usage of an intent, as its providers measure it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Usage {
-    /// Its replicas that run.
+    /// The usage of each running replica.
     pub replicas: Vec<ReplicaUsage>,
-    /// The sums of its replicas over the last hour, oldest first and at least 30 s apart.
+    /// The combined usage of the intent's replicas over the last hour, oldest first and at least 30 s apart.
     pub history: Vec<UsagePoint>,
 }
 
@@ -49,13 +49,14 @@ pub struct Usage {
 pub struct ReplicaUsage {
     /// The replica.
     pub workload: String,
-    /// Its CPU usage, in thousandths of a core; `null` before the second reading, or if its provider doesn't report it.
+    /// The replica's CPU usage, in thousandths of a core; `null` before the second reading, or if its provider doesn't
+    /// report it.
     pub millicores: Option<u64>,
-    /// Its memory usage; `null` if its provider doesn't report it.
+    /// The replica's memory usage; `null` if its provider doesn't report it.
     pub memory_bytes: Option<u64>,
-    /// The CPU that it may use.
+    /// The CPU that the replica may use.
     pub reserved_millicores: u64,
-    /// The memory that it may use.
+    /// The memory that the replica may use.
     pub reserved_memory_bytes: u64,
 }
 
@@ -67,7 +68,7 @@ pub struct UsagePoint {
     pub at: Time,
     /// CPU, in thousandths of a core.
     pub millicores: u64,
-    /// Memory.
+    /// Memory, in bytes.
     pub memory_bytes: u64,
 }
 
@@ -76,25 +77,25 @@ pub struct UsagePoint {
 pub struct NodePoint {
     /// The time, in milliseconds since 1970.
     pub at: Time,
-    /// All capacity that it offers.
+    /// All capacity that the node offers.
     pub offered: Capacity,
-    /// The capacity allocated to its own intents.
+    /// The capacity allocated to the node's own intents.
     pub own: Capacity,
     /// The capacity allocated to other nodes.
     pub lent: Capacity,
-    /// The capacity that it has at other nodes.
+    /// The capacity that the node has at other nodes.
     pub borrowed: Capacity,
 }
 
-/// The capacity that one customer has had at this node in the last 30 days, at any price.
+/// The capacity that one customer has held on this node in the last 30 days, whether paid or free.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Lending {
     /// The name of the partner or of the node, or else the node's id.
     pub customer: String,
-    /// Number of its contracts that this node still lists.
+    /// Number of the customer's contracts that this node still lists.
     pub contracts: usize,
-    /// Number of its contracts that are in force.
+    /// Number of the customer's contracts that are in force.
     pub in_force: usize,
     /// The start of the period covered, in milliseconds since 1970.
     pub since: Time,

@@ -11,35 +11,36 @@ use super::{Amounts, AmountsBody, EnumValue};
 /// A zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Zone {
-    /// Its name.
+    /// The zone's name.
     pub zone: String,
-    /// Number of its nodes.
+    /// Number of the zone's nodes.
     pub nodes: u32,
-    /// A readable description of its location.
+    /// A readable description of the zone's location.
     #[serde(rename = "where")]
     pub place: String,
-    /// Its latitude and longitude.
+    /// The zone's latitude and longitude.
     pub geolocation: Option<String>,
-    /// Its city.
+    /// The zone's city.
     pub city: Option<String>,
-    /// Its state or region within the country.
+    /// The zone's state or region within the country.
     pub region: Option<String>,
-    /// Its part of the city.
+    /// The part of the city that the zone is in.
     pub locality: Option<String>,
     /// The country's two-letter code.
     pub country: Option<String>,
-    /// `own`, or the local name of the partner that shares it.
+    /// `own`, or your name for the partner that shares it.
     pub owner: String,
     /// For one of this domain's zones: `Private`, `Shared` or `KeptElsewhere`. For a partner's: the state of this
     /// domain's registration.
     pub state: EnumValue,
-    /// For one of this domain's zones: its nodes.
+    /// The nodes in the zone, if it belongs to this domain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<ZoneMembers>,
-    /// The supernode that manages it, or at which to reserve; left out if it is this node, or if no use is granted.
+    /// The supernode that manages the zone, or that takes reservations for a partner's zone; left out if that is this
+    /// node, or if the partner hasn't granted access.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub home: Option<NodeId>,
-    /// A problem with it; left out if there is none.
+    /// A problem with the zone; left out if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
     /// Fields only for zones managed by this node.
@@ -54,12 +55,12 @@ pub struct Zone {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OwnZone {
-    /// The partners with which it is shared.
+    /// The partners with which the zone is shared.
     pub partners: Vec<ZoneUser>,
-    /// The federations with which it is shared; left out if there are none.
+    /// The federations with which the zone is shared; left out if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub federations: Vec<ZoneFederation>,
-    /// The capacity that its nodes lack for the partners' guarantees.
+    /// How much more capacity the zone's nodes would need to cover what is guaranteed to partners.
     pub short_of_guarantees: Option<Amounts>,
 }
 
@@ -69,10 +70,10 @@ pub struct OfferedZone {
     /// Why the partner has refused the registration; left out otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The maximum that this domain may use; left out if no use is granted.
+    /// The maximum resources that this domain may use; left out if the partner hasn't granted access.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<Limits>,
-    /// The capacity reserved for this domain; left out if no use is granted.
+    /// The capacity reserved for this domain; left out if the partner hasn't granted access.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub guaranteed: Option<Limits>,
     /// The number of the registration request, which is the same for both operators.
@@ -95,28 +96,28 @@ pub enum ZoneMembers {
 /// A partner's use of a zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ZoneUser {
-    /// The partner's local name.
+    /// Your name for the partner.
     pub name: String,
-    /// The state of its registration.
+    /// The state of the partner's registration.
     pub state: EnumValue,
-    /// The maximum that it may use.
+    /// The maximum resources that the partner may use.
     pub limit: Limits,
-    /// The capacity reserved for it, which other partners can't use.
+    /// The capacity reserved for the partner, which other partners can't use.
     pub guaranteed: Limits,
-    /// Its current use.
+    /// The resources that the partner is currently using.
     pub used: Amounts,
-    /// The number of its registration request, which is the same for both operators.
+    /// The number of the partner's registration request, which is the same for both operators.
     pub request: Option<String>,
 }
 
-/// A federation whose members have a zone.
+/// A federation with whose members a zone is shared.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ZoneFederation {
     /// The federation's id.
     pub id: FederationId,
-    /// Its name.
+    /// The federation's name.
     pub name: String,
-    /// The maximum that each member may use.
+    /// The maximum resources that each member may use.
     pub limit: Limits,
 }
 
@@ -124,7 +125,7 @@ pub struct ZoneFederation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FederationShareBody {
-    /// The maximum that each member may use.
+    /// The maximum resources that each member may use.
     pub limit: Option<AmountsBody>,
 }
 
@@ -134,19 +135,19 @@ pub struct FederationShareBody {
 pub struct ZoneBody {
     /// The zone's name.
     pub id: String,
-    /// Its nodes; empty if it has a label.
+    /// The zone's nodes; empty if it has a label.
     #[serde(default)]
     pub nodes: Vec<String>,
     /// `NAME=VALUE`: includes all nodes whose offers have this property.
     pub label: Option<String>,
-    /// Its latitude and longitude.
+    /// The zone's latitude and longitude.
     pub geolocation: Option<String>,
-    /// Its city.
+    /// The zone's city.
     pub city: Option<String>,
-    /// Its state or region within the country.
+    /// The zone's state or region within the country.
     #[serde(alias = "region")]
     pub state: Option<String>,
-    /// Its part of the city.
+    /// The part of the city that the zone is in.
     pub locality: Option<String>,
     /// The country's two-letter code.
     pub country: Option<String>,
@@ -156,11 +157,11 @@ pub struct ZoneBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ShareBody {
-    /// The partner's local name.
+    /// Your name for the partner.
     pub partner: String,
-    /// The maximum that it may use.
+    /// The maximum resources that the partner may use.
     pub limit: Option<AmountsBody>,
-    /// The capacity reserved for it, which other partners can't use.
+    /// The capacity reserved for the partner, which other partners can't use.
     pub guaranteed: Option<AmountsBody>,
 }
 
@@ -168,6 +169,6 @@ pub struct ShareBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PartnerBody {
-    /// The partner's local name.
+    /// Your name for the partner.
     pub partner: String,
 }

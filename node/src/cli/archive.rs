@@ -18,7 +18,8 @@ use crate::cells::count;
 
 #[derive(Debug, Args)]
 pub(crate) struct ArchiveArgs {
-    /// Move the contracts that ended before this day in UTC, this time, or this long ago: 2026-01-31, 2026-01-31T12:00:00Z, 90d
+    /// Archive the contracts that ended before this point, given as a UTC date (2026-01-31), a time
+    /// (2026-01-31T12:00:00Z) or an age (90d)
     #[arg(long, value_name = "DATE", value_parser = moment)]
     before: Time,
     /// The folder for the files [default: `archives` in the data directory]

@@ -19,9 +19,10 @@ const EMPTY_ARCHIVE: [u8; 1024] = [0; 1024];
 
 #[derive(Debug, Args)]
 pub(crate) struct CpArgs {
-    /// A file or a folder: a local path, or NAME:PATH in a workload; FOLDER/. is the content of a folder
+    /// The file or folder to copy, as a local path or as NAME:PATH in a workload; use FOLDER/. to copy only a folder's
+    /// contents
     from: String,
-    /// The name of the copy, or an existing folder for it: NAME:PATH, or a local path
+    /// The destination, as a local path or as NAME:PATH; if it is an existing folder, the copy is placed inside it
     to: String,
     #[command(flatten)]
     replica: ReplicaArgs,

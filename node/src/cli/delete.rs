@@ -30,13 +30,13 @@ pub(crate) struct DeleteArgs {
     /// The intents: their names, ids or id prefixes
     #[arg(add = complete::intents(), required = true, value_name = "ID")]
     ids: Vec<String>,
-    /// Wait until all their resources are released
+    /// Wait until all of the intents' resources are released
     #[arg(long)]
     wait: bool,
-    /// How long to wait [default: 1m for the node, and 11m for workloads to stop]
+    /// How long to wait [default: 1m for the daemon to respond, and 11m for workloads to stop]
     #[arg(long, value_name = "SPAN")]
     timeout: Option<Span>,
-    /// Delete the data of their volumes, too; otherwise the providers keep it for a while
+    /// Also delete the data in the workloads' volumes; otherwise the providers keep it for a while
     #[arg(long)]
     delete_data: bool,
 }

@@ -29,10 +29,10 @@ use super::{
 
 #[derive(Debug, Args)]
 pub(crate) struct DoctorArgs {
-    /// Also list the checks without a problem
+    /// Also list the checks that passed
     #[arg(long)]
     all: bool,
-    /// Fail for warnings, too
+    /// Treat warnings as failures
     #[arg(long)]
     strict: bool,
 }

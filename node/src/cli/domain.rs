@@ -17,7 +17,7 @@ use super::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DomainCommand {
-    /// Print a token that lets one node join
+    /// Print a token that lets one node join this domain
     Invite {
         /// The new node's role
         #[arg(long, default_value = "node")]
@@ -26,7 +26,7 @@ pub(crate) enum DomainCommand {
         #[arg(long, default_value = "1h", value_name = "SPAN")]
         ttl: Span,
     },
-    /// List the members that this node knows
+    /// List the members of this domain that are known to this node
     Members(TableArgs),
     /// Remove a node from the domain: its connections close and its contracts end
     Remove {

@@ -35,16 +35,17 @@ pub(crate) struct ExecArgs {
     id: String,
     #[command(flatten)]
     replica: ReplicaArgs,
-    /// Pass on standard input; the default, unless it is a terminal and the output is redirected
+    /// Forward standard input to the command. This is the default, unless the input is a terminal and the output is
+    /// redirected
     #[arg(short = 'i', long)]
     stdin: bool,
-    /// Give the command no input
+    /// Don't forward standard input to the command
     #[arg(short = 'n', long, conflicts_with = "stdin")]
     no_stdin: bool,
     /// Give the command a terminal; the default if standard input and output are terminals
     #[arg(short, long)]
     tty: bool,
-    /// Give the command no terminal
+    /// Don't allocate a terminal for the command
     #[arg(short = 'T', long, conflicts_with = "tty")]
     no_tty: bool,
     /// The program and its arguments

@@ -86,7 +86,7 @@ pub(crate) enum ProposeCommand {
         #[command(flatten)]
         lasts: VotingPeriodArgs,
     },
-    /// Propose a new member, which must agree, too
+    /// Propose adding a partner to a federation; that partner must also agree
     Add {
         /// The federation
         #[arg(add = complete::federations())]
@@ -97,7 +97,7 @@ pub(crate) enum ProposeCommand {
         #[command(flatten)]
         lasts: VotingPeriodArgs,
     },
-    /// Propose to remove a member, which can't vote on that; to leave, name this domain
+    /// Propose removing a member, which doesn't get a vote; to leave the federation, name your own domain
     Remove {
         /// The federation
         #[arg(add = complete::federations())]
@@ -105,7 +105,7 @@ pub(crate) enum ProposeCommand {
         /// The member to remove
         #[arg(long, value_name = "MEMBER")]
         member: String,
-        /// End contracts with it at once instead of letting them run out
+        /// End contracts with the removed member immediately instead of letting them expire
         #[arg(long)]
         at_once: bool,
         #[command(flatten)]
@@ -119,7 +119,7 @@ pub(crate) enum ProposeCommand {
         #[command(flatten)]
         lasts: VotingPeriodArgs,
     },
-    /// Propose another voting policy, or other terms for the members
+    /// Propose a change to a federation's voting policy or trading rules
     Policy {
         /// The federation
         #[arg(add = complete::federations())]
@@ -129,7 +129,7 @@ pub(crate) enum ProposeCommand {
         #[command(flatten)]
         lasts: VotingPeriodArgs,
     },
-    /// Propose a network, a private set of names for the workloads of some members; or dissolve or leave one
+    /// Propose, dissolve or leave a network, in which the workloads of selected members reach each other by name
     Network(NetworkArgs),
 }
 
@@ -137,13 +137,13 @@ pub(crate) enum ProposeCommand {
 pub(crate) struct NetworkArgs {
     /// The network's name: lower-case letters, digits and hyphens
     name: String,
-    /// Create it with these members of the federation, each of which must agree; this domain is always one
+    /// Create the network with these federation members, who must all agree; your domain is always included
     #[arg(long, value_delimiter = ',', required_unless_present_any = ["dissolve", "leave"], value_name = "MEMBERS")]
     members: Vec<String>,
-    /// Dissolve it; only its members vote
+    /// Propose dissolving the network; only the network's members vote
     #[arg(long, conflicts_with_all = ["members", "leave"])]
     dissolve: bool,
-    /// Leave it at once
+    /// Leave the network immediately
     #[arg(long, conflicts_with = "members")]
     leave: bool,
     /// The federation [default: the only one that applies]
@@ -159,10 +159,10 @@ pub(crate) struct StatuteArgs {
     /// yes) or `All`
     #[arg(long, value_name = "POLICY")]
     policy: Option<String>,
-    /// Whether members may trade with members only
+    /// Whether to forbid members from trading with domains outside the federation
     #[arg(long, value_name = "BOOL")]
     closed: Option<bool>,
-    /// The shortest term of contracts between members
+    /// The minimum duration of contracts between members
     #[arg(long, value_name = "SPAN")]
     least_term: Option<Span>,
 }

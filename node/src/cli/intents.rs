@@ -37,7 +37,8 @@ pub(crate) enum IntentsCommand {
         /// The intent's name, id, or a prefix of its id
         #[arg(add = complete::intents())]
         id: String,
-        /// Also list the recorded steps, each with its node, manager and time
+        /// Also list the steps taken to place the workloads, each with its time and the node and manager (part of the
+        /// daemon) that took it
         #[arg(long)]
         steps: bool,
     },

@@ -55,7 +55,7 @@ use super::{
 pub(crate) enum JobCommand {
     /// Run a program elsewhere: print its output, fetch its files, and exit with its exit code
     Run(Box<run::RunArgs>),
-    /// List the jobs with tasks
+    /// List the batch jobs, such as those started with `job run`
     List {
         /// Refresh the table until interrupted
         #[arg(long)]
@@ -78,7 +78,7 @@ pub(crate) enum JobCommand {
     },
     /// Print the output of a job's tasks
     Logs {
-        /// The job, or some of its tasks: render-1/17,230-240
+        /// The job, or some of its tasks, such as render-1/17,230-240
         #[arg(value_name = "NAME[/TASKS]", add = complete::intents())]
         selection: Selection,
         /// Keep printing output until the job ends
@@ -91,9 +91,9 @@ pub(crate) enum JobCommand {
         #[arg(add = complete::intents())]
         name: String,
     },
-    /// Write the results so far to the current folder
+    /// Write the results that a job has produced so far to the current folder
     Fetch {
-        /// The job, or some of its tasks: render-1/17,230-240
+        /// The job, or some of its tasks, such as render-1/17,230-240
         #[arg(value_name = "NAME[/TASKS]", add = complete::intents())]
         selection: Selection,
         /// Write the latest checkpoint of each task instead, to checkpoints/NAME/TASK

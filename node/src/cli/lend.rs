@@ -34,17 +34,18 @@ const USUAL_PORT: u16 = 7401;
 
 #[derive(Debug, Args)]
 pub(crate) struct LendArgs {
-    /// Your name for the borrower [default: the existing borrower if there is only one; the first borrower keeps its
-    /// own name]
+    /// Your name for the borrower [default: the existing borrower if there is only one; for a first loan, the name that
+    /// the borrower uses for itself]
     #[arg(long, value_name = "NAME", add = complete::partners(), value_parser = partner_name)]
     to: Option<String>,
-    /// The most that the borrower may use, such as cpu=4,memory=8Gi,gpu=1, or none [default: the previous limit, or none]
+    /// The maximum resources that the borrower may use, such as cpu=4,memory=8Gi,gpu=1, or none [default: the previous
+    /// limit, or none]
     #[arg(long, value_name = "AMOUNTS")]
     limit: Option<String>,
     /// The lifetime of the invitation; the loan lasts until you end it
     #[arg(long, default_value = "1d", value_name = "SPAN")]
     ttl: Span,
-    /// Lend the machine of this member of the domain instead; run at a supernode
+    /// Lend another node of your domain instead of this one; only works on a supernode
     #[arg(long, value_name = "NODE", add = complete::members(), conflicts_with_all = ["price", "reach", "registry"])]
     node: Option<String>,
     /// End the loan: withdraw its invitation, and stop the borrower's workloads

@@ -31,11 +31,11 @@ const MAX_FILES: usize = MAX_BLOBS - 2;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LibraryCommand {
-    /// List all revisions, and how much of each is stored on this machine
+    /// List all revisions (versions of items) in the library, and how much of each is stored on this machine
     List(TableArgs),
-    /// Store files or folders as a revision; it is a draft until its release
+    /// Add files or folders to the library as a new revision, which stays a draft until you release it
     Publish(PublishArgs),
-    /// Store a container image from your Docker or Podman, or from a `docker save` file, as a draft
+    /// Add a container image to the library as a draft, from Docker, Podman or a `docker save` file
     Import {
         /// The image's name, or a file such as ./app.tar; `-` reads standard input
         image: String,
@@ -43,7 +43,7 @@ pub(crate) enum LibraryCommand {
         #[arg(long = "as", value_name = "REVISION")]
         revision: Option<RevisionArg>,
     },
-    /// Sign a draft: it never changes again, and partners with whom the item is shared can copy it
+    /// Release a draft, which signs it, makes it immutable, and lets partners copy it if the item is shared with them
     Release {
         /// The revision, such as heart:3
         revision: RevisionArg,
@@ -57,11 +57,11 @@ pub(crate) enum LibraryCommand {
         /// The partner's name
         #[arg(add = complete::partners(), long, value_name = "NAME")]
         partner: String,
-        /// Let the partner share it with others
+        /// Let the partner share the item with others
         #[arg(long)]
         may_pass_on: bool,
     },
-    /// Stop sharing an item with a partner; the partner's copies stay
+    /// Stop sharing an item with a partner; the partner keeps the copies that it already has
     Unshare {
         /// The item, such as heart
         item: String,
@@ -77,12 +77,12 @@ pub(crate) enum LibraryCommand {
         #[arg(long, value_name = "TEXT")]
         reason: String,
     },
-    /// Remove a revision; its disk space is free an hour later
+    /// Remove a revision; its disk space is freed an hour later
     Remove {
         /// The revision, such as heart:3
         revision: RevisionArg,
     },
-    /// Follow the library of a partner
+    /// Subscribe to the releases in a partner's library
     Subscribe(SubscribeArgs),
     /// List the subscriptions to libraries, each with its last failure
     Subscriptions(TableArgs),
@@ -96,9 +96,10 @@ pub(crate) enum LibraryCommand {
         /// The subscription's number
         id: u64,
     },
-    /// Print the command with which docker, podman and others log in to the library on this machine
+    /// Print the command that logs Docker, Podman or a similar tool in to this machine's library
     Login {
-        /// Print the variables with which clients of the Hugging Face hub read the library, such as hf, transformers and vLLM
+        /// Print the environment variables that let Hugging Face clients, such as hf, transformers and vLLM, read the
+        /// library
         #[arg(long)]
         hub: bool,
     },
@@ -119,7 +120,7 @@ pub(crate) struct PublishArgs {
     /// Files and folders; files in a folder keep their relative paths
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
-    /// Release it at once
+    /// Release the revision immediately instead of leaving it as a draft
     #[arg(long, requires = "licence")]
     release: bool,
     #[command(flatten)]
@@ -144,22 +145,22 @@ pub(crate) struct SubscribeArgs {
     /// A pattern for item names in the partner's library; `*` matches any characters
     #[arg(default_value = "*")]
     pattern: String,
-    /// Only revisions with one of these licences, such as MIT,BSD-*
+    /// Only include revisions with one of these licences, such as MIT,BSD-*
     #[arg(long = "licence", alias = "license", value_name = "ID", value_delimiter = ',')]
     licences: Vec<String>,
-    /// Only revisions of one of these kinds; use `files` for models
+    /// Only include revisions of one of these kinds; use `files` for models
     #[arg(long = "kind", value_name = "KIND", value_delimiter = ',', value_parser = ["files", "image", "component"])]
     kinds: Vec<String>,
-    /// Only revisions that contain a matching file, such as '*.safetensors'
+    /// Only include revisions that contain a matching file, such as '*.safetensors'
     #[arg(long, value_name = "PATTERN")]
     with_file: Option<String>,
-    /// Only revisions of at most this size, such as 2Gi
+    /// Only include revisions of at most this size, such as 2Gi
     #[arg(long, value_name = "SIZE")]
     max_size: Option<Quantity>,
-    /// How often to ask the partner
+    /// How often to check the partner's library for new revisions
     #[arg(long, value_name = "SPAN", default_value = "1h")]
     every: Span,
-    /// Copy the files of new revisions at once
+    /// Copy the files of new revisions as soon as they are found
     #[arg(long)]
     files: bool,
     /// How many revisions of an item to keep

@@ -41,7 +41,7 @@ use super::{
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(super) struct LocalImageArgs {
-    /// Don't send images from this machine; providers look up every name themselves
+    /// Don't send images from this machine; providers must find every image themselves
     #[arg(long)]
     no_local_images: bool,
 }

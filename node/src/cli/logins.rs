@@ -17,8 +17,8 @@ use crate::{cells::Cell as _, terminal};
 
 #[derive(Debug, Args)]
 pub(crate) struct LoginArgs {
-    /// Send your logins for the images' registries to the providers, whose administrators can read them. By default, only this node
-    /// uses them
+    /// Send your logins for the images' registries to the providers, whose administrators can read them. By default,
+    /// only this node uses the logins
     #[arg(long)]
     with_registry_auth: bool,
 }

@@ -23,7 +23,8 @@ pub(crate) struct AuditArgs {
     /// Another party's ledger to compare with, to find contradictions
     #[arg(long, value_name = "LEDGER", value_parser = paths())]
     against: Option<PathBuf>,
-    /// An additional folder with archives of either party; may be repeated [default: `archives` beside each ledger]
+    /// An additional folder of files that either node created with `tombolo archive`; may be repeated [default:
+    /// `archives` beside each ledger]
     #[arg(long, value_name = "DIR", value_parser = paths())]
     archives: Vec<PathBuf>,
 }

@@ -39,13 +39,13 @@ pub(crate) struct FlavoursArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FlavoursCommand {
-    /// Offer the flavour that a YAML or JSON file describes
+    /// Add an offer of capacity (a flavour) from a YAML or JSON file
     Offer {
         /// The file; `-` reads standard input
         #[arg(value_parser = paths())]
         file: PathBuf,
     },
-    /// Withdraw a flavour; its contracts continue
+    /// Stop offering a flavour; existing contracts for it continue
     Withdraw {
         /// The flavour's id, or a prefix of it
         #[arg(add = complete::flavours())]
@@ -55,13 +55,13 @@ pub(crate) enum FlavoursCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct DiscoverArgs {
-    /// The requirements, such as 'cpu>=2, memory>=4Gi, arch=amd64, price<=0.10EUR/h'; empty matches everything
+    /// The requirements, such as 'cpu>=2, memory>=4Gi, arch=amd64, price<=0.10EUR/h'; if omitted, all offers match
     #[arg(default_value = "")]
     selector: String,
     /// The maximum number of flavours to show
     #[arg(long, default_value_t = 64)]
     limit: usize,
-    /// Also list the candidates that don't match, each with the filter that excluded it
+    /// Also list the offers that don't match, each with the filter that excluded it
     #[arg(long)]
     explain: bool,
 }
@@ -89,10 +89,10 @@ pub(crate) struct ReserveArgs {
     /// Number of accelerators
     #[arg(long)]
     gpu: Option<Quantity>,
-    /// Only reserve it; buy it later with `purchase`
+    /// Reserve the capacity without buying it; you can buy it later with `purchase`
     #[arg(long)]
     hold: bool,
-    /// The contract's term
+    /// The duration of the contract
     #[arg(long, default_value = "1h", value_name = "SPAN")]
     term: Span,
     /// How soon you must start using the contract; otherwise it expires at no cost

@@ -48,10 +48,10 @@ pub(crate) struct InitArgs {
     /// Do nothing if the data directory has a node already, so that a script can be repeated
     #[arg(long)]
     if_missing: bool,
-    /// Create the system-wide node, and start it; needs the package and root privileges
+    /// Create the system-wide node, and start it; requires root privileges and Tombolo's system package
     #[arg(long, conflicts_with = "data_dir")]
     system: bool,
-    /// Offer nothing, and skip measuring this machine's free capacity
+    /// Don't offer any of this machine's capacity to other nodes, and don't measure it
     #[arg(long)]
     no_offer: bool,
     /// The runtimes that this node uses and offers to others, separated by commas [default: wasm, and docker if this

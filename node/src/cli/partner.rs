@@ -22,7 +22,7 @@ use super::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PartnerCommand {
-    /// Print a token that lets another domain become a partner; it works once
+    /// Print a single-use token that lets another domain become a partner
     Invite {
         /// Your name for the other domain: lower-case letters, digits and hyphens
         #[arg(long, value_name = "NAME")]
@@ -31,9 +31,9 @@ pub(crate) enum PartnerCommand {
         #[arg(long, default_value = "1h", value_name = "SPAN")]
         ttl: Span,
     },
-    /// Become a partner of the domain that issued a token; waits for that domain
+    /// Accept another domain's invitation to become partners, and wait for that domain to confirm
     Accept {
-        /// The token
+        /// The token that the other domain created with `tombolo partner invite`
         token: String,
         /// Your name for the other domain: lower-case letters, digits and hyphens
         #[arg(long, value_name = "NAME")]
@@ -41,19 +41,19 @@ pub(crate) enum PartnerCommand {
     },
     /// List the partners that this node knows
     List(TableArgs),
-    /// Stop a partner from starting anything new here; existing contracts continue by their terms
+    /// Stop a partner from starting anything new here; its existing contracts aren't affected
     Suspend {
         /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
     },
-    /// Let a suspended partner use exposed offers again
+    /// Let a suspended partner use this domain's shared offers again
     Resume {
         /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
     },
-    /// Ask a domain to become a partner, without a token; its operator decides
+    /// Request a partnership without an invitation; the other domain's operator must approve the request
     Request(RequestArgs),
     /// List the domains that ask to become partners
     Requests(TableArgs),
@@ -72,19 +72,19 @@ pub(crate) enum PartnerCommand {
     },
     /// List the domains that your partners have introduced
     Known(TableArgs),
-    /// Ping a partner, and show how it describes itself
+    /// Ping a partner, and show the details that it publishes about itself
     Ping {
         /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
     },
-    /// Become a partner of a domain, with details that its operator gave you, and get access to its zones; waits until that
-    /// operator has added this domain, too
+    /// Add a partner using the details that its operator gave you, and get access to its zones; waits until that
+    /// operator has also added your domain
     Add(PlanArgs),
     /// Save the details of a future partner, without contacting the other domain
     Plan(PlanArgs),
-    /// Accept a partner's new certificate, after its operator has confirmed the fingerprint; only for partners that speak
-    /// HTTP
+    /// Accept a partner's new certificate, after its operator has confirmed the fingerprint; only for partners that
+    /// connect over HTTP
     Certificate {
         /// Your name for the partner
         #[arg(add = complete::partners())]
@@ -92,7 +92,7 @@ pub(crate) enum PartnerCommand {
         /// The certificate's SHA-256 fingerprint
         fingerprint: String,
     },
-    /// Replace the secret of a planned partner, or the API key of one that speaks HTTP
+    /// Replace the secret that you saved with `partner plan`, or the API key of a partner that connects over HTTP
     Secret {
         /// Your name for the partner
         #[arg(add = complete::partners())]
@@ -107,7 +107,7 @@ pub(crate) enum PartnerCommand {
         #[arg(add = complete::partners())]
         name: String,
     },
-    /// End access to a partner's zones; first deregister each of them
+    /// Give up access to a partner's zones; run `zone deregister` for each zone first
     Deregister {
         /// Your name for the partner
         #[arg(add = complete::partners())]
@@ -119,13 +119,13 @@ pub(crate) enum PartnerCommand {
         #[arg(add = complete::partners())]
         name: String,
     },
-    /// Remove a partner, which ends the contracts with it; refused while either domain has registered a zone of the
-    /// other
+    /// Remove a partner and end all contracts with it; both domains must first deregister each other's zones
     Remove {
         /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
-        /// Remove it without those checks and without its cooperation; it learns of the removal when it reconnects
+        /// Remove the partner even if zones are still registered, without its cooperation; the partner finds out when
+        /// it reconnects
         #[arg(long)]
         force_local: bool,
     },
@@ -137,15 +137,15 @@ pub(crate) struct PlanArgs {
     /// Your name for the partner
     #[arg(add = complete::partners())]
     name: String,
-    /// The domain's federation id
+    /// The other domain's federation id, which its operator can find with `tombolo federator show`
     #[arg(long, value_name = "ID")]
     id: String,
-    /// A supernode's address, such as /ip4/192.0.2.1/udp/7401/quic-v1/p2p/12D3KooW…; for a domain that speaks HTTP, its
-    /// gateway and certificate fingerprint: <https://HOST:PORT#FINGERPRINT>
+    /// A supernode's address, such as /ip4/192.0.2.1/udp/7401/quic-v1/p2p/12D3KooW…; for a partner that connects over
+    /// HTTP, its gateway and certificate fingerprint: <https://HOST:PORT#FINGERPRINT>
     #[arg(long, value_name = "ADDRESS")]
     address: String,
-    /// The secret that the other operator got from `tombolo federator secret`; for a domain that speaks HTTP, its API
-    /// key
+    /// The secret that the other operator got from `tombolo federator secret`; for a partner that connects over HTTP,
+    /// its API key
     #[arg(long, value_name = "SECRET")]
     secret: String,
 }
@@ -155,7 +155,7 @@ pub(crate) struct PlanArgs {
 pub(crate) struct RequestArgs {
     /// Your name for the domain
     name: String,
-    /// The domain's federation id
+    /// The other domain's federation id, which its operator can find with `tombolo federator show`
     #[arg(long, value_name = "ID")]
     id: String,
     /// A supernode's address, such as /ip4/192.0.2.1/udp/7401/quic-v1/p2p/12D3KooW…

@@ -4,8 +4,8 @@ use std::{fmt::Write as _, fs, path::Path};
 
 use clap::{Arg, Command, CommandFactory as _};
 
-const TOP: &str = "# All commands and options\n\n`just reference` writes this page from the program; `tombolo help COMMAND` prints the same. \
-                   [cli.md](cli.md)\nhas the options and rules that all of them share.\n";
+const TOP: &str = "# All commands and options\n\n`just reference` writes this page from the program; `tombolo help COMMAND` prints the same text. \
+                   [cli.md](cli.md)\nhas the options and rules that all commands share.\n";
 
 #[test]
 fn the_reference_in_docs_is_that_of_the_program() {

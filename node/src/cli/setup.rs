@@ -32,7 +32,7 @@ const TRIAL_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Args)]
 #[command(next_help_heading = "If this machine has no node yet")]
 pub(super) struct NewNode {
-    /// The name of the new node's domain, which the other side sees [default: the name of this machine]
+    /// The name of the new node's domain, which is shown to the lender or borrower [default: the name of this machine]
     #[arg(long, value_name = "NAME", value_parser = domain::name)]
     domain: Option<String>,
     /// A multiaddress to listen on; may be repeated [default: port 7401 on all addresses]

@@ -22,12 +22,12 @@ const WITH_VALUE: [&str; 3] = ["--data-dir", "--api", "--color"];
 /// The arguments of the simulator.
 #[derive(Debug, clap::Args)]
 pub struct SimArgs {
-    /// The name of a shipped scenario, or the path of a file; if omitted, the shipped ones are listed
+    /// The name of a built-in scenario, or the path of a file; if omitted, the built-in scenarios are listed
     pub scenario: Option<String>,
-    /// List the shipped scenarios
+    /// List the built-in scenarios
     #[arg(long, conflicts_with = "scenario")]
     pub list: bool,
-    /// Print the text of a shipped scenario, to start your own from
+    /// Print a built-in scenario, which you can use as a template
     #[arg(long, requires = "scenario")]
     pub text: bool,
     /// The seed of all random choices; the same seed gives the same run
@@ -39,7 +39,7 @@ pub struct SimArgs {
     /// The maximum number of nodes; domains shrink in proportion
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub nodes: Option<u32>,
-    /// The length of the run, instead of the scenario's
+    /// How long to simulate, overriding the scenario's duration
     #[arg(long = "for", value_name = "SPAN")]
     pub length: Option<Span>,
     /// Apply only these faults, by number, such as 0-3,7; or none
@@ -48,13 +48,14 @@ pub struct SimArgs {
     /// Submit only these intents, by number, such as 0-12,40; or none
     #[arg(long, value_name = "LIST")]
     pub arrivals: Option<String>,
-    /// The number of parallel runs, with --seeds and when shrinking a failure [default: one per CPU]
+    /// The number of parallel runs, with --seeds and when reducing a failed run to a smaller one [default: one per CPU]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub threads: Option<u16>,
-    /// Don't shrink a failure to a smaller run
+    /// Don't search for a smaller run that reproduces a failure
     #[arg(long)]
     pub no_shrink: bool,
-    /// Turn off digests, the summaries of a domain's offers for its partners: supernodes then query partners each time
+    /// Stop domains from sending summaries of their offers (digests) to partners, so that supernodes query their
+    /// partners in every search
     #[arg(long)]
     pub no_digests: bool,
     /// Write a report to this directory, as HTML and as JSON
@@ -63,7 +64,7 @@ pub struct SimArgs {
     /// Write all events to this file, one per line
     #[arg(long, value_name = "FILE", value_parser = super::paths())]
     pub trace: Option<PathBuf>,
-    /// Where to run the scenario
+    /// Whether to run the scenario in simulated time (`world`) or with real daemons (`processes`)
     #[arg(long, value_name = "WHERE", default_value = "world")]
     pub on: On,
 }

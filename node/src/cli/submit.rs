@@ -54,7 +54,8 @@ pub(crate) struct SubmitArgs {
     /// the protocol
     #[arg(long)]
     wait: bool,
-    /// How long to wait [default: 1m, or 5s longer than the intent waits for capacity, plus its grace period; with --image, 10m]
+    /// How long to wait [default: the time that the intent may wait for capacity plus 5s (at least 1m), plus its grace
+    /// period; 10m with --image]
     #[arg(long, value_name = "SPAN")]
     timeout: Option<Span>,
     /// The application's name. Submitting a compose file or manifests under an existing name updates that application
@@ -65,12 +66,12 @@ pub(crate) struct SubmitArgs {
     /// Update the active intent of the same name, if there is one
     #[arg(long, conflicts_with = "contract")]
     replace: bool,
-    /// Update the intent of the same name, and delete the data of workloads that are waiting for it or can't move with
-    /// it, so that they start empty. An application that has ended also starts empty
+    /// Update the intent of the same name, even if data must be deleted. Workloads that are waiting for their data, or
+    /// can't take it to a new provider, start with empty volumes. So does an application that has ended
     #[arg(long, conflicts_with = "contract")]
     delete_data: bool,
-    /// Only print the workloads, and the fields that are left out; with --image and `-o yaml`, print an intent that you
-    /// can save as a file
+    /// Print the workloads and any ignored fields, without running anything. With --image and `-o yaml`, print an
+    /// intent that you can save as a file
     #[arg(long)]
     dry_run: bool,
     /// Run on an existing contract, such as one that `reserve` made

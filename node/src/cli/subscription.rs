@@ -8,9 +8,9 @@ use super::{Global, TableArgs, api_path::ApiPath, client::Client, complete, resp
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SubscriptionCommand {
-    /// List subscriptions, each with its last run and the result
+    /// List the subscriptions to partners' offers, with the time and result of the latest fetch
     List(TableArgs),
-    /// Subscribe to a partner's offers; without an interval, only `run` fetches them
+    /// Subscribe to a partner's offers; by default, they are only fetched when you use `subscription run`
     Add(AddArgs),
     /// Fetch a subscription's offers now, and print how many changed
     Run {
@@ -29,7 +29,7 @@ pub(crate) struct AddArgs {
     /// The partner's name
     #[arg(add = complete::partners())]
     partner: String,
-    /// The offers to fetch, such as 'cpu>=2, location=IT'; empty fetches all
+    /// The offers to fetch, such as 'cpu>=2, location=IT' (all offers if omitted)
     #[arg(default_value = "")]
     selector: String,
     /// Fetch only the offer with this id, as `tombolo discover` shows it

@@ -8,7 +8,7 @@ use super::{Global, TableArgs, api_path::ApiPath, cells::Cell, client::Client, c
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenCommand {
-    /// Create a token for another person or program
+    /// Create an API token for another person or program
     Create {
         /// A name that identifies the token
         name: String,
@@ -16,15 +16,15 @@ pub(crate) enum TokenCommand {
         /// everything
         #[arg(long, default_value = "read")]
         scope: Scope,
-        /// How long it is valid
+        /// How long the token stays valid
         #[arg(long, value_name = "SPAN", default_value = "90d")]
         ttl: Span,
     },
-    /// List the tokens
+    /// List the API tokens
     List(TableArgs),
-    /// Revoke a token
+    /// Revoke an API token
     Revoke {
-        /// Its name
+        /// The name of the token
         #[arg(add = complete::tokens())]
         name: String,
     },

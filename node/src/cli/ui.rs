@@ -20,7 +20,7 @@ pub(crate) struct UiArgs {
     /// Print a read-only link for a wall display; the link can be reused whenever the display restarts
     #[arg(long)]
     screen: bool,
-    /// How long the link for a screen is valid
+    /// How long the link printed by --screen stays valid
     #[arg(long, value_name = "SPAN", default_value = "90d", requires = "screen")]
     ttl: Span,
     /// Print the link without opening it

@@ -20,13 +20,13 @@ use super::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FederatorCommand {
-    /// Show how this domain describes itself to partners
+    /// Show the details that partners see about this domain, such as its operator and country
     Show,
-    /// Describe this domain, or change its description; partners are notified
+    /// Set the details that partners see about this domain, and notify them of the change
     Set(FederatorArgs),
-    /// Print a new secret that lets planned partners register here; the previous one becomes invalid
+    /// Create a secret that other operators need to add this domain as a partner; the previous secret stops working
     Secret,
-    /// Delete the description; refused while this domain has partners
+    /// Delete the details saved by `federator set`; all partners must be removed first
     Delete,
 }
 
@@ -51,11 +51,11 @@ pub(crate) struct FederatorArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ZoneCommand {
-    /// List this domain's zones with their users, and the zones that partners share with it
+    /// List your zones and the partners that use them, as well as the zones that partners share with you
     List(TableArgs),
     /// Create a zone, a named set of this domain's nodes that can be shared
     Create(CreateArgs),
-    /// Delete a zone; refused while it is shared
+    /// Delete a zone; you must stop sharing it first
     Delete {
         /// The zone's name
         #[arg(add = complete::zones())]
@@ -67,19 +67,19 @@ pub(crate) enum ZoneCommand {
         /// The removed supernode's id
         node: String,
     },
-    /// Share a zone with a partner or a federation, whole or up to a limit
+    /// Share a zone with a partner or a federation, optionally with a resource limit
     Share {
         /// The zone's name
         #[arg(add = complete::zones(), required_unless_present = "all")]
         zone: Option<String>,
-        /// Share all current and future zones; the limit applies to each
+        /// Share all current and future zones; --limit applies to each zone separately
         #[arg(long, conflicts_with_all = ["zone", "guaranteed"])]
         all: bool,
         /// The partner's name
         #[arg(add = complete::partners(), long, value_name = "NAME", required_unless_present = "federation")]
         partner: Option<String>,
-        /// Share it with all current and future members of this federation that are partners; they need not register it, and
-        /// the limit applies to each
+        /// Share the zone with every current or future member of this federation that is also your partner. Members
+        /// don't need to register the zone, and --limit applies to each member separately
         #[arg(add = complete::federations(), long, value_name = "NAME", conflicts_with_all = ["partner", "all", "guaranteed"])]
         federation: Option<String>,
         /// The partner's limit in this zone, such as cpu=8,memory=16Gi, or none [default: the previous one, or none]
@@ -90,7 +90,7 @@ pub(crate) enum ZoneCommand {
         #[arg(long, value_name = "AMOUNTS")]
         guaranteed: Option<String>,
     },
-    /// Stop sharing a zone; refused while the partner has it registered
+    /// Stop sharing a zone; the partner must deregister it first
     Unshare {
         /// The zone's name
         #[arg(add = complete::zones(), required_unless_present = "all")]
@@ -101,13 +101,13 @@ pub(crate) enum ZoneCommand {
         /// The partner's name
         #[arg(add = complete::partners(), long, value_name = "NAME", required_unless_present = "federation")]
         partner: Option<String>,
-        /// Stop sharing it with this federation, at once; workloads that run there continue
+        /// Stop sharing the zone with this federation immediately; existing workloads keep running
         #[arg(add = complete::federations(), long, value_name = "NAME", conflicts_with_all = ["partner", "all"])]
         federation: Option<String>,
     },
     /// Register a partner's zone, so that searches include its offers
     Register(PartnerZoneArgs),
-    /// Deregister a partner's zone; refused while workloads run there
+    /// Deregister a partner's zone; fails if your workloads are still running there
     Deregister(PartnerZoneArgs),
 }
 
@@ -123,12 +123,12 @@ pub(crate) struct PartnerZoneArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct CreateArgs {
-    /// The zone's name: 8 to 32 letters, digits, and inner '-' and '_'
+    /// The zone's name: 8 to 32 letters, digits, '-' or '_', starting and ending with a letter or digit
     zone: String,
     /// The id of a node in the zone; may be repeated
     #[arg(long, value_name = "NODE")]
     node: Vec<String>,
-    /// Include all nodes whose offers have this property, now and later
+    /// Include all current and future nodes whose offers have this property
     #[arg(long, value_name = "NAME=VALUE", conflicts_with = "node")]
     label: Option<String>,
     /// The coordinates, such as 45.0703,7.6869

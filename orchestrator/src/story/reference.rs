@@ -6,7 +6,7 @@ use std::{fmt::Write as _, fs, path::Path};
 use super::table::table;
 
 const TOP: &str = "# The steps of all stories\n\n`just reference` writes this page from the program. [stories.md](../concepts/stories.md) \
-                   explains the stories and the managers.\nActions of one step may come in either order.\n";
+                   explains the stories and the managers.\nActions with the same step number may happen in either order.\n";
 const TITLES: [&str; 5] =
     ["one node", "two nodes of a domain", "with the domain's supernode", "two domains", "two domains and a catalogue"];
 

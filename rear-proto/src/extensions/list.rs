@@ -48,116 +48,129 @@ extended!(Reserve, PurchaseRequest, Order, Reserved, Contract, FabricRequestMess
 
 extensions! {
     hello: Hello, "HELLO" {
-        /// Between members, once per connection: up to 32 known members, each with its certificate and addresses.
+        /// Sent once per connection between members of a domain. Lists up to 32 known members, each with its
+        /// certificate and addresses.
         KNOWN_MEMBERS: Vec<(Signed<Certificate>, Vec<String>)> = 1, encoded();
         /// The sender's run number, 4 bytes, big-endian. If it has changed, the sender may have forgotten earlier messages.
         RUN: u32 = 2, U32_BIG_ENDIAN;
-        /// Between supernodes of partners, one byte: whether the receiver's domain may use the flavours exposed to it (1 or
-        /// 0), or 2 if it is no longer a partner.
+        /// One byte, sent between partners' supernodes. It is 1 if the receiver's domain may use the offers shown to
+        /// it, 0 if it may not, and 2 if it is no longer a partner.
         GRANTS_ACCESS: u8 = 4, encoded();
-        /// Empty: the previous HELLO got no response, so the sender is missing the member list from that response.
+        /// An empty flag, set if the previous HELLO got no response, so the sender is missing the member list from that
+        /// response.
         UNANSWERED: () = 5, FLAG;
-        /// From the supernode that manages the partner: the number of the last STATEMENT received (an option).
+        /// The number of the last STATEMENT received, encoded as an option. Sent by the supernode that manages the
+        /// partnership.
         LAST_RECEIVED: Option<Epoch> = 6, encoded();
         /// Sent with extension 2: the number of this HELLO in the sender's run, 8 bytes, big-endian. If a HELLO arrives
         /// after a later one, the receiver ignores its addresses, and all its extensions except 1 and 5.
         NUMBER: u64 = 7, U64_BIG_ENDIAN;
-        /// Between members: the sender's name, as plain UTF-8.
+        /// The sender's name, as plain UTF-8. Only sent within a domain.
         NAME: String = 8, TEXT;
-        /// Sent with extension 1: the names of those members in the same order, empty for a member without one.
+        /// The names of the members listed in extension 1, in the same order. An unnamed member has an empty string.
         KNOWN_NAMES: Vec<String> = 9, encoded();
-        /// Between members: which of the sender's addresses may be given to other domains.
+        /// The sender's addresses that may be given to other domains. Only sent within a domain.
         OUTER_ADDRESSES: Vec<String> = 10, encoded();
     }
     joined: Joined, "`Joined`" {
-        /// For supernodes: the domain's secret, 32 bytes.
+        /// The domain's secret (32 bytes). Only sent to supernodes.
         SECRET: [u8; 32] = 1, encoded();
     }
     accept: Accept, "ACCEPT" {
-        /// In a partner request, which has no secret: a message for the other operator, as plain UTF-8, at most 512
-        /// bytes.
+        /// A message for the other operator, as up to 512 bytes of plain UTF-8. Sent when a domain requests a
+        /// partnership without a secret.
         MESSAGE: String = 1, LOSSY_TEXT;
     }
     statement: Statement, "STATEMENT" {
-        /// Empty: the receiver may introduce the sender to its other partners.
+        /// An empty flag, set if the receiver may introduce the sender to its other partners.
         MAY_BE_NAMED: () = 1, FLAG;
-        /// The sender's partners that allow introductions: (domain, one of its supernodes with addresses), as many as
-        /// fit.
+        /// The sender's partners that allow introductions, as many as fit. Each entry holds a domain and one of its
+        /// supernodes, with that supernode's addresses.
         NAMED: Vec<(Domain, Party)> = 2, encoded();
-        /// Only in the stored statement of a partner over HTTP: its description, while that is incomplete.
+        /// An HTTP partner's description of itself, for as long as the description is incomplete. Only appears in that
+        /// partner's stored statement.
         DESCRIPTION: Description = 3, encoded();
         /// The quota per zone, if the sender shares all of its current and future zones.
         SHARES_ALL: Quota = 4, encoded();
-        /// The zones that the receiver has as a member of a federation, and should register (zone → 0, or 1 if it is also
-        /// shared by name).
+        /// The zones that are shared with the receiver through a federation, and that it should register. Each zone
+        /// maps to 1 if it is also shared with the receiver directly, and to 0 otherwise.
         FOR_FEDERATIONS: Vec<u8> = 5, BYTES;
-        /// The zones in the receiver's extension 5 that the sender has registered before.
+        /// The zones that the sender has registered before, out of those that the receiver listed in extension 5 of its
+        /// own statement.
         REGISTERED_FOR_FEDERATIONS: BTreeSet<ZoneId> = 6, encoded();
-        /// Present if the sender automatically registers every zone that the receiver shares. Lists the zones that it
-        /// has registered before.
+        /// Present if the sender automatically registers every zone that the receiver shares. Lists the zones that the
+        /// sender has registered before.
         FOLLOWS: BTreeSet<ZoneId> = 7, encoded();
-        /// Only in a link's own statement inside KEEPING: the address, fingerprint, id and certificates of a partner over HTTP.
+        /// The address, fingerprint, id and certificates of an HTTP partner. Only appears inside KEEPING, in this
+        /// domain's statement for that partner.
         HTTP_PARTNER: Vec<u8> = 100..=103, BYTES;
     }
     keeping: ManagedState, "KEEPING" {
-        /// The partners' names as their operators have written them (domain → name), where these differ from the local names,
-        /// as many as fit.
+        /// A map from partner domains to their names as their operators wrote them. It only includes names that differ
+        /// from the local names, and only as many as fit.
         WRITTEN_NAMES: BTreeMap<DomainKey, String> = 1, encoded();
-        /// The zones that are shared with federations ((zone, federation) → limit).
+        /// The zones that are shared with federations, as a map from (zone, federation) to the resource limit.
         FEDERATION_SHARES: BTreeMap<(ZoneId, FederationId), Resources> = 2, encoded();
     }
     minutes: GovernanceSync, "MINUTES" {
-        /// Empty: the domain that proposed the federation has deleted it.
+        /// An empty flag, set if the domain that proposed the federation has deleted it.
         DELETED: () = 1, FLAG;
-        /// Empty: the sender can read messages about networks. Other nodes would refuse the whole MINUTES, so they get no such
-        /// message, and no other proposal builds on one.
+        /// An empty flag, set if the sender can read messages about federation networks. Nodes without this flag would
+        /// refuse the whole MINUTES, so they aren't sent such messages, and no other proposal depends on such a
+        /// message.
         KNOWS_NETWORKS: () = 2, FLAG;
     }
     list_flavours: List, "LIST_FLAVOURS" {
-        /// A flavour's id, 16 bytes: return only that one. A malformed id matches no flavour.
+        /// The id of the only flavour that the receiver should return (16 bytes). A malformed id matches no flavour.
         ONLY: FlavourId = 1, encoded();
-        /// The origin or the id of the offer that has the sender's data, 16 bytes: return it first, even if it doesn't match.
+        /// The origin or id of the offer where the sender's data is stored (16 bytes). The receiver returns this offer
+        /// first, even if it doesn't match the query.
         WITH_DATA: FlavourId = 2, encoded();
     }
     reserve: Reserve, "RESERVE" {
-        /// In a retry: milliseconds since the first attempt, 8 bytes. A relay that has restarted counts from the first
-        /// try, as the next hop does.
+        /// The time since the first attempt, in milliseconds (8 bytes). Only sent in retries. This lets a relay that
+        /// has restarted measure time from the first attempt, as the next node does.
         AGE: Span = 1, MILLIS;
     }
     purchase: PurchaseRequest, "PURCHASE" {
-        /// In a retry: milliseconds since the first attempt, 8 bytes.
+        /// The time since the first attempt, in milliseconds (8 bytes). Only sent in retries.
         AGE: Span = 1, MILLIS;
     }
     release: Release, "RELEASE" {
-        /// Empty, from a relay: let the contract's workers save their tasks first. The seller refuses with `Unavailable`, and sends
-        /// its own RELEASE when they are done.
+        /// An empty flag with which a relay asks the seller to let the contract's workers save their tasks first. The
+        /// seller refuses with `Unavailable`, and sends its own RELEASE when the workers are done.
         VACATE: () = 1, FLAG;
     }
     order: Order, "an order" {
-        /// The time without contact (*away*) that the buyer wants, in milliseconds, 8 bytes.
+        /// How long the buyer wants the contract to survive without contact (the *away* time), in milliseconds (8
+        /// bytes).
         AWAY: Span = 1, MILLIS;
-        /// Only read by the buyer: the key of the order whose channel key this one uses again, 16 bytes.
+        /// The idempotency key of an earlier order whose channel key this order reuses (16 bytes). Only the buyer reads
+        /// it.
         CHANNEL: Key = 2, encoded();
-        /// Only read by the buyer: the term of each renewal, if it differs from the order's, in milliseconds, 8 bytes.
+        /// The duration of each renewal in milliseconds (8 bytes), if it differs from the order's term. Only the buyer
+        /// reads it.
         RENEWAL: Span = 3, MILLIS;
-        /// Empty: the buyer orders for itself, not as a relay.
+        /// An empty flag, set if the buyer orders for itself, not as a relay.
         OWN: () = 4, FLAG;
-        /// From a relay, empty: the buyer wants to reuse the data kept from an earlier order.
+        /// An empty flag with which a relay says that the buyer wants to reuse the data kept from an earlier order.
         RETURNS: () = 5, FLAG;
-        /// From a supernode to a member of its domain: the partner that has ordered, its zone, its limit of storage there in bytes,
-        /// and whether the zone is lent to it.
+        /// Sent by a supernode to a member of its domain. Gives the partner that placed the order, the zone, the
+        /// partner's storage limit in that zone in bytes, and whether the zone is lent to the partner.
         SHARE: (DomainKey, ZoneId, u64, bool) = 6, encoded();
     }
     hold: Reserved, "a hold" {
-        /// The time without contact that the seller will grant, in milliseconds, 8 bytes.
+        /// How long the seller will let the contract survive without contact, in milliseconds (8 bytes).
         AWAY: Span = 1, MILLIS;
-        /// How long after signing the seller won't cancel it for another order, in milliseconds, 8 bytes.
+        /// How long after signing the seller guarantees not to cancel the reservation in favour of another order, in
+        /// milliseconds (8 bytes).
         FIRM: Span = 2, MILLIS;
     }
     contract: Contract, "a contract" {
-        /// The time without contact that the seller grants, in milliseconds, 8 bytes.
+        /// How long the seller lets the contract survive without contact, in milliseconds (8 bytes).
         AWAY: Span = 1, MILLIS;
-        /// How long after signing the seller won't cancel it for another order, in milliseconds, 8 bytes.
+        /// How long after signing the seller guarantees not to cancel the reservation in favour of another order, in
+        /// milliseconds (8 bytes).
         FIRM: Span = 2, MILLIS;
     }
     fabric_request: FabricRequestMessage, "a request in a channel" {
@@ -167,14 +180,17 @@ extensions! {
         /// In Status: the cause of a failure or a restart, encoded as its number in `rear-proto/src/cause.rs`, and an
         /// exit code.
         CAUSE: Cause = 2, encoded();
-        /// In Undeploy, empty: the workload's data stays, for a later order with the same channel key.
+        /// An empty flag in Undeploy that asks the provider to keep the workload's data for a later order with the same
+        /// channel key.
         KEEP_DATA: () = 5, FLAG;
         /// In ResourceRequest: the id of the consumer's cluster, as plain UTF-8. It asks to use Liqo for the contract.
         LIQO: String = 6, TEXT;
-        /// In Deploy: the accounts of the workload. A seller sends the account of a contract on port 0 of the service.
+        /// In Deploy: the workload's accounts for the services that it uses. The seller of a service sends each
+        /// contract's account on port 0 of that service.
         ACCOUNTS: Vec<u8> = 16..=27, BYTES;
-        /// In Undeploy, empty, sent with extension 5: the owner has not deleted the workload. Its stopped containers
-        /// stay, and its data may become overdue instead of expiring.
+        /// An empty flag in Undeploy, sent with extension 5, which means that the owner has not deleted the workload.
+        /// The provider keeps the stopped containers, and may mark the data as overdue instead of deleting it when it
+        /// expires.
         WANTED: () = 28, FLAG;
         /// In Deploy, one byte of flags. 1: an image's `VOLUME` is persistent, and an unchanged container keeps its own files. 2: run
         /// again after a stop by the provider, even with `restart: never`. 4: don't start without the volumes of an earlier run.
@@ -196,29 +212,33 @@ extensions! {
     resource_offer: FabricResponseMessage, "`ResourceOffer`" {
         /// The message's version, as in a request.
         VERSION: Epoch = 1, EPOCH;
-        /// Empty: the provider remembers ended workloads across restarts, so it never starts one with `restart: never` twice.
+        /// An empty flag, set if the provider remembers ended workloads across restarts, so it never starts one with
+        /// `restart: never` twice.
         REMEMBERS_ENDS: () = 2, FLAG;
-        /// Empty: the provider knows the field `stdin` of containers. Consumers omit the field for other providers.
+        /// An empty flag, set if the provider knows the field `stdin` of containers. Consumers omit the field for other
+        /// providers.
         KNOWS_STDIN: () = 3, FLAG;
-        /// Empty: the provider gives workloads their accounts at offered services. Consumers only deploy workloads that
-        /// need accounts to these providers.
+        /// An empty flag, set if the provider gives workloads their accounts for offered services. Consumers only
+        /// deploy workloads that need accounts to these providers.
         GIVES_ACCOUNTS: () = 4, FLAG;
-        /// How long the provider keeps data after the contract, in milliseconds (8 bytes), and 1 if it has data from before (1 byte).
+        /// How long the provider keeps data after the contract ends, in milliseconds (8 bytes). One more byte follows,
+        /// which is 1 if the provider still has data from an earlier contract.
         DATA: (Span, bool) = 5, MILLIS_AND_BOOL;
-        /// The answer about Liqo: 0 and the id of the provider's cluster; or 1 (not peered), 2 (a relay lies between), 3 (the
-        /// contract has another cluster), 4 (another failure). Without it, the provider doesn't use Liqo.
+        /// The answer to a request to use Liqo. Success is 0, followed by the id of the provider's cluster. Failure is
+        /// 1 (the clusters aren't peered), 2 (there is a relay between them), 3 (the contract uses another cluster) or
+        /// 4 (any other reason). If this extension is absent, the provider doesn't use Liqo.
         LIQO: Vec<u8> = 6, BYTES;
-        /// Empty, sent with extension 5: after that time, data that its owner has not deleted becomes overdue instead
-        /// of expiring.
+        /// An empty flag, sent with extension 5. When the retention period ends, the provider keeps any data that the
+        /// owner has not deleted, and marks it as overdue.
         OVERDUE: () = 7, FLAG;
-        /// The longest grace period that the provider grants, in milliseconds, 8 bytes. Its presence also shows that the provider
-        /// knows extensions 28 to 31 of requests.
+        /// The longest grace period that the provider grants, in milliseconds (8 bytes). Its presence also shows that
+        /// the provider knows extensions 28 to 31 of requests.
         LONGEST_GRACE: Span = 8, MILLIS;
     }
     opening: TunnelOpening, "a tunnel's `Opening`" {
         /// The sender's run number, 4 bytes. When it changes, the other end closes its streams to the earlier run.
         RUN: u32 = 1, U32_LITTLE_ENDIAN;
-        /// Empty: the initiator keeps the stream after the response to a request.
+        /// An empty flag, set if the initiator keeps the stream open after the response to a request.
         KEEPS: () = 2, FLAG;
         /// An id for the initiator's hop (its connection to the next node), 16 bytes, derived from `hop of a stream 1`,
         /// the contract's id, and both parties' ids in ascending order.
@@ -227,7 +247,7 @@ extensions! {
     answer: TunnelAnswer, "a tunnel's `Answer`" {
         /// The sender's run number, as in `Opening`.
         RUN: u32 = 1, U32_LITTLE_ENDIAN;
-        /// Empty: the responder is on the same hop as the initiator, so there is no relay between them.
+        /// An empty flag, set if the responder is on the same hop as the initiator, so there is no relay between them.
         SAME_HOP: () = 3, FLAG;
     }
     services: TunnelServices, "a list of services" {

@@ -12,10 +12,11 @@ kernel::settings! {
     pub struct Runtime {
         /// Maximum size of a WebAssembly component, in MiB.
         pub max_module_mib: u64,
-        /// Space for all stored components, in MiB; when it is full, the least recently used ones are removed. The workloads
-        /// of one customer may use half of it.
+        /// Disk space for stored WebAssembly components, in MiB; when it is full, the least recently used ones are
+        /// removed. The workloads of one customer may use up to half of this space.
         pub modules_mib: u64,
-        /// Space for the compiled code of components, in MiB; when it is full, the least recently used code is removed.
+        /// Disk space for the compiled code of WebAssembly components, in MiB; when it is full, the least recently used
+        /// code is removed.
         pub compiled_mib: u64,
         /// Memory limit for compiling a WebAssembly component, in MiB.
         ///
@@ -37,21 +38,21 @@ kernel::settings! {
         /// Local images that workloads of other domains may also use, as "name:tag". None by default, since an image
         /// may be private.
         pub shared_images: Vec<String>,
-        /// The OCI runtime for containers of other domains, by its name in the engine, such as "runsc" for gVisor.
-        /// Without it, they use the engine's default. In a cluster, it is the name of a RuntimeClass.
+        /// The OCI runtime for other domains' containers, as Docker or Podman names it, such as "runsc" for gVisor. If
+        /// empty, the container engine's default is used. On Kubernetes, give the name of a RuntimeClass.
         pub oci_runtime: String,
-        /// Whether `sudo` and other set-user-ID programs work in new containers of Docker or Podman. They give no more rights than
-        /// a container that starts as root has. `tombolo init` turns this on.
+        /// Whether `sudo` and other set-user-ID programs work in new containers of Docker or Podman. These programs
+        /// grant no more privileges than starting the container as root would. `tombolo init` turns this on.
         pub sudo: bool,
-        /// The program that runs containers: "docker", also for Podman, or "kubernetes".
+        /// The program that runs containers: "docker" (for Docker or Podman) or "kubernetes".
         pub containers: ContainerEngine,
         /// Maximum size of a container image that Docker or Podman pulls for a workload, compressed, in GiB.
         ///
         /// Images for CUDA and servers of models have up to 20.
         pub max_image_gib: u64,
-        /// Minimum free space on the disk that Docker or Podman uses, in MiB. Below it, this node stops selling
-        /// capacity for containers, removes unused images, and stops pods that fill the disk. 0 means a tenth of that
-        /// disk, at most 1024, and at least storage.floor-mib.
+        /// Minimum free space on the disk that Docker or Podman uses, in MiB. Below this level, this node stops selling
+        /// capacity for containers, removes unused images, and stops pods that fill the disk. If set to 0, the minimum
+        /// is a tenth of that disk, but at most 1024 MiB and at least storage.floor-mib.
         pub engine_floor_mib: u64,
         /// Whether `docker stats` should work for pods on Docker versions before 28. Each pod then starts up to 0.2 s
         /// later.
@@ -69,14 +70,16 @@ kernel::settings! {
         /// Otherwise the API server forwards connections to them, which takes longer.
         pub reaches_pods: bool,
         /// Whether the network of the cluster enforces NetworkPolicies, as Calico and Cilium do. A node that runs in
-        /// the cluster tests this itself. Without it, containers of other domains could reach your network, so this
-        /// node offers the cluster to its own domain only.
+        /// the cluster tests this itself. If the policies aren't enforced, containers of other domains could reach your
+        /// network, so this node offers the cluster to its own domain only.
         pub isolates_pods: bool,
         /// The Tombolo image (built by `just release`), in a registry that the cluster can pull from. Set it if the
-        /// cluster's pods can't reach this machine. The node then uses it to start a pod that relays their connections.
+        /// cluster's pods can't reach this machine. The node then uses the image to start a pod that relays their
+        /// connections.
         pub kube_image: String,
         /// The loopback port from which each machine in the cluster pulls images that are in customers' libraries. The
-        /// node starts a pod on each machine to serve it. With 0, workloads in this cluster can't use such images.
+        /// node starts a pod on each machine to serve this port. With 0, workloads in this cluster can't use such
+        /// images.
         pub kube_image_port: u16,
         /// The ClusterRole that a node running in the cluster grants itself in the namespaces that it creates, so that
         /// it needs few rights elsewhere.
@@ -95,8 +98,8 @@ kernel::settings! {
         /// Whether partners may buy the time-sliced GPUs of the cluster. All users of such a card share its memory and
         /// its crashes, so this node otherwise offers them to its own domain only.
         pub time_sliced_for_partners: bool,
-        /// Whether Liqo runs the pods of buyers whose clusters it has peered with this one. The node then answers all
-        /// ResourceSlices of the class tombolo, so only one node of a cluster may have this setting.
+        /// Whether to let Liqo run a buyer's pods if the buyer's cluster is peered with this one through Liqo. The node
+        /// then answers all ResourceSlices of the class tombolo, so only one node of a cluster may have this setting.
         pub liqo: bool,
         /// The namespace in which Liqo is installed, used by runtime.liqo and virtual-nodes.liqo.
         pub liqo_namespace: String,

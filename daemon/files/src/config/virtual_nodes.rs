@@ -38,17 +38,17 @@ kernel::settings! {
         /// The ports for connections from the cluster's Services to remote pods, such as "20000-20999"; any port if it is
         /// empty. Each port of each pod needs one.
         pub service_ports: String,
-        /// The address at which FLUIDOS buys virtual nodes, such as "[::]:3004". Empty disables it. Any program that
-        /// can reach this address can buy capacity, up to the limits `nodes` and `max-price`, so `max-price` is
-        /// required.
+        /// The address at which FLUIDOS buys virtual nodes, such as "[::]:3004". Leave it empty to disable FLUIDOS
+        /// support. Any program that can reach this address can buy capacity, up to the limits `nodes` and `max-price`,
+        /// so `max-price` is required.
         pub fluidos: String,
         /// The ClusterRole that a node running in the cluster grants itself in the namespaces of pods on virtual nodes,
         /// to read their ConfigMaps and Secrets.
         ///
         /// Empty if the node's account needs none.
         pub kube_role: String,
-        /// Whether to let Liqo create the virtual node when it has peered this cluster with the provider's and offloads
-        /// the pods' namespaces.
+        /// Whether to let Liqo create the virtual node. This only applies if Liqo has peered this cluster with the
+        /// provider's cluster, and offloads the pods' namespaces.
         pub liqo: bool,
     }
 }

@@ -34,7 +34,7 @@ pub(super) struct Sources {
     /// .tomboloignore are left out
     #[arg(long = "in", id = "in", value_name = "SOURCE[:PATH]", value_parser = paths())]
     pub(super) paths: Vec<PathBuf>,
-    /// Copy what the symbolic links in --in point to, instead of the links
+    /// Follow symbolic links in --in, and copy their targets instead of the links
     #[arg(long, requires = "in")]
     pub(super) follow_links: bool,
 }

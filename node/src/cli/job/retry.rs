@@ -20,12 +20,12 @@ use super::{
 use crate::cli::{Global, client::Client, complete, intents, logins::LoginArgs, terminal};
 
 #[derive(Debug, Args)]
-#[command(mut_arg("in", |arg| arg.help("Replace the whole working folder, as in `job run`; the tasks keep their values and standard input")))]
+#[command(mut_arg("in", |arg| arg.help("Replace the whole working folder, as in `job run`; the tasks keep their --each values and standard input")))]
 pub(crate) struct RetryArgs {
     /// The job
     #[arg(add = complete::intents())]
     name: String,
-    /// Only tasks that have not succeeded; this is the default
+    /// Only retry tasks that have not succeeded; this is the default
     #[arg(long)]
     failed: bool,
     #[command(flatten)]

@@ -89,7 +89,7 @@ pub(crate) struct RunArgs {
     /// Let each task see the files and daemons that earlier tasks have left in its container, instead of undoing their changes
     #[arg(long)]
     shared_folder: bool,
-    /// The time limit for each task; it then gets SIGTERM, and 30 seconds to exit
+    /// The time limit for each task; a task that exceeds it gets SIGTERM, and has 30 seconds to exit
     #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
     time: Option<Span>,
     /// How long to wait for capacity before the job starts [default: 1d]

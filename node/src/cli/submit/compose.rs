@@ -30,7 +30,7 @@ pub(super) struct ComposeArgs {
     /// Leave out a service
     #[arg(long, value_name = "SERVICE", value_delimiter = ',', conflicts_with = "image")]
     without: Vec<String>,
-    /// Send the files at this path to providers, although it is outside of the compose file's folder
+    /// Send the files at this path to providers, even if they are outside the compose file's folder
     #[arg(long, value_name = "PATH", value_parser = paths(), conflicts_with = "image")]
     allow: Vec<PathBuf>,
     /// Build every service that has `build`, even if its `image` names a registry

@@ -42,7 +42,7 @@ pub(super) struct ImageArgs {
     /// Limit on the disk space that each replica may use; the space isn't reserved
     #[arg(long, default_value_t = DataRules::DOCKER.disk, value_name = "BYTES")]
     disk: Quantity,
-    /// Reset its files and volumes at each start, so that it can move to another provider
+    /// Reset the container's files and volumes at each start, so that it can move to another provider
     #[arg(long)]
     ephemeral: bool,
     /// Number of GPUs for each replica
@@ -59,7 +59,7 @@ pub(super) struct ImageArgs {
     /// The maximum price of each replica, such as 0.5EUR/h
     #[arg(long, value_name = "PRICE")]
     max_price: Option<Rate>,
-    /// Restrict its internet access to these hosts [default: all that its provider permits]
+    /// Restrict the container's internet access to these hosts [default: all hosts that the provider allows]
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     reach: Vec<String>,
     /// Print only the id, and don't wait

@@ -5,7 +5,7 @@ use std::{fmt::Write as _, fs, path::Path};
 
 use super::{Config, SECTIONS, setting, table};
 
-const TOP: &str = "# All settings\n\n`just reference` writes this page from the program; `config.toml` has the same texts. \
+const TOP: &str = "# All settings\n\n`just reference` writes this page from the program; `config.toml` has the same explanations. \
                    [configuration.md](configuration.md)\nexplains the file.\n";
 
 #[test]
