@@ -183,7 +183,10 @@ impl NestedTime {
         let less = if planted::is(Bug::OutlastBack) { Span::ZERO } else { self.spent.plus(self.margin) };
         let left = inner.minus(less);
         if left < self.margin.times(2) || left == Span::ZERO {
-            return Err(Refusal::new(Code::Expired, "the next hop's promise ends too soon"));
+            return Err(Refusal::new(
+                Code::Expired,
+                "the next node on the route to the provider set a deadline that is too short",
+            ));
         }
         Ok(left)
     }

@@ -183,8 +183,9 @@ impl Seller {
                 }
                 Err(error) => tracing::warn!(
                     %error,
-                    "cannot test whether the cluster enforces NetworkPolicies: without a result, its capacity is offered \
-                     to this domain only. If it does, set runtime.isolates-pods"
+                    "cannot test whether the cluster enforces NetworkPolicies: until this is known, its \
+                     capacity is offered to this domain only. If you know that it enforces them, set \
+                     runtime.isolates-pods"
                 ),
             }
             tokio::time::sleep(pause).await;

@@ -367,7 +367,7 @@ fn membership(
         }
     }
     let Some(status) = membership.status(now) else {
-        bail!("the ledger contains no membership of a domain: this node was not created by `tombolo init`");
+        bail!("the ledger has no record of this node joining a domain: the node was not created by `tombolo init`");
     };
     if status.role == Role::Node
         && config.role == Role::Supernode
@@ -378,7 +378,8 @@ fn membership(
     // A first node becomes a supernode without being asked, so a script may go on starting it as a plain one.
     if (status.role, config.role) == (Role::Supernode, Role::Node) && config.role_is_default {
         tracing::warn!(
-            "this node has become the supernode of its domain, and runs as that: start it with `tombolo run`"
+            "this node has become the supernode of its domain, and is running in that role: start it with \
+             `tombolo run`"
         );
     } else if status.role != config.role {
         bail!(

@@ -85,7 +85,7 @@ impl OldFiles {
     }
 }
 
-const UNREADABLE: &str = "cannot import a file of an earlier version, which the daemon's user must be able to read";
+const UNREADABLE: &str = "cannot import a file written by an earlier version: check that the daemon's user can read it";
 
 /// Returns the rows for the content of a file; `None` if it is damaged.
 type Parser<'a> = dyn Fn(&[u8]) -> Option<Vec<Row>> + 'a;

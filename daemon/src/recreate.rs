@@ -34,7 +34,9 @@ pub fn recreate(data: &DataDir, with_config: bool) -> anyhow::Result<Repairs> {
     if with_config && LastConfig::of(data).restore()? == Restored::Unknown {
         let (_ledger, opened) = Ledger::open_locked(lock, data.path(), patient_options())?;
         data.replace(&data.config(), config(&opened.rows)?.to_text().as_bytes())?;
-        tracing::warn!("created a new config.toml with role and offers from the ledger, and defaults otherwise");
+        tracing::warn!(
+            "created a new config.toml with the role and offers from the ledger, and defaults for all other settings"
+        );
     }
     repairs.remember();
     Ok(repairs)
@@ -45,8 +47,9 @@ fn config(rows: &Tables) -> anyhow::Result<Config> {
     let table = Table::Membership;
     let membership: Vec<_> = rows.iter(table.into()).map(|(key, value)| row(table, key, value)).collect();
     let role = federation::owner_role(&membership);
-    let role =
-        role.context("the ledger contains no membership of a domain: this node was not created by `tombolo init`")?;
+    let role = role.context(
+        "the ledger has no record of this node joining a domain: the node was not created by `tombolo init`",
+    )?;
     let offer = rear::configured_offers(rows.iter(Table::Flavours.into()).map(|(_, value)| value))?;
     Ok(Config { role, offer, ..Config::default() })
 }

@@ -68,7 +68,7 @@ fn inconsistency(flavour: &Flavour, most_bytes: usize) -> Option<String> {
         return Some("its lifetime is zero".to_owned());
     }
     if let Err(short) = flavour.base.holds(&flavour.available) {
-        return Some(format!("the available amount exceeds the base: {short}"));
+        return Some(format!("the available amount exceeds the offer's total: {short}"));
     }
     let bytes = codec::size(flavour);
     (bytes > most_bytes).then(|| format!("it has {bytes} bytes, the limit is {most_bytes}"))

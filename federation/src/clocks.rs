@@ -87,7 +87,7 @@ impl ClockProblem {
             ),
             WrongClock::Either(node) => (
                 format!("this node's clock is {by} {off} the clock of node {}", node.short()),
-                "synchronize the wrong one, for example with NTP",
+                "synchronize whichever clock is wrong, for example with NTP",
             ),
             WrongClock::Other(node) => (
                 format!(

@@ -104,7 +104,8 @@ impl Intent {
         if self.within.is_some() && !is_pod() {
             return wrong(
                 "within",
-                "an intent that uses the capacity of another one must have one workload: a pod with one replica",
+                "an intent that uses the capacity of another one must have exactly one workload: a pod with one \
+                 replica",
             );
         }
         Ok(())
@@ -139,7 +140,7 @@ impl Component {
             return wrong(format!("{path}.replicas"), why);
         }
         if self.replica_name(*replicas).len() > MAX_LABEL {
-            let why = format!("the name and the number of a replica must not exceed {MAX_LABEL} characters");
+            let why = format!("a replica's name, including its number, must not exceed {MAX_LABEL} characters");
             return wrong(format!("{path}.name"), why);
         }
         check_image(path, &workload.image)?;
@@ -181,7 +182,7 @@ pub(super) fn check_image(path: &str, image: &Image) -> Checked {
             if mounts.keys().any(|folder| folder.trim_end_matches('/') == "/scratch") {
                 return wrong(
                     format!("{path}.mounts"),
-                    "/scratch is the writable folder of components: use another one",
+                    "/scratch is reserved for the component's writable folder: use another path",
                 );
             }
             Ok(())
@@ -213,7 +214,7 @@ fn check_least(path: &str, resources: &Resources) -> Checked {
 fn check_resources(path: &str, workload: &Workload) -> Checked {
     check_least(&format!("{path}.resources"), &workload.resources)?;
     if workload.resources.pods != Quantity::ZERO {
-        return wrong(format!("{path}.resources.pods"), "pods cannot be set: each replica counts as one");
+        return wrong(format!("{path}.resources.pods"), "pods cannot be set: each replica counts as one pod");
     }
     Ok(())
 }

@@ -85,13 +85,13 @@ impl Intent {
         // The text must survive the intent's row.
         self.place.gpu.to_string().parse::<GpuFilters>().map(drop).or_else(|why| wrong("spec.where.gpu", why))?;
         if self.ceiling.zip(self.gpu_ceiling).is_some_and(|(max, each)| max.currency != each.currency) {
-            return wrong("spec.price.perGpu", "must have the same currency as the highest price of a replica");
+            return wrong("spec.price.perGpu", "must be in the same currency as the maximum price of a replica");
         }
         let workloads = self.workloads.iter().chain(self.schedules.iter().flat_map(|schedule| &schedule.workloads));
         let mut needs = workloads.map(|component| &component.workload.resources).chain(&self.capacity);
         // A run has the conditions of its whole intent.
         if !self.place.gpu.is_empty() && self.run.is_none() && needs.all(|need| need.gpu.is_zero()) {
-            return wrong("spec.where.gpu", "no workload has a GPU: add 'gpu: 1' to the resources of one");
+            return wrong("spec.where.gpu", "no workload has a GPU: add 'gpu: 1' to a workload's resources");
         }
         Ok(())
     }

@@ -104,7 +104,8 @@ impl Intent {
                 continue;
             }
             if !self.services.is_empty() || !self.schedules.is_empty() || self.within.is_some() {
-                let why = "an intent with services, schedules or 'within' cannot open all ports: list them";
+                let why = "an intent with services, schedules or 'within' cannot open all ports: list the ports \
+                     that it needs";
                 return wrong(format!("{path}.ports"), why);
             }
             let names = (1..=component.replicas).map(|number| component.replica_name(number));

@@ -100,7 +100,7 @@ impl Intent {
             most(&format!("{path}.ports"), "ports", ports.len(), MAX_PORTS)?;
             let numbers: BTreeSet<_> = ports.iter().map(|port| (port.port, port.protocol)).collect();
             if numbers.len() < ports.len() || ports.iter().any(|port| port.port == 0) {
-                return wrong(format!("{path}.ports"), "ports must differ, and be from 1 to 65535");
+                return wrong(format!("{path}.ports"), "ports must be unique numbers from 1 to 65535");
             }
             for workload in workloads {
                 let served = self.workloads.iter().find(|component| component.workload.name == *workload);

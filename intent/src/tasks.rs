@@ -158,7 +158,7 @@ impl Intent {
             return wrong(format!("spec.workloads[{at}].tasks"), why);
         }
         if self.within.is_some() {
-            return wrong("within", "a job with tasks buys its own capacity");
+            return wrong("within", "a job with tasks buys its own capacity, so it cannot use another intent's");
         }
         component.check_job(&format!("spec.workloads[{at}]"), tasks)
     }
@@ -186,7 +186,10 @@ impl Component {
         most(&format!("{path}.name"), "characters", workload.name.len(), MAX_NAME)?;
         most(&format!("{path}.retries"), "retries", workload.retries.unwrap_or(0) as usize, MAX_RETRIES as usize)?;
         if workload.restart == Restart::Always {
-            return wrong(format!("{path}.restart"), "a task must end: use on-failure or never");
+            return wrong(
+                format!("{path}.restart"),
+                "a task must end, so it cannot always be restarted: use on-failure or never",
+            );
         }
         if workload.all_ports || !self.shared.is_empty() {
             return wrong(format!("{path}.ports"), "tasks cannot open all ports, or share ports in a network");
@@ -201,10 +204,16 @@ impl Component {
             return wrong(format!("{path}.in"), refusal.text());
         }
         if workload.ports.iter().any(|port| port.port == WORKER_PORT) {
-            return wrong(format!("{path}.ports"), format!("the worker uses port {WORKER_PORT}: choose another one"));
+            return wrong(
+                format!("{path}.ports"),
+                format!("port {WORKER_PORT} is reserved for the worker that runs the tasks: choose another one"),
+            );
         }
         if workload.resources.storage == Quantity::ZERO {
-            return wrong(format!("{path}.resources.storage"), "must be greater than zero: it holds files and output");
+            return wrong(
+                format!("{path}.resources.storage"),
+                "must be greater than zero: tasks need this space for their files and output",
+            );
         }
         match &workload.image {
             Image::Wasm { .. } => {

@@ -197,7 +197,7 @@ pub fn read(text: &str, limits: Limits) -> Result<Vec<Node>, SyntaxError> {
     let read = serde_saphyr::from_multiple_with_options(text, options);
     let mut documents: Vec<Node> = read.map_err(|error| {
         if let Error::Budget { breach: BudgetBreach::Documents { .. }, location } = error.without_snippet() {
-            let why = format!("a file can have {} documents: split it into several files", limits.documents);
+            let why = format!("a file can have at most {} documents: split it into several files", limits.documents);
             return SyntaxError { at: position(*location), why };
         }
         let why = error.render_with_formatter(&UserMessageFormatter);

@@ -42,13 +42,18 @@ impl Criteria {
     pub(crate) fn check(&self) -> Result<(), Refusal> {
         let refuse = |text: String| Err(Refusal::new(Code::Malformed, text));
         if self.licences.len().max(self.kinds.len()) > MAX_CHOICES {
-            return refuse(format!("a subscription may list {MAX_CHOICES} licences or kinds: use `*`, as in BSD-*"));
+            return refuse(format!(
+                "a subscription may list at most {MAX_CHOICES} licences or kinds: use `*`, as in BSD-*"
+            ));
         }
         if self.licences.iter().chain(&self.with_file).any(|it| it.is_empty() || it.len() > MAX_WORD) {
             return refuse(format!("licences and file patterns must have 1 to {MAX_WORD} characters"));
         }
         if self.licences.iter().any(|licence| licence.contains(char::is_whitespace)) {
-            return refuse("a licence has a space: list single licences, such as MIT,Apache-2.0".to_owned());
+            return refuse(
+                "a licence name must not contain spaces: separate licences with commas, as in MIT,Apache-2.0"
+                    .to_owned(),
+            );
         }
         Ok(())
     }

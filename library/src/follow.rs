@@ -52,7 +52,7 @@ impl Subscriptions {
 
     pub(crate) fn add(&mut self, cx: &mut Context<'_>, subscription: Subscription) -> Result<SubscriptionId, Refusal> {
         if self.all.len() >= MAX_SUBSCRIPTIONS {
-            let text = format!("a library has at most {MAX_SUBSCRIPTIONS} subscriptions: end one");
+            let text = format!("a library can have at most {MAX_SUBSCRIPTIONS} subscriptions: remove one first");
             return Err(Refusal::new(Code::Overloaded, text));
         }
         self.last += 1;

@@ -75,7 +75,7 @@ impl Manager {
         // Also after its removal: partners may have copies.
         let known = self.items.get(item).and_then(|item| item.revisions.get(revision));
         if known.is_some_and(|known| known.state != State::Draft) {
-            let text = format!("{item}:{revision} was released and never changes: publish another revision");
+            let text = format!("{item}:{revision} was released and can no longer be changed: publish another revision");
             return Err(Refusal::new(Code::Closed, text));
         }
         Ok(())
@@ -149,7 +149,7 @@ impl Manager {
             Command::Withdraw { item, revision, reason } => {
                 let known = self.existing(&item, &revision)?;
                 let release = known.release().cloned().ok_or_else(|| {
-                    Refusal::new(Code::NotFound, format!("{item}:{revision} is a draft, which nobody else sees"))
+                    Refusal::new(Code::NotFound, format!("{item}:{revision} is a draft, so partners can't see it"))
                 })?;
                 self.change(cx, item, revision, State::Withdrawn { release, reason })?;
             }
@@ -227,7 +227,9 @@ impl Manager {
                 if let Some(known) = self.items.get(&item).and_then(|item| item.revisions.get(&revision)) {
                     // The sender can't replace a release by another one.
                     if known.release().is_some_and(|known| *known != release) {
-                        let text = format!("the partner has changed {item}:{revision}, which is released");
+                        let text = format!(
+                            "the partner has changed {item}:{revision}, although released revisions must not change"
+                        );
                         return Err(Refusal::new(Code::Malformed, text));
                     }
                     // A partner repeats all changes after its restart. Removed copies stay away.
@@ -306,7 +308,10 @@ impl Manager {
         let item = self.items.get_mut(name).filter(|item| item.revisions.values().any(Revision::exists));
         let item = item.ok_or_else(|| Refusal::new(Code::NotFound, format!("the library has no item {name}")))?;
         if may_pass_on.is_some() && item.revisions.values().all(|revision| !revision.may_pass_on) {
-            let text = format!("the domain of origin doesn't permit passing on {name}: partners can get it there");
+            let text = format!(
+                "the domain that published {name} doesn't allow others to share it: partners can get \
+                 it from that domain"
+            );
             return Err(Refusal::new(Code::NotShared, text));
         }
         if may_pass_on.is_none() && item.share(&partner).is_none() {
@@ -334,10 +339,15 @@ impl Manager {
     fn may_create(&self, item: &ItemName, revision: &RevisionName) -> Result<(), Refusal> {
         let known = self.items.get(item);
         if known.is_none() && self.items().count() >= MAX_ITEMS {
-            return Err(Refusal::new(Code::Overloaded, format!("a library has at most {MAX_ITEMS} items: remove one")));
+            return Err(Refusal::new(
+                Code::Overloaded,
+                format!("a library can have at most {MAX_ITEMS} items: remove one"),
+            ));
         }
         if known.is_some_and(|it| it.revisions.len() >= MAX_REVISIONS && !it.revisions.contains_key(revision)) {
-            let text = format!("an item has at most {MAX_REVISIONS} revisions: use another name for the next ones");
+            let text = format!(
+                "an item can have at most {MAX_REVISIONS} revisions: publish further revisions under another name"
+            );
             return Err(Refusal::new(Code::Overloaded, text));
         }
         Ok(())

@@ -199,7 +199,7 @@ fn users(users: &[ZoneUser]) -> String {
 pub(crate) fn silence(Silent { node, since, until }: &Silent) -> String {
     let (now, node) = (clock::wall(), short_node_id(node));
     let lasts = now.since(*since).rounded();
-    let until = until.map(|until| format!("; in {} the workload moves", now.until(until).rounded()));
+    let until = until.map(|until| format!("; the workload moves in {}", now.until(until).rounded()));
     format!("silent: {node} has not answered for {lasts}{}", until.unwrap_or_default())
 }
 
@@ -269,7 +269,10 @@ pub(crate) fn places_of_kept(Intent { kept, .. }: &Intent) -> Vec<String> {
         let (workload, node) = (workload.cell(), short_node_id(node));
         match (becomes_overdue, *until <= now) {
             (true, true) => format!("the data of {workload} on {node} is overdue: its provider may delete it"),
-            (true, false) => format!("the data of {workload} was left on {node}, and becomes overdue in {left}"),
+            (true, false) => format!(
+                "the data of {workload} was left on {node}, and becomes overdue in {left}, \
+                 after which its provider may delete it"
+            ),
             (false, _) => format!("the data of {workload} was left on {node}, and expires in {left}"),
         }
     };

@@ -232,9 +232,9 @@ async fn below_its_floor_an_engine_sells_nothing_frees_images_then_stops_a_pod_a
     run(&writer, "busybox dd if=/dev/zero of=/data/more bs=1M count=20").await.unwrap();
     disk.fill(FLOOR_MIB).unwrap();
     small.until_it_sells(false).await;
-    until_it_says(node, &writer, "its disk is nearly full").await;
+    until_it_says(node, &writer, "the provider's disk is nearly full").await;
     assert!(node.expect(&["status"]).await.unwrap().contains("container engine is nearly full"));
-    assert!(node.command(&["doctor"]).await.unwrap().stdout.contains("this node sells no containers"));
+    assert!(node.command(&["doctor"]).await.unwrap().stdout.contains("this node has stopped offering containers"));
 
     disk.clear().unwrap();
     small.until_it_sells(true).await;

@@ -65,7 +65,7 @@ async fn remedies_outside_of_the_intent_are_named() {
 
     let uses = format!("{}  uses: [{{ name: db, service: postgres }}]\n", spec(""));
     let third = submit(&pair.consumer, &intent(&pair.sandbox, "third", &uses)).await;
-    let service = "offer the service 'postgres' at a node that reaches it: `tombolo flavours offer FILE`";
+    let service = "offer the service 'postgres' from a node that can connect to it: `tombolo flavours offer FILE`";
     let found = remedies(&pair.consumer, &third).await;
     assert!(found.iter().any(|remedy| remedy == service), "{found:?}");
     pair.stop().await;

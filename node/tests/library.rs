@@ -41,7 +41,7 @@ async fn partner_gets_released_revisions_and_nobody_else() {
     assert!(rows(&beta.get("/v1/library").await.unwrap()).is_empty());
 
     alpha.expect(&["library", "release", "heart:1", "--licence", "MIT"]).await.unwrap();
-    refused(&alpha.command(&["library", "publish", "heart:1", model]).await.unwrap(), 1, &["never changes"]);
+    refused(&alpha.command(&["library", "publish", "heart:1", model]).await.unwrap(), 1, &["can no longer be changed"]);
     beta.until("/v1/library", |table| !rows(table).is_empty()).await.unwrap();
     // The pieces that have arrived stay.
     beta.kill().await.unwrap();
@@ -79,7 +79,7 @@ async fn publish_refuses_names_before_it_copies_a_file() {
     alpha.expect(&["library", "publish", "heart:1", &small, "--release", "--licence", "MIT"]).await.unwrap();
     let cases = [
         (&["Heart:2", &weights][..], "Heart"),
-        (&["heart:1", &weights], "never changes"),
+        (&["heart:1", &weights], "can no longer be changed"),
         (&["beta/heart:1", &weights], "copy from a partner"),
         (&["heart:2", &weights, &weights], "two files have the name"),
     ];

@@ -34,7 +34,11 @@ async fn a_subscription_copies_only_revisions_that_meet_all_its_criteria() {
     alpha.expect(&["library", "share", "team/app", "--partner", "beta"]).await.unwrap();
 
     let subscribe = |more: &[&'static str]| [&["library", "subscribe", "alpha"], more].concat();
-    refused(&beta.command(&subscribe(&["--licence", "MIT OR ISC"])).await.unwrap(), 1, &["single licences"]);
+    refused(
+        &beta.command(&subscribe(&["--licence", "MIT OR ISC"])).await.unwrap(),
+        1,
+        &["separate licences with commas"],
+    );
     let criteria =
         ["--licence", "MIT,BSD-*", "--kind", "files", "--with-file", "*.onnx*", "--max-size", "10Ki", "--files"];
     beta.expect(&subscribe(&criteria)).await.unwrap();

@@ -38,7 +38,7 @@ async fn missing_lines_are_counted_unless_they_are_before_the_tail() {
     node.until(&format!("/v1/intents/{id}/logs?from=299"), |log| log["next"] == 300).await.unwrap();
     let all = node.command(&["logs", &id]).await.unwrap();
     let lines: Vec<_> = all.stdout.lines().collect();
-    assert!(all.stderr.contains(&format!(" {} lines before this are gone", 300 - lines.len())), "{}", all.stderr);
+    assert!(all.stderr.contains(&format!(" {} earlier lines were discarded", 300 - lines.len())), "{}", all.stderr);
     let tail = node.command(&["logs", &id, "--tail", "2"]).await.unwrap();
     assert_eq!((tail.stdout.lines().collect::<Vec<_>>(), &*tail.stderr), (lines[lines.len() - 2..].to_vec(), ""));
 }
@@ -68,7 +68,7 @@ async fn a_followed_log_goes_on_over_restarts_of_both_daemons() {
     pair.provider.kill().await.unwrap();
     pair.provider.start().await.unwrap();
     visit(&running(&pair.consumer, &id).await, "five").await;
-    line_with(&mut notes, "has started this log again").await;
+    line_with(&mut notes, "has restarted this log").await;
     line_with(&mut lines, "served /five").await;
 
     pair.consumer.expect(&["delete", &id]).await.unwrap();

@@ -94,12 +94,12 @@ impl Obstacle {
                 format!("{name} is full{limit} (not enough free {})", noun(*resource))
             }
             Self::OverLimit(Shortage { resource, wanted, available }) => format!(
-                "it can never fit the loan from {name}: a task needs {}, but the limit is {resource}={available} (request less, \
-                 or ask for a higher limit)",
+                "the job can never fit the loan from {name}: a task needs {}, but the limit is \
+                 {resource}={available} (request less, or ask for a higher limit)",
                 amount(*resource, *wanted)
             ),
             Self::TooSmall(Shortage { resource, wanted, available }) => format!(
-                "it can never fit on {name}: a task needs {}, but the offer has {} in total",
+                "the job can never fit on {name}: a task needs {}, but the offer has {} in total",
                 amount(*resource, *wanted),
                 amount(*resource, *available)
             ),
@@ -200,7 +200,7 @@ impl Diagnosis {
 impl fmt::Display for Diagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let named = self.named.iter().map(|(name, obstacle)| obstacle.sentence(name));
-        let others = (self.unnamed > 0).then(|| format!("{} more can't take it either", self.unnamed));
+        let others = (self.unnamed > 0).then(|| format!("{} more can't run the job either", self.unnamed));
         let obstacles = named.chain(others).collect::<Vec<_>>().join("; ");
         match &self.local_build {
             Some(build) => f.write_str(&build.explain(obstacles)),

@@ -328,10 +328,10 @@ pub enum ContractError {
     #[error(transparent)]
     Signature(#[from] SignatureError),
     /// The order is between other parties.
-    #[error("the order is between other parties")]
+    #[error("the order names a different buyer or seller")]
     Parties,
     /// The price is over the ceiling, or in another currency.
-    #[error("the price {price} is not within the order's ceiling of {ceiling}")]
+    #[error("the price {price} is not within the order's maximum price of {ceiling}")]
     Price {
         /// The contract's price.
         price: Rate,
@@ -345,7 +345,7 @@ pub enum ContractError {
     #[error("the hold does not belong to the order")]
     Hold,
     /// The contract starts too long after the order, or too long before it for a difference between clocks.
-    #[error("the start is more than 60 s before or after the order")]
+    #[error("the contract's start time differs from the order's time by more than 60 s")]
     Start,
 }
 

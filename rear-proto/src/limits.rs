@@ -203,6 +203,9 @@ fn longest(what: &str, span: Span, most: Span) -> Result<(), Refusal> {
 
 fn part(what: &str, part: &Resources, whole: &Resources) -> Result<(), Refusal> {
     whole.holds(part).map_err(|short| {
-        malformed(what, &format!("has {} {}, but the base has {}", short.wanted, short.resource, short.available))
+        malformed(
+            what,
+            &format!("has {} {}, but the offer's total is {}", short.wanted, short.resource, short.available),
+        )
     })
 }

@@ -53,7 +53,7 @@ fn check_resource(
     if step.is_zero() || beyond.nanos().is_multiple_of(step.nanos()) {
         return Ok(());
     }
-    let text = format!("flavour {}: {resource} {amount} is not {min} plus whole steps of {step}", flavour.id);
+    let text = format!("flavour {}: {resource} {amount} is not {min} plus a multiple of {step}", flavour.id);
     Err(Refusal::new(Code::NotAStep, text))
 }
 
@@ -66,7 +66,10 @@ fn check_resource(
 pub fn covering(flavour: &Flavour, need: &Resources) -> Result<Resources, Refusal> {
     smallest(flavour, need).map_err(|resource| {
         let (wanted, whole) = (need.of(resource), flavour.base.of(resource));
-        let text = format!("flavour {}: no valid partition of its {resource} {whole} covers {wanted}", flavour.id);
+        let text = format!(
+            "flavour {}: its {resource} {whole} cannot be divided into a part that covers {wanted}",
+            flavour.id
+        );
         Refusal::new(Code::TooLarge, text)
     })
 }

@@ -415,7 +415,7 @@ mod tests {
         }
         let mut secret = pod();
         secret.containers[0].env = vec![Variable { name: "KEY".into(), value: Value::Bundled(0) }];
-        assert!(secret.check().unwrap_err().contains("no bundle"));
+        assert!(secret.check().unwrap_err().contains("no values were sent"));
         secret.bundle = Some(Digest([1; 32]));
         secret.check().unwrap();
         secret.containers.push(secret.containers[0].clone());

@@ -106,7 +106,7 @@ pub enum Action {
     ConsumerTold,
     /// The consumer's allocation became active.
     ConsumerActivated,
-    /// The discovery, reservation and peering phases are complete.
+    /// Discovery, Reservation and Peering ended.
     PhasesOver,
     /// Intent Management resumed.
     ManagementResumed,
@@ -198,14 +198,14 @@ impl Action {
         match self {
             Self::IntentArrived => "intent received",
             Self::IntentTranslated => "intent translated and decomposed into requests",
-            Self::ResourcesLookedUp => "looked for free capacity in the Available Resources table",
+            Self::ResourcesLookedUp => "looked for room in Available Resources",
             Self::PassedToRear => "nothing suitable here: passed to REAR",
-            Self::CandidatesLookedUp => "searched the known offers (Peering Candidates)",
+            Self::CandidatesLookedUp => "looked into Peering Candidates",
             Self::SelectorBuilt => "no candidate found: selector passed to Discovery",
             Self::ListSent => "LIST_FLAVOURS sent to the known endpoints",
             Self::OffersLookedUp => "looked up matching flavours in Available Resources",
             Self::ListAnswered => "responded with the list",
-            Self::CandidatesPopulated => "offers stored as Peering Candidates",
+            Self::CandidatesPopulated => "Peering Candidates populated",
             Self::DiscoveryOver => "Discovery ended",
             Self::CandidateFound => "a candidate found and ranked",
             Self::ReservationStarted => "Reservation started",
@@ -226,7 +226,7 @@ impl Action {
             Self::ResourceOfferSent => "ResourceOffer sent",
             Self::ConsumerTold => "REAR notified",
             Self::ConsumerActivated => "allocation active",
-            Self::PhasesOver => "discovery, reservation and peering phases completed",
+            Self::PhasesOver => "Discovery, Reservation and Peering ended",
             Self::ManagementResumed => "Intent Management resumed",
             Self::WorkloadDeployed => "workload deployed on the virtual node",
             Self::AdvertisedLookedUp => "looked up the offers that the domain's nodes advertised",

@@ -58,7 +58,7 @@ fn a_partition_error_names_the_resource_and_the_amounts() {
     let id = flavour().id;
     let text = |cpu: &str| partition::check(&flavour(), &resources(cpu, "1Gi", 1)).unwrap_err().text();
     assert_eq!(text("100m"), format!("flavour {id}: cpu 100m is below its minimum of 500m"));
-    assert_eq!(text("600m"), format!("flavour {id}: cpu 600m is not 500m plus whole steps of 250m"));
+    assert_eq!(text("600m"), format!("flavour {id}: cpu 600m is not 500m plus a multiple of 250m"));
     assert_eq!(text("5"), format!("flavour {id}: cpu 5 exceeds its total of 4"));
 }
 
@@ -97,18 +97,26 @@ fn the_covering_partition_is_the_smallest_that_may_be_taken() {
 fn a_need_beyond_every_partition_is_too_large() {
     let id = flavour().id;
     let refused = |text: &str| format!("TooLarge: flavour {id}: {text}");
-    check_covering(&flavour(), resources("4001m", "0", 0), &refused("no valid partition of its cpu 4 covers 4001m"));
+    check_covering(
+        &flavour(),
+        resources("4001m", "0", 0),
+        &refused("its cpu 4 cannot be divided into a part that covers 4001m"),
+    );
     let accelerated = Resources { gpu: Quantity::units(1), ..Resources::default() };
-    check_covering(&flavour(), accelerated, &refused("no valid partition of its gpu 0 covers 1"));
+    check_covering(&flavour(), accelerated, &refused("its gpu 0 cannot be divided into a part that covers 1"));
     // The base is not a whole number of steps, smaller than a step, or smaller than the minimum.
     let f = with(resources("1", "0", 0), resources("2", "0", 0));
     check_covering(&f, resources("3", "0", 0), "cpu 3");
-    check_covering(&f, resources("4", "0", 0), &refused("no valid partition of its cpu 4 covers 4"));
+    check_covering(&f, resources("4", "0", 0), &refused("its cpu 4 cannot be divided into a part that covers 4"));
     let f = with(resources("1", "0", 0), resources("16", "0", 0));
     check_covering(&f, resources("1", "0", 0), "cpu 1");
-    check_covering(&f, resources("1001m", "0", 0), &refused("no valid partition of its cpu 4 covers 1001m"));
+    check_covering(
+        &f,
+        resources("1001m", "0", 0),
+        &refused("its cpu 4 cannot be divided into a part that covers 1001m"),
+    );
     let f = with(resources("5", "0", 0), Resources::default());
-    check_covering(&f, Resources::default(), &refused("no valid partition of its cpu 4 covers 0"));
+    check_covering(&f, Resources::default(), &refused("its cpu 4 cannot be divided into a part that covers 0"));
 }
 
 #[test]

@@ -17,7 +17,7 @@ pub enum GpuShortage {
     NoContainers,
     #[error("has {0} GPUs, which is not a whole number")]
     NotWhole(Quantity),
-    #[error("has GPUs, but this node can give none to a container")]
+    #[error("has GPUs, but this node cannot make any GPU available to containers")]
     NoDevices,
     #[error("describes GPUs that this machine lacks: it has {has}")]
     OtherKind { has: String },
@@ -25,7 +25,7 @@ pub enum GpuShortage {
     SeveralKinds { has: String },
     #[error("has {wanted} GPUs, but this machine has {has}")]
     TooMany { wanted: u64, has: String },
-    #[error("has GPUs that other offers have, too: this machine has {has}")]
+    #[error("has GPUs that are already in other offers: this machine has {has}")]
     OfferedTwice { has: String },
 }
 
@@ -34,11 +34,11 @@ impl GpuShortage {
     pub const fn remedy(&self) -> &'static str {
         match self {
             Self::NoContainers => "add \"oci\" to its runtimes, or remove 'gpu'",
-            Self::NoDevices => "`tombolo doctor` names the cause",
+            Self::NoDevices => "run `tombolo doctor` to see the cause",
             Self::OtherKind { .. } => "correct or remove 'gpuModel', 'gpuMemory', 'gpuVendor' and 'gpuShare'",
             Self::SeveralKinds { .. } => "set 'gpuModel', with one offer for each model",
             Self::NotWhole(_) | Self::TooMany { .. } => "reduce 'gpu'",
-            Self::OfferedTwice { .. } => "reduce 'gpu' in one of them; `tombolo flavours` lists them",
+            Self::OfferedTwice { .. } => "reduce 'gpu' in one of the offers; `tombolo flavours` lists them",
         }
     }
 }

@@ -123,7 +123,7 @@ impl Offer {
         }
         let counts = self.price.priced.iter().any(|&resource| !self.base.of(resource).is_zero());
         (self.price.amount > Money(0) && !counts)
-            .then(|| "has a price, but none of the resources that it is priced by".to_owned())
+            .then(|| "has a price, but contains none of the resources listed in 'priced'".to_owned())
     }
 
     fn kind_problem(&self) -> Option<String> {

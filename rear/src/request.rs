@@ -395,8 +395,8 @@ impl Search {
         if self.refusals.is_empty() {
             let text = match self.selector.service() {
                 Some(service) => format!(
-                    "no node offers a service '{service}' with a free seat: check the name, or ask its operator for more \
-                     seats{silent}"
+                    "no node offers a service '{service}' with a free seat (room for another user): check the \
+                     name, or ask its operator for more seats{silent}"
                 ),
                 None => format!("no offer found for '{}'{silent}", self.selector),
             };

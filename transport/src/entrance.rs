@@ -69,7 +69,7 @@ impl Transport for Entrance {
             Box::pin(async move {
                 tokio::select! {
                     biased;
-                    () = place.displaced() => Err(io::Error::other("another handshake needed its place")),
+                    () = place.displaced() => Err(io::Error::other("dropped to make room for another handshake")),
                     connection = handshake => connection,
                 }
             })

@@ -57,7 +57,7 @@ impl<B: NetworkBehaviour> NetworkBehaviour for Filtered<B> {
         role: Endpoint,
     ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
         if self.dials.remove(&connection) && !addresses.iter().all(&self.may_dial) {
-            return Err(ConnectionDenied::new("the peer has named an address that this node doesn't dial for it"));
+            return Err(ConnectionDenied::new("the peer gave an address that this node is not allowed to connect to"));
         }
         self.inner.handle_pending_outbound_connection(connection, peer, addresses, role)
     }

@@ -49,7 +49,7 @@ pub(crate) fn parse(address: &str) -> Result<Multiaddr, StartError> {
     let wrong = |reason| StartError::Address { address: address.to_owned(), reason };
     let parsed: Multiaddr = address.parse().map_err(|error| wrong(root(&error)))?;
     if is_circuit(&parsed) {
-        return Err(wrong("circuits only introduce nodes: use the node's own address".to_owned()));
+        return Err(wrong("relay (p2p-circuit) addresses can't be used here: use the node's own address".to_owned()));
     }
     if parsed.is_empty() { Err(wrong("it is empty".to_owned())) } else { Ok(parsed) }
 }

@@ -146,7 +146,7 @@ impl Transport for WithProxy {
                 },
             };
             result.map_err(|error| {
-                io::Error::other(format!("failed directly, and at the proxy: {}", listen::root(&error)))
+                io::Error::other(format!("cannot connect directly or through the proxy: {}", listen::root(&error)))
             })
         }))
     }

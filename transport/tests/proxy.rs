@@ -52,5 +52,5 @@ async fn the_refusal_of_a_proxy_is_the_reason_of_the_failure() {
     let there = Node::listening(1, TCP).await;
     let (address, _) = proxy("407 Proxy Authentication Required", port_of(&there).await).await;
     let failed = soon(behind(&address).await.handle.dial(ADDRESS)).await.unwrap_err().to_string();
-    assert!(failed.contains("at the proxy") && failed.contains("authorization required"), "{failed}");
+    assert!(failed.contains("through the proxy") && failed.contains("authorization required"), "{failed}");
 }

@@ -112,7 +112,9 @@ fn contract_without_capacity_deletes_data_and_runs_nothing() {
     let (allocation, kept_for, trace) = (ALLOCATION, Span::secs(1), Trace::None);
     test.effects_of(Input::Manager(ToVfabric::Activated { allocation, kept_for, becomes_overdue: false, trace }));
     let unlimited = Workload { resources: resources(0), ..pod(None) };
-    assert!(test.effects_of_request(FabricRequest::Deploy(unlimited)).concat().contains("can only delete data"));
+    assert!(
+        test.effects_of_request(FabricRequest::Deploy(unlimited)).concat().contains("can only be used to delete data")
+    );
     test.receives(FabricRequest::Undeploy { workload: "web".to_owned() }, &["stop web in 10s"]);
     assert_eq!(stopped(&test), Some(DELETE));
 }

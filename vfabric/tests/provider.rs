@@ -392,7 +392,11 @@ fn outdated_deploy_starts_nothing() {
     let deploy = || FabricRequest::Deploy(workload("web"));
     let mut test = ManagerTest::provider();
     test.receives_with(undeploy_request("web"), version(1, 2), &["reply 2 done"])
-        .receives_with(deploy(), version(1, 1), &["reply 3 Closed: workload 'web' was undeployed after this was sent"])
+        .receives_with(
+            deploy(),
+            version(1, 1),
+            &["reply 3 Closed: workload 'web' was undeployed after this request was sent"],
+        )
         .receives_with(deploy(), version(1, 3), &["start web within cpu 2, memory 128Mi"])
         // An Undeploy that arrives after a later Deploy stops nothing.
         .receives_with(undeploy_request("web"), version(1, 2), &["reply 5 done"])

@@ -97,7 +97,7 @@ pub(crate) fn capacity_request(pod: &Pod) -> Result<CapacityRequest, String> {
     }
     let gpus = GpuRequest::of(&spec);
     if let Some(label) = gpus.needless_label().filter(|_| spec.node_name.is_none()) {
-        return Err(format!("it selects '{label}', but asks for no GPU: add a limit such as 'nvidia.com/gpu: 1'"));
+        return Err(format!("the pod selects '{label}', but asks for no GPU: add a limit such as 'nvidia.com/gpu: 1'"));
     }
     let mut selector = spec.node_selector.take().unwrap_or_default();
     selector.remove(TYPE.0);

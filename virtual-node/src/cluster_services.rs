@@ -89,7 +89,7 @@ impl ClusterServices {
         let first = WatchParams::default().timeout(1);
         let can_watch = !matches!(all.watch(&first, "0").await, Err(Error::Api(status)) if status.code == 403);
         if !can_watch {
-            tracing::warn!("cannot watch EndpointSlices: update the rights of this program from deploy/kubernetes");
+            tracing::warn!("cannot watch EndpointSlices: apply the current ClusterRoles from deploy/kubernetes");
         }
         let mut pods = self.pods.changes();
         loop {

@@ -77,7 +77,8 @@ impl Kubelet {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
                 tracing::warn!(
                     port,
-                    "the port of virtual nodes is taken: they use another one, which firewalls may block"
+                    "the kubelet port of virtual nodes is already in use, so they listen on another port, which \
+                     firewalls may block"
                 );
                 TcpListener::bind((address, 0)).await?
             }
@@ -109,7 +110,12 @@ impl Kubelet {
             let Some(new) = read.ok().filter(|new| *new != known) else { continue };
             match acceptor(&self.certificate, &new) {
                 Ok(acceptor) => drop(self.acceptor.send_replace(acceptor)),
-                Err(error) => tracing::warn!(%error, "cannot use the new authority of the API server's certificate"),
+                Err(error) => {
+                    tracing::warn!(
+                        %error,
+                        "cannot use the new certificate authority for the API server's client certificate"
+                    )
+                }
             }
             known = new;
         }
@@ -165,7 +171,7 @@ async fn answer(context: &Context, caller: &Caller, request: Request<Incoming>) 
     }
     let Called { namespace, pod, call } = match called(&request) {
         Ok(Some(called)) => called,
-        Ok(None) => return text(StatusCode::NOT_FOUND, "virtual nodes don't have this path"),
+        Ok(None) => return text(StatusCode::NOT_FOUND, "virtual nodes don't support this path"),
         Err(why) => return text(StatusCode::BAD_REQUEST, why),
     };
     let remote = context.pods.find(&namespace, &pod);
@@ -173,7 +179,7 @@ async fn answer(context: &Context, caller: &Caller, request: Request<Incoming>) 
     if let Err((status, why)) = check(&context.client, caller, &request, ("proxy", &node)).await {
         return text(status, why);
     }
-    let Some(remote) = remote else { return text(StatusCode::NOT_FOUND, format!("pod '{pod}' doesn't run yet")) };
+    let Some(remote) = remote else { return text(StatusCode::NOT_FOUND, format!("pod '{pod}' isn't running yet")) };
     // The provider keeps nothing of a pod that has ended.
     if let PodAction::Logs { lines, .. } = &call.action
         && has_ended(&remote.pod)

@@ -42,7 +42,8 @@ pub(crate) async fn run(context: Arc<Context>) {
     for (table, kind, plural) in KINDS {
         if !Copies::is_defined(&context.client, plural).await {
             tracing::info!(
-                "the cluster has no Flavours, Contracts and Intents: deploy/kubernetes has their definitions"
+                "the cluster doesn't define the resources Flavours, Contracts and Intents: apply their \
+                 definitions from deploy/kubernetes"
             );
             return;
         }

@@ -117,7 +117,7 @@ impl ContractEntry {
         match price.within(&request.ceiling) {
             Some(true) => {}
             Some(false) => {
-                let text = format!("contract {id} costs {price}, more than the ceiling of {}", request.ceiling);
+                let text = format!("contract {id} costs {price}, more than the maximum price of {}", request.ceiling);
                 return refusal(Code::PriceTooLow, text);
             }
             None => {

@@ -73,7 +73,10 @@ impl Manager {
         let seller = entry.order.seller;
         if activate_by <= cx.now || !self.storage {
             let refusal = if self.storage {
-                Refusal::new(Code::Timeout, format!("{seller} responded after the time to activate had passed"))
+                Refusal::new(
+                    Code::Timeout,
+                    format!("{seller} responded after the deadline for activating the contract had passed"),
+                )
             } else {
                 full_disk_here(&self.me)
             };
@@ -144,7 +147,10 @@ impl Manager {
         let (name, lapses) = (OrderName { buyer: self.me, key }, since + purchase_within);
         if lapses <= cx.now || !self.storage {
             let refusal = if self.storage {
-                Refusal::new(Code::Timeout, format!("{seller} responded after the time to purchase had passed"))
+                Refusal::new(
+                    Code::Timeout,
+                    format!("{seller} responded after the deadline for the purchase had passed"),
+                )
             } else {
                 full_disk_here(&self.me)
             };

@@ -33,7 +33,10 @@ impl Manager {
         let malformed = |text: String| Refusal::new(Code::Malformed, text);
         let order = reserve.order.open(from).map_err(|error| malformed(error.to_string()))?;
         if order.buyer != *from || order.seller != self.me || order.buyer == order.seller {
-            return Err(malformed(format!("order {} is not from the sender to this node", order.key)));
+            return Err(malformed(format!(
+                "order {} does not name the sender as its buyer and this node as its seller",
+                order.key
+            )));
         }
         let endorser =
             self.verify_endorsement(&reserve.endorsement, &order.tunnel_key, from, now).map_err(|error| {
@@ -99,26 +102,34 @@ impl Manager {
         let refusal = |code, text: String| Err(Refusal::new(code, text));
         let Config { max_term, max_activate_within, pending, .. } = &self.config;
         if self.credentials.is_none() {
-            return refusal(Code::Unavailable, "the seller has no proof of its own membership yet".to_owned());
+            return refusal(
+                Code::Unavailable,
+                "the seller cannot yet prove that it is a member of its domain".to_owned(),
+            );
         }
         check_age(now, order)?;
         if order.term == Span::ZERO {
-            return refusal(Code::Malformed, format!("order {} has no term", order.key));
+            return refusal(
+                Code::Malformed,
+                format!("order {} does not specify how long the contract should last", order.key),
+            );
         }
         // The term outlasts the time without contact, so this node grants a shorter one if need be.
         if order.renewal() > *max_term {
             return refusal(Code::TooLarge, format!("the term {} exceeds the limit of {max_term}", order.term));
         }
         if order.activate_within > *max_activate_within {
-            let text =
-                format!("the time to activate {} exceeds the limit of {max_activate_within}", order.activate_within);
+            let text = format!(
+                "the requested activation period of {} exceeds the limit of {max_activate_within}",
+                order.activate_within
+            );
             return refusal(Code::TooLarge, text);
         }
         let (own, all) = self.sales.pending(order.buyer);
         let most =
             if orders_for_others(caller) { self.config.pending_per_partner } else { self.config.pending_per_buyer };
         if own >= most || all >= *pending {
-            let text = format!("too many holds and contracts are not active yet; this buyer has {own}");
+            let text = format!("too many reservations and contracts are waiting to be activated; this buyer has {own}");
             return Err(Refusal::new(Code::Overloaded, text).retry_after(self.config.activate_within));
         }
         Ok(())

@@ -79,7 +79,7 @@ impl Manager {
             return Err(Refusal::new(Code::Malformed, "a node cannot buy from itself"));
         }
         if self.credentials.is_none() {
-            return Err(Refusal::new(Code::NotAMember, "this node has no proof of membership yet"));
+            return Err(Refusal::new(Code::NotAMember, "this node cannot yet prove that it is a member of its domain"));
         }
         self.check_storage().map_err(|_| full_disk_here(&self.me))
     }
@@ -110,7 +110,10 @@ impl Manager {
             // The purchase is pending or done: the response goes to the caller that came first.
             Stage::Purchasing(..) | Stage::Live(_) => return Ok(()),
             Stage::Reserving(_) => {
-                return Err(Refusal::new(Code::Unavailable, format!("reservation {key} is not held yet")));
+                return Err(Refusal::new(
+                    Code::Unavailable,
+                    format!("the seller has not confirmed reservation {key} yet"),
+                ));
             }
         }
         let Some(hold) = self.holds.get(&name) else {

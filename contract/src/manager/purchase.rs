@@ -63,7 +63,7 @@ impl Manager {
                     abroad: hold.abroad,
                 };
                 let answer = self.sign_contract(cx, name, draft, reserved.price, trace).ok_or_else(|| {
-                    Refusal::new(Code::Unavailable, "the seller has no proof of its own membership yet")
+                    Refusal::new(Code::Unavailable, "the seller cannot yet prove that it is a member of its domain")
                 })?;
                 self.hold_purchased(cx, name);
                 Ok(Some(answer))

@@ -182,7 +182,7 @@ impl Manager {
         } else if buyer == self.me && buyer != from {
             self.released_by_seller(cx, from, key, reason);
         } else {
-            let text = format!("reservation {key} of {buyer} is neither the sender's nor this node's");
+            let text = format!("reservation {key} of {buyer} belongs neither to the sender nor to this node");
             return Err(Refusal::new(Code::Malformed, text));
         }
         Ok(Some(Response::Released))

@@ -89,9 +89,10 @@ impl Manager {
     pub(crate) fn renew_by_hand(&mut self, cx: &mut Context<'_>, ticket: Ticket, id: ContractId) {
         let relayed = self.is_back(&id);
         let refusal = match self.contracts.get_mut(&id) {
-            Some(_) if relayed => {
-                Refusal::new(Code::Unavailable, format!("contract {id} is renewed with the contract that it backs"))
-            }
+            Some(_) if relayed => Refusal::new(
+                Code::Unavailable,
+                format!("contract {id} was bought for resale, and is renewed only when the resold contract is"),
+            ),
             None => Refusal::new(Code::NotFound, format!("there is no contract {id}")),
             Some(entry) if entry.record.side == Side::Provider => {
                 Refusal::new(Code::Unavailable, format!("only the buyer can renew contract {id}"))

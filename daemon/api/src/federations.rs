@@ -54,7 +54,7 @@ async fn of_supernode(state: &State, which: Option<FederationId>) -> Result<Opti
     let Ok(federations) = tokio::time::timeout(SUPERNODE_TIMEOUT, library.federations(which)).await else {
         return Err(Refusal::new(
             Code::Timeout,
-            "the supernodes of this domain, which know its federations, don't answer",
+            "cannot look up federations, because none of this domain's supernodes is responding",
         )
         .into());
     };
@@ -160,7 +160,7 @@ pub(crate) async fn propose(
                 members.insert(member_of(&state, &id, name).await?);
             }
             if members.len() < 2 {
-                return Err(Problem::malformed("a network needs at least one member beside this domain"));
+                return Err(Problem::malformed("a network needs at least one member besides this domain"));
             }
             (Change::CreateNetwork { name, members: members.into_iter().collect() }, lasts)
         }
@@ -199,7 +199,8 @@ async fn check_supernode(state: &State) -> Result<(), Problem> {
     if state.0.agent.read(|managers, _| managers.federation.role() == Role::Supernode).await? {
         return Ok(());
     }
-    let text = "only a supernode proposes and votes for its domain: run this command there (`tombolo peers` lists the supernodes)";
+    let text = "only a supernode can propose and vote for its domain: run this command there (`tombolo peers` lists \
+         the supernodes)";
     Err(Problem::not_found(text))
 }
 

@@ -16,7 +16,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) async fn of_intent(state: State, Path(id): Path<String>) -> Answer<Vec<ReplicaGpu>> {
     let id = resolve::intent(&state, &id).await?;
-    let here = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no network"))?;
+    let here =
+        state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("networking is not available on this node"))?;
     let replicas = state.0.agent.read(move |managers, _| with_gpus(managers, &id)).await?;
     let asked = replicas.into_iter().map(|(workload, place)| of_replica(&here.tunnels, workload, place));
     Ok(axum::Json(join_all(asked).await.concat()))

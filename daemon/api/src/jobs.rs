@@ -43,7 +43,12 @@ const OLD_WORKER: &str = "warning: some tasks ran under Tombolo 0.3, so they may
                           matters, run the job again on providers with 0.4 or later";
 
 fn jobs(state: &State) -> Result<&Jobs, Problem> {
-    state.0.surroundings.as_ref().map(|it| &it.jobs).ok_or_else(|| Problem::not_found("this node stores no results"))
+    state
+        .0
+        .surroundings
+        .as_ref()
+        .map(|it| &it.jobs)
+        .ok_or_else(|| Problem::not_found("this node does not store job results"))
 }
 
 async fn tasks(state: &State, id: IntentId) -> Result<TasksView, Problem> {

@@ -237,7 +237,7 @@ pub async fn serve_metrics(listener: TcpListener, state: State, stop: Cancellati
     let router = router.fallback(routes::unknown).layer(middleware::map_response(described)).with_state(state);
     tokio::select! {
         result = axum::serve(daemon_http::listener::Bounded::new(listener), router) => if let Err(error) = result {
-            tracing::error!(%error, "the address for metrics stopped");
+            tracing::error!(%error, "the metrics server stopped");
         },
         () = stop.cancelled() => {}
     }

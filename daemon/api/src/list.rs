@@ -128,9 +128,9 @@ fn behind(labels: &[Label], after: &str, form: &str) -> Result<usize, String> {
     match (short.next(), short.next()) {
         (Some((at, _)), None) => Ok(at + 1),
         (Some((_, Label(key, ..))), Some(_)) => {
-            Err(format!("several rows have '{after}': use {form}, such as '{key}'"))
+            Err(format!("several rows match '{after}': use {form}, such as '{key}'"))
         }
-        (None, _) => Err(format!("the list has no '{after}' any more: read it from the start")),
+        (None, _) => Err(format!("the list no longer contains '{after}': read the list again from the start")),
     }
 }
 

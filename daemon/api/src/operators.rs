@@ -95,7 +95,7 @@ pub(crate) async fn set_certificate(
 ) -> Answer<Done> {
     let fingerprint = fingerprint(&body.fingerprint).ok_or_else(|| {
         let text = format!(
-            "'{}' is not the SHA-256 fingerprint of a certificate: it has 64 hexadecimal digits",
+            "'{}' is not the SHA-256 fingerprint of a certificate: expected 64 hexadecimal digits",
             body.fingerprint
         );
         Problem::malformed(text)

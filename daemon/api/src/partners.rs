@@ -136,7 +136,9 @@ fn certificate_end(link: &PartnerLink, now: Time) -> Option<String> {
         days @ 2.. => format!("expires in {days} days"),
         _ => "expires within two days".to_owned(),
     };
-    Some(format!("its certificate {when}, and stays accepted here: ask its operator to renew it"))
+    Some(format!(
+        "its certificate {when}, but this node will keep accepting it: ask the partner's operator to renew it"
+    ))
 }
 
 fn role(managers: &Managers, now: Time) -> Option<Role> {

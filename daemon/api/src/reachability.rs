@@ -11,7 +11,8 @@ use super::{State, answer::Answer, schema::Reachability};
 const ASKED: usize = 2;
 
 pub(super) async fn test(state: State) -> Answer<Vec<Reachability>> {
-    let here = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no network"))?;
+    let here =
+        state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("networking is not available on this node"))?;
     if !here.net.announces() {
         return Ok(axum::Json(Vec::new()));
     }

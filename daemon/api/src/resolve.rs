@@ -77,8 +77,8 @@ pub(crate) async fn partner_with_nodes(state: &State, name: &str) -> Result<Doma
     }
     Err(if any_partner(state, name).await?.is_some() {
         Problem::malformed(format!(
-            "partner '{name}' uses HTTP and has no nodes, and so no offers: `tombolo zone list` shows its zones, and `tombolo \
-             library subscribe {name} ITEM` follows its library"
+            "partner '{name}' uses HTTP and has no nodes or offers: `tombolo zone list` shows its zones, and \
+             `tombolo library subscribe {name} ITEM` follows its library"
         ))
     } else {
         Problem::not_found(format!("there is no partner '{name}'"))

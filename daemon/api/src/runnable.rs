@@ -54,7 +54,9 @@ async fn check_architectures(state: &State, intent: &Intent) -> Result<(), Probl
         return Ok(());
     };
     let (remedy, needed) = (rebuild_remedy(needed, offered), needed.join(" or "));
-    Err(Problem::malformed(format!("the image of '{name}' is built for {needed}, which no known node has: {remedy}")))
+    Err(Problem::malformed(format!(
+        "the image of '{name}' is built for {needed}, but no known node has that architecture: {remedy}"
+    )))
 }
 
 /// Returns the architectures of the offers for containers.

@@ -136,7 +136,9 @@ impl Tokens {
         }
         let ttl = ttl.unwrap_or(DEFAULT_TTL);
         if ttl > LONGEST_TTL || ttl < SHORTEST_TTL {
-            return Err(Problem::malformed(format!("a token is valid for {SHORTEST_TTL} to {LONGEST_TTL}")));
+            return Err(Problem::malformed(format!(
+                "a token's lifetime must be between {SHORTEST_TTL} and {LONGEST_TTL}"
+            )));
         }
         let secret = hex::encode(rand::random::<[u8; 32]>());
         let created = (self.clock)();

@@ -214,7 +214,9 @@ pub(crate) async fn unshare_from_federation(state: State, Path((zone, which)): P
 
 async fn federation_of_supernode(state: &State, which: &str) -> Result<FederationId, Problem> {
     if !state.0.agent.read(|managers, _| managers.federation.role() == membership::Role::Supernode).await? {
-        return Err(Problem::not_found("only a supernode shares zones: run this command at the one that has the zone"));
+        return Err(Problem::not_found(
+            "only a supernode can share zones: run this command on the supernode that manages the zone",
+        ));
     }
     federations::find(state, which).await
 }
@@ -253,7 +255,8 @@ pub(crate) async fn deregister(state: State, Path(zone): Path<String>, Json(body
 fn without_nodes(managers: &Managers, id: &ZoneId, nodes: &Nodes) -> Option<String> {
     let Nodes::Listed(nodes) = nodes else { return None };
     let are_removed = nodes.iter().all(|node| managers.federation.is_revoked(node));
-    are_removed.then(|| format!("all nodes of zone {id} were removed from the domain: delete it, or create it again"))
+    are_removed
+        .then(|| format!("all nodes of zone {id} were removed from the domain: delete the zone, or create it again"))
 }
 
 /// Returns the rows of the table of zones: this domain's, each with its users, and those of partners.

@@ -20,7 +20,7 @@ const COMMANDS = [
   ["Lend this machine", "tombolo lend"],
   ["Use a lent machine", "tombolo join INVITATION"],
   ["Find problems", "tombolo doctor"],
-  ["Show this on a wall", "tombolo ui --screen"],
+  ["Show this on a wall display", "tombolo ui --screen"],
   ["List all commands", "tombolo help --all"],
 ];
 

@@ -48,13 +48,13 @@ export function Log({ intent }) {
         const hasMoved = ["workload", "placement"].some((it) => previous[it] && log[it] && previous[it] !== log[it]);
         previous = log;
         if (from > 0 && (hasMoved || log.next < from)) {
-          if (hasMoved) note("The workload has restarted or moved: its log follows from its start.");
-          else note("The provider has started this log again, so some lines may repeat.");
+          if (hasMoved) note("The workload has restarted or moved: showing its log from the beginning.");
+          else note("The provider has restarted this log, so some lines may repeat.");
           from = 0;
           continue;
         }
         const missing = (log.lines[0]?.seq ?? log.next) - from;
-        if (missing > 0) note(`${count(missing, "line")} missing: logs keep only the latest.`);
+        if (missing > 0) note(`${count(missing, "line")} missing: only the most recent lines are kept.`);
         from = log.next;
         show(log.lines);
         if (log.ended) return;

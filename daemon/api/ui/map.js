@@ -56,7 +56,7 @@ export function NodeMap({ map, domain }) {
         <ul class=${all.length > MANY ? "nodes many" : "nodes"} aria-hidden="true">
           ${all.map((node, at) => html`<${Node} key=${node.node} node=${node} label=${shown[at]} />`)}
         </ul>
-        <small>A circle is a supernode. The filled part is reserved.</small>
+        <small>A circle is a supernode. The filled part shows how much capacity is reserved.</small>
       </div>
       ${map.domains.length > 0 && html`<ul class="partners" aria-label="Partners">${map.domains.map((it) => html`<${Domain} key=${it.name} domain=${it} />`)}</ul>`}
     </div>`;

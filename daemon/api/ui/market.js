@@ -54,7 +54,7 @@ function Search({ nameOf }) {
         html`
         <p class="soft" role="status">${count(found.asked, "node")} asked${found.silent ? `, ${found.silent} without an answer` : ""}. ${found.remarks.join(" ")}</p>
         <${Table} data=${{ value: rows }} columns=${columns} label="Offers" id=${(it) => it.id + it.provider} empty="No other node offers anything." />
-        ${found.candidates.length > 1 && html`<p class="soft">The first offer has the least waste (unneeded capacity), price, latency and doubt (little experience with its provider).</p>`}`
+        ${found.candidates.length > 1 && html`<p class="soft">Offers are ranked by waste (unneeded capacity), price, latency and doubt (little experience with its provider).</p>`}`
       }
       <details><summary>Equivalent command</summary><${Copy} text=${`tombolo discover ${selector && `${word(selector)} `}--explain`} /></details>
     <//>`;

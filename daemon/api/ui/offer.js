@@ -67,5 +67,5 @@ export const Offer = ({ own }) => html`
     command=${(values) => withText("tombolo flavours offer", JSON.stringify(offer(values)))}
     run=${async (values) => {
       const { warning } = await call("POST", "/v1/flavours", offer(values));
-      return warning ? { isDone: true, text: "This node now offers it.", warning } : undefined;
+      return warning ? { isDone: true, text: "This node now offers this capacity.", warning } : undefined;
     }} />`;

@@ -18,7 +18,7 @@ function PartnerActions({ it }) {
     <${Act} label="Ping" title=${`Ping ${it.name}`} needs="admin" command=${() => `tombolo partner ping ${name}`}
       run=${async () => ({ isDone: true, text: `${it.name} answered after ${(await call("POST", of(it.name, "/ping"))).roundTripMs} ms.` })} />
     <${Act} label=${isOn ? "Suspend" : "Resume"} title=${`${isOn ? "Suspend" : "Resume"} ${it.name}?`} needs="admin"
-      text=${isOn ? "It gets no new contracts here. Existing ones continue." : ""}
+      text=${isOn ? "The partner can't make new contracts. Existing ones continue." : ""}
       command=${() => `tombolo partner ${isOn ? "suspend" : "resume"} ${name}`}
       run=${async () => void (await call("POST", of(it.name, isOn ? "/suspend" : "/resume")))} />
     <${Act} label="End" title=${`End the partnership with ${it.name}?`} verb="End it" needs="admin" isDanger
@@ -222,7 +222,7 @@ export function Partners({ node }) {
   const isSupernode = node.role === "supernode";
   const yes = (value) => (value == null ? "unknown" : value ? "yes" : "no");
   return html`
-    ${!isSupernode && html`<p class="soft">Supernodes manage partners and zones. ${node.supernodes.length ? `Open the page of ${node.supernodes.map((it) => nameOf(it.node)).join(" or ")}.` : node.issuer ? html`This domain has none: <code>role = "supernode"</code> in config.toml and a restart make this node one.` : html`This domain has none: <code>tombolo domain invite --role supernode</code> at its first node invites one.`}</p>`}
+    ${!isSupernode && html`<p class="soft">Supernodes manage partners and zones. ${node.supernodes.length ? `Open the dashboard of ${node.supernodes.map((it) => nameOf(it.node)).join(" or ")}.` : node.issuer ? html`This domain has none. To make this node a supernode, set <code>role = "supernode"</code> in config.toml and restart it.` : html`This domain has none. To add one, run <code>tombolo domain invite --role supernode</code> on the domain's first node.`}</p>`}
     <${Section} title="Partner domains" actions=${isSupernode && html`<${InvitePartner} /><${AcceptPartner} />`}>
       <${Table} data=${partners} label="Partners" id=${(it) => it.key ?? it.name} empty=${html`This domain has no partners. <code>tombolo lend</code> prints an invitation to use this machine, and <code>tombolo join INVITATION</code> accepts one.`}
         columns=${[

@@ -141,7 +141,7 @@ impl Accounts {
         };
         let workloads = known.received.entry(contract).or_default();
         if workloads.len() >= MAX_WORKLOADS && !workloads.contains_key(workload) {
-            let text = format!("more than {MAX_WORKLOADS} workloads of a contract have accounts at services");
+            let text = format!("a contract can have at most {MAX_WORKLOADS} workloads that use accounts at services");
             return Err(Refusal::new(Code::TooLarge, text));
         }
         workloads.insert(workload.to_owned(), accounts);

@@ -136,8 +136,12 @@ pub fn oversold_storage(offers: &[Offer], data_dir: &Path) -> Option<String> {
     let disk = Quantity::bytes(disk.f_blocks.saturating_mul(disk.f_frsize) / STORAGE_STEP * STORAGE_STEP);
     let slices = offers.iter().filter(|offer| matches!(offer.kind, Kind::K8Slice(_)));
     let sum = slices.map(|offer| offer.base.storage).fold(Quantity::ZERO, Quantity::saturating_add);
-    (sum > disk && !disk.is_zero())
-        .then(|| format!("the flavours of this node have storage {sum}, but the disk of its data directory has {disk}"))
+    (sum > disk && !disk.is_zero()).then(|| {
+        format!(
+            "the flavours of this node offer {sum} of storage in total, but the disk of its data \
+             directory has only {disk}"
+        )
+    })
 }
 
 /// Returns a warning if the offers with containers have more storage than the whole disk of the container engine.
@@ -148,7 +152,10 @@ pub fn oversold_engine(offers: &[Offer], disk_bytes: u64) -> Option<String> {
     let sum = storage.fold(Quantity::ZERO, Quantity::saturating_add);
     (sum > Quantity::bytes(disk_bytes)).then(|| {
         let disk = rounded_storage(disk_bytes);
-        format!("the flavours of this node have storage {sum}, but the disk of its container engine has {disk}")
+        format!(
+            "the flavours of this node offer {sum} of storage in total, but the disk of its container engine \
+             has only {disk}"
+        )
     })
 }
 

@@ -35,7 +35,10 @@ pub enum TextError {
         byte: u8,
     },
     /// The file is a WebAssembly component.
-    #[error("it is a WebAssembly component: `tombolo intent new` prints an intent whose `wasm` can name it")]
+    #[error(
+        "it is a WebAssembly component: to run it, create an intent with `tombolo intent new`, and set `wasm` \
+         to this file"
+    )]
     Component,
     /// The text looks like UTF-16, but has no byte-order mark to tell the byte order.
     #[error("it looks like UTF-16 without a byte-order mark: save the file as UTF-8")]

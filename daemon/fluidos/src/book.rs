@@ -276,7 +276,8 @@ impl Book {
             )));
         }
         if reserved >= MAX_RESERVED {
-            let text = format!("{MAX_RESERVED} reservations wait for their purchase: wait until one expires");
+            let text =
+                format!("{MAX_RESERVED} reservations are already waiting to be purchased: wait until one expires");
             return Err(Failure::Unavailable(text));
         }
         Ok(())

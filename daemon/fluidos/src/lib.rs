@@ -63,7 +63,7 @@ pub fn start<'a>(
         let running: BoxFuture<'static, ()> = Box::pin(async move {
             tokio::select! {
                 Err(error) = axum::serve(Bounded::new(listener), served::router(calls)) => {
-                    tracing::error!(%error, "the address for FLUIDOS stopped");
+                    tracing::error!(%error, "the server for FLUIDOS stopped");
                 }
                 () = seller.run(waiting) => {}
             }

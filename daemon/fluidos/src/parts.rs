@@ -64,7 +64,8 @@ pub(crate) fn ordered(
 
 /// Checks that the offer has these amounts, and that a virtual node may have them.
 fn quote(offer: &Flavour, amounts: Resources, limits: &Limits) -> Result<Part, Failure> {
-    let lacks = || Failure::NoCapacity(format!("the order needs {amounts}, and the offer has {}", offer.available));
+    let lacks =
+        || Failure::NoCapacity(format!("the order needs {amounts}, but the offer has only {}", offer.available));
     let partition = partition::covering(offer, &amounts).map_err(|_| lacks())?;
     offer.available.holds(&partition).map_err(|_| lacks())?;
     if !partition.gpu.is_zero() {
@@ -73,13 +74,13 @@ fn quote(offer: &Flavour, amounts: Resources, limits: &Limits) -> Result<Part, F
     if let Err(shortage) = limits.size.holds(&partition) {
         let (resource, most) = (shortage.resource, shortage.available);
         let wanted = partition.of(resource);
-        let text = format!("the order needs {resource} {wanted}, and virtual-nodes.{resource} allows {most}");
+        let text = format!("the order needs {resource} {wanted}, but virtual-nodes.{resource} allows only {most}");
         return Err(Failure::Forbidden(text));
     }
     let price = offer.price_of(&partition).ok_or_else(lacks)?;
     match limits.max_price {
         Some(most) if price.within(&most) != Some(true) => {
-            Err(Failure::Forbidden(format!("the order costs {price}, and virtual-nodes.max-price allows {most}")))
+            Err(Failure::Forbidden(format!("the order costs {price}, but virtual-nodes.max-price allows only {most}")))
         }
         Some(_) | None => Ok(Part { amounts, partition, price }),
     }

@@ -103,7 +103,7 @@ impl Seller {
         let result = self.store().await.map_err(Failure::from).and(result);
         if let Err(failure) = &result {
             // FLUIDOS shows only the status.
-            tracing::info!(reason = ?failure.to_string(), "refused a call of FLUIDOS");
+            tracing::info!(reason = ?failure.to_string(), "refused a request from FLUIDOS");
         }
         if let (Err(_), Some(id)) = (response.send(result), first_purchase) {
             self.book.take_back(&id);
@@ -173,7 +173,7 @@ impl Seller {
         let bought = match timeout(PURCHASE_TIMEOUT, self.contract_of(id)).await {
             // If the node stops, its next run completes a repeated purchase.
             Ok(result) => result?,
-            Err(_) => Err(Failure::NoCapacity(format!("no provider has signed within {PURCHASE_TIMEOUT:?}"))),
+            Err(_) => Err(Failure::NoCapacity(format!("no provider signed a contract within {PURCHASE_TIMEOUT:?}"))),
         };
         let signed = bought.and_then(|bought| self.book.sign(&id, &bought));
         match &signed {

@@ -80,7 +80,7 @@ impl FromRequestParts<mpsc::Sender<Call>> for Caller {
         }
         let host = parts.headers.get(header::HOST).filter(|host| host.len() <= MAX_ADDRESS);
         let address = host.and_then(|host| Authority::try_from(host.as_bytes()).ok());
-        let address = address.ok_or_else(|| Failure::Malformed("the request has no valid header Host".to_owned()))?;
+        let address = address.ok_or_else(|| Failure::Malformed("the request has no valid Host header".to_owned()))?;
         Ok(Self { address: address.to_string(), calls: calls.clone() })
     }
 }

@@ -36,7 +36,9 @@ pub fn next(kept: &Tables, starts: u32, now: Time) -> anyhow::Result<(u32, Row)>
         Some(value) => record::decode::<Epoch>(Table::Starts, value)?.number,
         None => 0,
     };
-    let after = last.checked_add(1).context("this node has no run numbers left: create another with `tombolo init`")?;
+    let after = last
+        .checked_add(1)
+        .context("this node has been started too many times: create a new node with `tombolo init`")?;
     let seconds = u32::try_from(now.0 / 1000).ok().filter(|seconds| *seconds <= LATEST).unwrap_or(0);
     let number = after.max(starts).max(seconds);
     Ok((number, Row::put(Table::Starts, KEY, &Epoch { number })))

@@ -252,7 +252,9 @@ impl<D: Executor> Host<D> {
         match self.jumps.jumped() {
             None => {}
             Some(Jump::Ahead(by)) => {
-                tracing::warn!("the clock jumped ahead by {by}: contracts will not expire for the length of one lease");
+                tracing::warn!(
+                    "the clock jumped ahead by {by}: contracts get one more lease period before they can expire"
+                );
                 self.handle(Event::ClockJumped, pending)?;
                 // Stored before anything that uses the new time: the clock may be wrong, and be corrected while the
                 // node is down.

@@ -74,10 +74,12 @@ impl Claims {
             let allowance = by.storage.max(limits.least_allowance);
             if of_customer > for_one {
                 let (most, wanted) = (size(for_one), size(of_customer));
-                return Err(refusal(format!("one customer may have {most} of library.size, not {wanted}")));
+                return Err(refusal(format!(
+                    "one customer may use at most {most} of library.size, but this would need {wanted}"
+                )));
             }
             if all > for_all {
-                return Err(refusal("other customers fill library.size"));
+                return Err(refusal("other customers have filled the library (library.size)"));
             }
             if of_contract > allowance && all > for_one {
                 return Err(refusal(format!("request more storage: the files take {}", size(of_contract))));
@@ -128,7 +130,8 @@ mod tests {
     fn one_customer_leaves_room_for_others_whatever_it_has_bought() {
         let mut claims = Claims::default();
         assert!(
-            claim(&mut claims, 1, 1, ROOM, "huge", 801).is_some_and(|why| why.contains("one customer may have 800"))
+            claim(&mut claims, 1, 1, ROOM, "huge", 801)
+                .is_some_and(|why| why.contains("one customer may use at most 800"))
         );
         assert_eq!(claim(&mut claims, 1, 1, 0, "model", 800), None);
         assert!(claim(&mut claims, 1, 2, ROOM, "more", 1).is_some());

@@ -24,9 +24,10 @@ impl Library {
     /// Opens a stream to the library of another node.
     pub(super) async fn open(&self, node: NodeId) -> Result<Tunnel, Refusal> {
         self.0.transport.open_library(node).await.map_err(|error| match error {
-            OpenError::Unsupported(_) => {
-                Refusal::new(Code::UnsupportedVersion, "the partner has an earlier version, without a library")
-            }
+            OpenError::Unsupported(_) => Refusal::new(
+                Code::UnsupportedVersion,
+                "the partner runs an earlier version of Tombolo, which has no library",
+            ),
             error => Refusal::new(Code::Unavailable, error.to_string()),
         })
     }

@@ -63,7 +63,7 @@ impl Library {
     /// # Errors
     /// The last failure.
     pub(super) async fn copy_from(&self, nodes: &[NodeId], item: &ItemName, blob: Blob) -> Result<(), Refusal> {
-        let mut result = Err(Refusal::new(Code::Unavailable, "no supernode that may have it is connected"));
+        let mut result = Err(Refusal::new(Code::Unavailable, "no supernode that might have the file is connected"));
         for node in nodes {
             result = self.copy_blob(&Node(self, *node), item, blob).await.map(drop);
             if result.is_ok() {

@@ -209,5 +209,5 @@ pub(super) fn find(managers: &agent::Managers, reader: LibraryReader, reference:
 }
 
 fn nowhere() -> Refusal {
-    Refusal::new(Code::Unavailable, "neither this node nor a connected supernode of its domain has it")
+    Refusal::new(Code::Unavailable, "neither this node nor a connected supernode of its domain has the file")
 }

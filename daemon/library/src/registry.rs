@@ -188,7 +188,7 @@ fn with_version(mut response: Response) -> Response {
 }
 
 async fn answer(library: &Library, reader: Reader, request: Request) -> Answer {
-    let unknown = || Failure::new(StatusCode::NOT_FOUND, "UNSUPPORTED", "the registry doesn't have this path");
+    let unknown = || Failure::new(StatusCode::NOT_FOUND, "UNSUPPORTED", "there is no such path in the registry");
     let target = Target::of(request.uri().path()).map_err(Failure::from)?.ok_or_else(unknown)?;
     let method = request.method().clone();
     let is_read = matches!(method, Method::GET | Method::HEAD);

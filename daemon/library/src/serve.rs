@@ -173,7 +173,12 @@ impl Library {
             return true;
         }
         let is_proven = self.partner_has(partner, item, blob).await.unwrap_or_else(|refusal| {
-            tracing::warn!(%item, %digest, %refusal, "a partner has not proven that it has a file of its revision");
+            tracing::warn!(
+                %item,
+                %digest,
+                %refusal,
+                "cannot verify that a partner has a file that is listed in one of its revisions"
+            );
             false
         });
         if is_proven {

@@ -132,7 +132,7 @@ impl runtime::Library for WorkloadLibrary {
 pub(super) fn mounted_files(manifest: &Manifest) -> Result<BTreeMap<FileName, Digest>, Refusal> {
     let files = manifest.files();
     if files.is_empty() || files.len() < manifest.layers.len() {
-        let text = "it has no files, or packed folders: publish the files with `tombolo library publish`";
+        let text = "it is empty or contains packed folders: publish the files with `tombolo library publish`";
         return Err(Refusal::new(Code::Malformed, text));
     }
     Ok(files)
@@ -264,7 +264,7 @@ impl Parts {
     }
 
     fn file(&self, digest: Digest) -> Result<PathBuf, Refusal> {
-        let removed = || Refusal::new(Code::Storage, "somebody has removed a file of the library");
+        let removed = || Refusal::new(Code::Storage, "a file of the library was removed from the disk");
         self.library.0.store.file(digest).ok_or_else(removed)
     }
 }

@@ -46,7 +46,7 @@ impl Seller {
     pub(super) async fn serve_liqo(&self) {
         let Some(liqo) = &self.provider.liqo else { return };
         if timeout(LIST_TIMEOUT, liqo.observe()).await.is_err() {
-            tracing::warn!("runtime.liqo is on, but the cluster shows none of Liqo's objects: run `tombolo doctor`");
+            tracing::warn!("runtime.liqo is on, but the cluster has no Liqo objects: run `tombolo doctor`");
         }
         if self.provider.cluster.machines().wait_for(Option::is_some).await.is_err() {
             return;
@@ -66,7 +66,7 @@ impl Seller {
             };
             if let Err(error) = liqo.reconcile(now, observed, sold.into_iter().filter_map(with_machine).collect()).await
             {
-                tracing::warn!(%error, "cannot update the objects of Liqo yet");
+                tracing::warn!(%error, "cannot update Liqo's objects yet");
             }
             tokio::select! {
                 () = liqo.changed() => {}

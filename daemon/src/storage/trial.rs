@@ -53,8 +53,8 @@ impl Trial {
         // Without checksums, the daemon reads all tables.
         let _ = self.0.stdout.take().map(|mut output| output.read_to_end(&mut bytes));
         match self.0.wait().map(|status| status.code()) {
-            Ok(None) => Err("their reader has crashed"),
-            Ok(Some(code)) if code == i32::from(DAMAGED) => Err("they cannot be read"),
+            Ok(None) => Err("the process that checks the tables crashed"),
+            Ok(Some(code)) if code == i32::from(DAMAGED) => Err("the tables cannot be read"),
             _ => Ok(Checksums::from_bytes(&bytes)),
         }
     }

@@ -131,13 +131,17 @@ fn is_host_name(entry: &str) -> bool {
 fn check_image(image: &str, abroad: bool, policy: &Policy) -> Result<(), String> {
     let is_plain = image.chars().all(|it| it.is_ascii_alphanumeric() || "._-/:@".contains(it));
     if !is_plain || image.contains("..") || image.starts_with(['/', '.', '-']) || names_transport(image) {
-        return Err("invalid reference of an image: use [REGISTRY/]NAME[:TAG][@DIGEST]".to_owned());
+        return Err("invalid image reference: use [REGISTRY/]NAME[:TAG][@DIGEST]".to_owned());
     }
     // The library checks that the customer has it.
     if Reference::is_one(image) {
         let reference: Reference = image.parse().map_err(|refusal: Refusal| refusal.text())?;
-        let missing =
-            || format!("{image} needs a digest: submit the intent with a version that finds it in the library");
+        let missing = || {
+            format!(
+                "{image} needs a digest: submit the intent with a newer version of Tombolo, which looks the \
+                 digest up in the library"
+            )
+        };
         return reference.manifest().map(drop).ok_or_else(missing);
     }
     if let Some(build) = LocalBuild::parse(image).filter(|_| abroad) {

@@ -40,7 +40,7 @@ pub(crate) fn warnings(managers: &Managers) -> impl Iterator<Item = Warning> {
                 "reset it, or restart the machine; it is sold again once it is healthy"
             }
             Fault::Overheated => "check its cooling",
-            Fault::Unchecked => "`tombolo doctor` names the cause",
+            Fault::Unchecked => "run `tombolo doctor` to see the cause",
         };
         Some(Warning::new(WarningKind::Gpus, text, remedy))
     });

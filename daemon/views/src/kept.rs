@@ -19,13 +19,15 @@ pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = W
             more => (format!(", and {more} more"), format!("; {LIST} lists them all")),
         };
         let text = format!("{problem}: {}{more}", described(managers, now, first));
-        let remedy =
-            format!("wait for its owner, or delete it with `tombolo release {} --delete-data`{list}", first.id);
+        let remedy = format!(
+            "wait for the data's owner to return, or delete it with `tombolo release {} --delete-data`{list}",
+            first.id
+        );
         Some(Warning::new(WarningKind::Data, text, remedy))
     };
-    let overdue = about(KeptData::is_overdue, "this node keeps overdue data");
+    let overdue = about(KeptData::is_overdue, "this node keeps overdue data (its retention period has ended)");
     let unknown =
-        about(|it| it.expiry == Expiry::Never, "this node keeps data in volumes that are unknown to its ledger");
+        about(|it| it.expiry == Expiry::Never, "this node keeps data in volumes that its ledger has no record of");
     overdue.into_iter().chain(unknown).chain(managers.rear.excesses().map(excess))
 }
 
@@ -43,19 +45,19 @@ fn described(managers: &Managers, now: Time, allocation: &Allocation) -> String 
 }
 
 fn excess(excess: Excess) -> Warning {
-    let delete = format!("delete some of {LIST} with `tombolo release ID --delete-data`");
+    let delete = format!("run {LIST}, and delete some of the data with `tombolo release ID --delete-data`");
     let (text, remedy) = match excess {
         Excess::Storage(offer) => (
             format!(
-                "kept data takes too much of offer {offer}, so the customers that keep the most can't create \
-                 new volumes"
+                "data kept from ended contracts uses too much of the storage in offer {offer}, so the customers \
+                 with the most data can't create new volumes"
             ),
             format!("offer more storage, raise rear.kept-storage, or {delete}"),
         ),
         Excess::Number(most) => (
             format!(
-                "kept data has reached the limit of {most} allocations, so the customers that keep the most \
-                 can't create new ones"
+                "data kept from ended contracts has reached the limit of {most} allocations, so the customers \
+                 with the most data can't create new ones"
             ),
             delete,
         ),

@@ -21,7 +21,8 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
         Warning::new(WarningKind::Disk, text, "free space, or lower storage.floor-mib")
     };
     let engine = || {
-        let text = "the disk of the container engine is nearly full, so this node sells no containers, and stops pods that fill it";
+        let text = "the disk of the container engine is nearly full, so this node has stopped offering containers, \
+             and will stop pods that keep filling the disk";
         Warning::new(
             WarningKind::Disk,
             text,
@@ -34,7 +35,7 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
     };
     let full = || {
         let text = "a contract has reached the limit of open connections (`tombolo routers`)";
-        Warning::new(WarningKind::Connections, text, "raise network.streams-per-contract, at both ends")
+        Warning::new(WarningKind::Connections, text, "raise network.streams-per-contract on both nodes")
     };
     let is_full = managers.network.routers().any(|router| router.streams >= router.max_streams);
     let warnings = membership.chain((!managers.contract.has_disk_space()).then(disk));
@@ -62,7 +63,7 @@ fn data_at_risk(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
         ),
         (
             DataRisk::NotKept,
-            "ends with its contract",
+            "will be deleted when its contract ends",
             "ask its provider to upgrade, or to set rear.keep-data; `tombolo cp` saves the files",
         ),
     ];
@@ -102,7 +103,7 @@ fn partners(managers: &Managers, now: Time) -> Option<Warning> {
     Some(Warning::new(
         WarningKind::Partners,
         text,
-        format!("ask its operator; `tombolo partner ping {}` tries again", names[0]),
+        format!("ask the partner's operator, then run `tombolo partner ping {}` to try again", names[0]),
     ))
 }
 
@@ -168,7 +169,7 @@ fn silence(managers: &Managers, now: Time) -> Option<Warning> {
     Some(Warning::new(
         WarningKind::Silence,
         text,
-        format!("start its machine; `tombolo intents show {}` names it", names[0]),
+        format!("start the provider's machine; `tombolo intents show {}` shows which one it is", names[0]),
     ))
 }
 

@@ -48,7 +48,7 @@ impl Buyer {
         });
         let others = others.await.map_err(|_| Refusal::from(Code::Unavailable))?;
         if others >= self.limits.nodes {
-            let text = format!("there are {others} virtual nodes, as many as virtual-nodes.nodes allows");
+            let text = format!("there are already {others} virtual nodes, the most that virtual-nodes.nodes allows");
             return Err(Refusal::new(Code::QuotaExceeded, text));
         }
         self.agent.command(Command::Submit { id, intent, contract: None }).await.map(drop)

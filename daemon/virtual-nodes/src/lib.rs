@@ -334,7 +334,7 @@ fn progress(managers: &Managers, id: &IntentId) -> Option<Progress> {
         Phase::Succeeded => Progress::Succeeded,
         Phase::Failed => {
             let mut reason: Reason =
-                reason(managers, id).unwrap_or_else(|| "the provider doesn't run it".to_owned()).into();
+                reason(managers, id).unwrap_or_else(|| "the provider isn't running the workload".to_owned()).into();
             reason.cause = managers.orchestrator.workloads(id).into_iter().find_map(|workload| workload.cause);
             match reason.cause {
                 Some(Cause::NotStarted | Cause::TooLarge) => Progress::Refused(reason),

@@ -72,13 +72,18 @@ impl Manager {
             Request::Advertise(message) => message.into(),
             Request::Refresh(message) => message.into(),
             Request::Withdraw(message) => message.into(),
-            other => return Err(Refusal::new(Code::Malformed, format!("{} is not about offers", other.name()))),
+            other => {
+                return Err(Refusal::new(Code::Malformed, format!("{} is not a request about offers", other.name())));
+            }
         };
         let role = self
             .sender_role(&from, &caller)
             .ok_or_else(|| Refusal::new(Code::NotShared, "this node has not subscribed to your offers"))?;
         if !self.feed_state.inbox.accepts_sender(&from, SENDERS) {
-            return Err(Refusal::new(Code::Overloaded, format!("{SENDERS} nodes already send their offers here")));
+            return Err(Refusal::new(
+                Code::Overloaded,
+                format!("this node already receives offers from {SENDERS} nodes, which is the limit"),
+            ));
         }
         let next = self.process(cx, from, role, message);
         Ok(Response::Taken(FeedAck { next }))

@@ -42,7 +42,9 @@ impl Manager {
                 }
                 // This order counts against no quota, so the amount is checked here.
                 Some(Found { most: Some(most), .. }) if most.holds(&checked).is_err() => {
-                    let text = format!("only {most} of flavour {flavour} is available: other partners have guarantees");
+                    let text = format!(
+                        "only {most} of flavour {flavour} is available: the rest is guaranteed to other partners"
+                    );
                     let route = Err(Refusal::new(Code::Unavailable, text));
                     return cx.emit(Effect::Resolved { allocation, quota_order, route });
                 }

@@ -18,7 +18,9 @@ pub enum GovernanceError {
     #[error("the proposal builds on decision {0}, which is unknown here")]
     UnknownParent(Digest),
     /// One of its parents already builds on another.
-    #[error("the proposal's parents are missing, or one builds on another")]
+    #[error(
+        "the proposal must list the decisions that it builds on, and none of them may build on another in the list"
+    )]
     Parents,
     /// The federation was dissolved.
     #[error("the federation was dissolved")]

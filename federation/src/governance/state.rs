@@ -58,8 +58,12 @@ pub struct ActingIssuer<'a> {
 impl ActingIssuer<'_> {
     fn check(&self, now: Time) -> Result<(), Refusal> {
         let by = self.signer.id();
-        is_issuer(self.list, self.domain, by, now)
-            .map_err(|_| Refusal::new(Code::NotAMember, "this node is not an issuer: run the command on an issuer"))
+        is_issuer(self.list, self.domain, by, now).map_err(|_| {
+            Refusal::new(
+                Code::NotAMember,
+                "this node is not an issuer (a node that may sign for its domain): run the command on an issuer",
+            )
+        })
     }
 }
 

@@ -265,7 +265,8 @@ impl Interconnect {
             }
             Some(Origin::Federation) => {
                 let text = format!(
-                    "{} has zone {zone} as a member of a federation: use `tombolo zone unshare {zone} --federation NAME`",
+                    "{} can use zone {zone} as a member of a federation: use `tombolo zone unshare {zone} \
+                     --federation NAME`",
                     link.name
                 );
                 return Err(CommandError::refused(Code::Closed, text));

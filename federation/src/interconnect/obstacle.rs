@@ -142,7 +142,9 @@ impl From<CommandError> for Refusal {
                     .iter()
                     .map(|obstacle| match obstacle.remedy() {
                         Some(remedy) => format!("{obstacle} ({remedy})"),
-                        None if obstacle.is_over() => format!("{obstacle} (the request is repeated until it does)"),
+                        None if obstacle.is_over() => {
+                            format!("{obstacle} (this node keeps asking the partner to confirm)")
+                        }
                         None => format!("{obstacle} (only the partner can end this)"),
                     })
                     .collect();

@@ -29,7 +29,7 @@ impl Duplicate {
         let Self { address, refused, .. } = self;
         let (why, remedy) = if *refused {
             (
-                "it started first, so the domain accepts that one, and refuses this one",
+                "the other node started first, so the domain accepts it and refuses this one",
                 "stop one of the two; to run both, create this one again with `tombolo init --join`, in its own data directory",
             )
         } else {

@@ -22,7 +22,8 @@ impl Manager {
         self.check_invitation("a new node", ttl)?;
         if self.tokens.count() >= self.config.tokens {
             let text = format!(
-                "{} tokens, used or not, have not expired, and the limit is {}: wait until some do, or raise `federation.tokens`",
+                "there are {} unexpired tokens, including used ones, and the limit is {}: wait until some \
+                 expire, or raise `federation.tokens`",
                 self.tokens.count(),
                 self.config.tokens
             );

@@ -88,7 +88,8 @@ impl Manager {
         let partner = is_known.then(|| self.managed_partner(&name)).transpose()?;
         if !is_known && self.invitations.lent_zone(&name).is_some_and(|other| other != zone) {
             let text = format!(
-                "{name} has an unused invitation to another machine: repeat this command after it has joined, or end that loan"
+                "{name} has an unused invitation to another machine: repeat this command after the borrower has \
+                 joined, or end that loan"
             );
             return Err(Refusal::new(Code::Closed, text));
         }
@@ -178,7 +179,8 @@ fn choose(borrowers: impl Iterator<Item = String>, to: Option<&str>) -> Result<O
     let mut names: BTreeSet<String> = borrowers.filter(|borrower| to.is_none_or(|name| borrower == name)).collect();
     if names.len() > 1 {
         let names = Vec::from_iter(names).join(", ");
-        let text = format!("this machine is lent to {names}: name one of them, or a new one, with --to");
+        let text =
+            format!("this machine is lent to {names}: use --to to choose one of these borrowers or to name a new one");
         return Err(Refusal::new(Code::Malformed, text));
     }
     Ok(names.pop_first())

@@ -75,9 +75,9 @@ impl Manager {
         let remedy = match has_supernode {
             true => "run the command on one of them",
             false if self.is_issuer() => {
-                "set `role = \"supernode\"` in config.toml, and restart this node to make it one"
+                "set `role = \"supernode\"` in config.toml, and restart this node to make it a supernode"
             }
-            false => "`tombolo domain invite --role supernode` at the domain's first node invites one",
+            false => "to add a supernode, run `tombolo domain invite --role supernode` on the domain's first node",
         };
         let role = self.role.name();
         let text =

@@ -77,7 +77,8 @@ impl Manager {
         self.withdraw_invitations(cx, &name);
         if self.invitations.count() >= self.config.invitations {
             let text = format!(
-                "{} invitations, used or not, have not expired, and the limit is {}: wait until some do, or raise `federation.invitations`",
+                "there are {} unexpired invitations, including used ones, and the limit is {}: wait until some \
+                 expire, or raise `federation.invitations`",
                 self.invitations.count(),
                 self.config.invitations
             );

@@ -162,8 +162,8 @@ impl Manager {
             return None;
         }
         let text = format!(
-            "the link to partner {} is too large to copy to this domain's other supernodes, which accept {} KiB \
-             including all zones, so one that replaces this node would lack the latest changes",
+            "the record of partner {} is too large to copy to this domain's other supernodes (the limit is {} \
+             KiB, including all zones), so a supernode that replaces this node would lack the latest changes",
             link.name(),
             MAX_CONTENT >> 10
         );

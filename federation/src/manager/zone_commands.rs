@@ -383,8 +383,8 @@ impl Manager {
         if dial.is_none() && !is_met && !uses_http {
             // Addresses and secrets of planned domains are not replicated between supernodes.
             let text = format!(
-                "this supernode has taken over partner {name} without its address: remove it with 'tombolo \
-                         partner remove {name} --force-local', and plan it again"
+                "this supernode has taken over partner {name} but doesn't know its address: remove the partner \
+                 with 'tombolo partner remove {name} --force-local', and plan it again"
             );
             return Err(Refusal::new(Code::Unavailable, text));
         }

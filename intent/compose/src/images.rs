@@ -106,8 +106,9 @@ impl<'a> Planner<'a, '_> {
         let mut bases = BTreeMap::new();
         for (_, entry) in field.map("additional_contexts") {
             let Some(base) = entry.text()?.strip_prefix("service:") else { continue };
-            let invalid =
-                || format!("'{base}' can't be built first: name a service whose 'build' doesn't need this one");
+            let invalid = || {
+                format!("'{base}' can't be built first: name a service whose 'build' doesn't need this service's image")
+            };
             bases.insert(base, entry.ok(self.visit(base, true).ok_or_else(invalid))?);
         }
         let architecture = self.top.at(&["x-tombolo", "where"]).and_then(|place| place.word("architecture"));

@@ -66,7 +66,7 @@ pub(crate) fn check(name: &str, service: &Field<'_>) {
     if let Some(labels) =
         service.get("labels").filter(|it| it.entries().iter().any(|(key, _)| key.starts_with("traefik.")))
     {
-        labels.note("left out: no proxy reads them, and each published port is open anyway");
+        labels.note("left out: Traefik labels have no effect here, and published ports are reachable without a proxy");
     }
     if let Some(deploy) = service.get("deploy") {
         deploy.check_keys(

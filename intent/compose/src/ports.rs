@@ -65,7 +65,7 @@ fn read_entry<'a>(field: &Field<'a>) -> Option<Vec<Published<'a>>> {
         field.cx.note("ports", "published ports can only be reached from this machine");
     }
     if protocol == Protocol::Udp {
-        field.note("UDP works only at providers with the runtime udp; at others, the port stays closed");
+        field.note("UDP works only at providers that support the runtime udp; at others, the port stays closed");
     }
     let mut locals = locals.into_iter().flatten();
     let port = |target| Published { field: field.clone(), target, protocol, local: locals.next() };

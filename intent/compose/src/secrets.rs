@@ -52,7 +52,7 @@ fn content(declared: &Field<'_>) -> Option<Vec<u8>> {
         field.record(&value.uses);
         return Some(value.text.into_bytes());
     }
-    let missing = "providers don't have its content: set 'file' or 'environment'";
+    let missing = "providers can't access external secrets or configs: set 'file' or 'environment'";
     let text = declared.ok(declared.get("content").ok_or(missing))?.text()?;
     declared.ok(cx.grow(text.len()))?;
     Some(text.into())

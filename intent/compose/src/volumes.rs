@@ -89,7 +89,7 @@ fn inherited<'a>(service: &Service<'a>, services: &[Service<'a>]) -> Vec<Mounted
             break;
         }
         mounts.extend(shared.map(|it| Mounted { read_only: it.read_only || mode == "ro", ..it.clone() }));
-        field.note(format!("it gets the mounts that {name} lists, not the volumes that its image declares"));
+        field.note(format!("this service gets the mounts that {name} lists, not the volumes that its image declares"));
         if mounts.len() > MAX_VOLUMES {
             break;
         }

@@ -26,16 +26,16 @@ pub(crate) enum Class {
 }
 
 /// The note on most objects that are left out.
-const CLUSTER: &str = "left out: only a cluster needs it";
-const ROUTE: &str = "left out: each port of a workload is reachable on this machine";
+const CLUSTER: &str = "left out: it is only needed in a Kubernetes cluster";
+const ROUTE: &str = "left out: each port of a workload is reachable on this machine without it";
 
 /// Groups whose objects all configure a cluster, or its routes from outside.
 const CLUSTER_GROUPS: &[(&str, &str)] = &[
     ("admissionregistration.k8s.io", CLUSTER),
     ("apiextensions.k8s.io", CLUSTER),
     ("apiregistration.k8s.io", CLUSTER),
-    ("autoscaling", "left out: the number of replicas stays the same"),
-    ("autoscaling.k8s.io", "left out: the resources stay the same"),
+    ("autoscaling", "left out: the number of replicas is not scaled automatically"),
+    ("autoscaling.k8s.io", "left out: resources are not adjusted automatically"),
     // If a pod needs the Secret that this controller creates, the Secret is reported as missing.
     ("cert-manager.io", CLUSTER),
     ("certificates.k8s.io", CLUSTER),
@@ -46,7 +46,7 @@ const CLUSTER_GROUPS: &[(&str, &str)] = &[
     ("flowcontrol.apiserver.k8s.io", CLUSTER),
     ("gateway.networking.k8s.io", ROUTE),
     ("internal.apiserver.k8s.io", CLUSTER),
-    ("keda.sh", "left out: the number of replicas stays the same"),
+    ("keda.sh", "left out: the number of replicas is not scaled automatically"),
     ("metrics.k8s.io", CLUSTER),
     ("networking.gke.io", ROUTE),
     ("networking.istio.io", CLUSTER),

@@ -14,7 +14,7 @@ pub(crate) fn read(template: &Template, has_gpus: bool) -> Vec<String> {
         // Nearly all of these download a model, and would fail only after their large image has arrived.
         if has_gpus {
             template.at.note(
-                "it can download only from hosts that its provider permits in runtime.reach (none by \
+                "the pod can download only from hosts that its provider permits in runtime.reach (none by \
                  default); blocked hosts are listed in its log",
             );
         }
@@ -30,7 +30,7 @@ pub(crate) fn read(template: &Template, has_gpus: bool) -> Vec<String> {
             "'{entry}' is not a host name: write names such as 'example.org, *.example.org, db.example.org:5432', \
              or only '{NO_HOSTS}'"
         )),
-        None => at.note("it reaches these hosts only if its provider permits them in runtime.reach"),
+        None => at.note("the pod can reach these hosts only if its provider permits them in runtime.reach"),
     }
     entries
 }

@@ -108,8 +108,8 @@ impl Shares {
         }
         if !unlimited.is_empty() && !whole.is_limited() {
             at.note(format!(
-                "without limits in the manifest, a container gets its request, and at least {CONTAINER_CPU} cpu and \
-                 {MANIFEST_MEMORY} memory"
+                "without limits in the manifest, a container gets the resources that it requests, but at least \
+                 {CONTAINER_CPU} cpu and {MANIFEST_MEMORY} memory"
             ));
         }
         if shares.containers.len() > 1 && shares.containers.values().any(|share| !share.counted().storage.is_zero()) {

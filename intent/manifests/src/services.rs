@@ -74,12 +74,12 @@ fn find(object: &Object, namespace: &str, templates: &[Template], ports: &mut [P
     at.note_if(
         load_balancer_source_ranges.is_some(),
         "loadBalancerSourceRanges",
-        "left out: only this machine has access",
+        "left out: the Service can only be reached from this machine",
     );
     at.note_if(
         session_affinity.as_deref() == Some("ClientIP"),
         "sessionAffinity",
-        "left out: any replica can get a connection",
+        "left out: connections from one client may go to any replica",
     );
 
     let selector = selector.unwrap_or_default();
@@ -261,7 +261,9 @@ pub(crate) fn variables(found: &[Found], template: &Template, main: &str) -> Vec
         }
     }
     if variables.len() * containers > MAX_VARIABLES {
-        template.at.note("there are too many Services for variables such as WEB_SERVICE_HOST: use their names");
+        template.at.note(
+            "there are too many Services for variables such as WEB_SERVICE_HOST: connect to the Services by name",
+        );
         return Vec::new();
     }
     variables

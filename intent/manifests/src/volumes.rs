@@ -193,7 +193,7 @@ fn empty(source: Option<&EmptyDirVolumeSource>, at: &At) -> Option<VolumeSource>
     let mut size = size_limit.as_ref().map_or(Some(0), |size| bytes(size, &at.field("sizeLimit")))?;
     if memory && size == 0 {
         size = MEMORY_VOLUME;
-        at.note(format!("without a sizeLimit, it has {} of memory", Quantity::bytes(size)));
+        at.note(format!("without a sizeLimit, the volume can use {} of memory", Quantity::bytes(size)));
     }
     Some(VolumeSource::Empty { memory, size })
 }

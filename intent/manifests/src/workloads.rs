@@ -161,7 +161,7 @@ pub(crate) fn read(object: &Object, namespace: &str) -> Option<Template> {
                 at.note("left out: it monitors a cluster's nodes");
                 return None;
             }
-            at.note("runs once, not on each machine");
+            at.note("runs as a single replica, rather than one on each machine");
             Parts::new(Some(template), vec![equal(name, 1)])
         }
         Kind::StatefulSet => stateful(name, at)?,

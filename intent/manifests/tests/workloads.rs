@@ -62,7 +62,7 @@ fn daemon_sets_run_once_and_not_at_all_if_they_watch_machines() {
     assert!(notes(&application).contains("DaemonSet web: left out: it monitors a cluster's nodes"));
     let application = converted(&deployment("", "").replace("Deployment", "DaemonSet"));
     assert_eq!(component(&application, "web").replicas, 1);
-    assert!(notes(&application).contains("DaemonSet web: runs once, not on each machine"));
+    assert!(notes(&application).contains("DaemonSet web: runs as a single replica, rather than one on each machine"));
 }
 
 #[test]

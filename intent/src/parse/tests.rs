@@ -456,7 +456,7 @@ fn the_examples_are_intents() {
 #[test]
 fn too_many_documents_are_refused_with_their_limit() {
     let error = parse(&"---\na: 1\n".repeat(MAX_DOCUMENTS + 1)).unwrap_err();
-    assert!(error.to_string().contains("a file can have 64 documents"), "{error}");
+    assert!(error.to_string().contains("a file can have at most 64 documents"), "{error}");
 }
 
 const RESOURCES: &str = "      resources:";

@@ -54,7 +54,9 @@ pub(crate) async fn archive(global: &Global, ArchiveArgs { before, to }: Archive
         Some(mut node) => {
             let files = move_contracts(&data, before, &folder, |manifest| node.remove(manifest))?;
             if let Err(error) = node.shrink() {
-                tracing::warn!("cannot compact the ledger now ({error:#}); the daemon does so when the disk has room");
+                tracing::warn!(
+                    "cannot compact the ledger now ({error:#}); the daemon will compact it when the disk has room"
+                );
             }
             files
         }
@@ -71,7 +73,9 @@ pub(crate) async fn archive(global: &Global, ArchiveArgs { before, to }: Archive
     for ArchiveFile { file, contracts } in &files {
         terminal::print_line(&format!("moved {} to {}", count(*contracts, "contract"), file.display()))?;
     }
-    Ok(terminal::print_line("this node has no other copy of them: keep the files, here or on another disk")?)
+    Ok(terminal::print_line(
+        "this node has no other copy of the archived contracts: keep the files, here or on another disk",
+    )?)
 }
 
 async fn through_daemon(

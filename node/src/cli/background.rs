@@ -70,7 +70,7 @@ pub(super) async fn stop_command(global: &Global) -> anyhow::Result<()> {
 }
 
 fn own_node(global: &Global, verb: &str) -> anyhow::Result<DataDir> {
-    ensure!(!global.means_system(), "systemd runs the system's node: `sudo systemctl {verb} tombolo`");
+    ensure!(!global.means_system(), "systemd manages the system's node: run `sudo systemctl {verb} tombolo`");
     let data = global.own_data_dir();
     data.node_secret()?;
     Ok(data)
@@ -96,7 +96,8 @@ pub(super) async fn restart(global: &Global, data: &DataDir) -> anyhow::Result<S
     if let Some(process) = find(data)? {
         ensure!(
             !is_service(process) || system::user_service_process(global) == Some(process.as_raw_pid()),
-            "the configuration has changed, and a service of yours runs this node: restart it, and repeat this command"
+            "the configuration has changed, and this node runs as a service: restart the service, and repeat \
+             this command"
         );
         options = repeated_options(&fs::read_to_string(about(process, "cmdline")).unwrap_or_default());
         stop(data, process).await?;
@@ -150,8 +151,9 @@ async fn wait_until_ready(global: &Global, data: &DataDir, mut child: Option<Chi
         Ok(())
     };
     let seconds = CHANGE_TIMEOUT.as_secs();
-    let late =
-        || format!("the daemon did not answer within {seconds} s: `{}` checks it", global.command("tombolo doctor"));
+    let late = || {
+        format!("the daemon did not answer within {seconds} s: run `{}` to check it", global.command("tombolo doctor"))
+    };
     timeout(CHANGE_TIMEOUT, ready).await.ok().with_context(late)?
 }
 
@@ -163,7 +165,7 @@ async fn stop(data: &DataDir, process: Pid) -> anyhow::Result<()> {
         }
     };
     let (seconds, number) = (CHANGE_TIMEOUT.as_secs(), process.as_raw_pid());
-    let late = || format!("the daemon did not stop within {seconds} s: `kill -9 {number}` ends it");
+    let late = || format!("the daemon did not stop within {seconds} s: run `kill -9 {number}` to force it to stop");
     timeout(CHANGE_TIMEOUT, ended).await.ok().with_context(late)
 }
 
@@ -181,8 +183,13 @@ fn find(data: &DataDir) -> anyhow::Result<Option<Pid>> {
         files.filter_map(|file| fs::read_link(file.path()).ok()).any(|file| file == folder.join("lock"))
     };
     let process = number.and_then(|number| Pid::from_raw(number.try_into().ok()?)).filter(has_it_open);
-    let foreign =
-        || format!("a daemon of another user or in a container uses {}: run this command there", folder.display());
+    let foreign = || {
+        format!(
+            "{} is in use by a daemon that runs as another user or in a container: run this command as that \
+             user or in that container",
+            folder.display()
+        )
+    };
     let process = process.with_context(foreign)?;
     // `init` and the commands for maintenance take the same lock.
     ensure!(

@@ -96,7 +96,7 @@ pub(crate) async fn debug(global: &Global, args: &DebugArgs) -> anyhow::Result<(
     terminal::print_line(&format!(
         "{}: it has no keys, tokens or data of workloads{}",
         path.display(),
-        if args.anonymous { ", names or addresses" } else { ", but names and addresses" }
+        if args.anonymous { ", names or addresses" } else { ", but it does include names and addresses" }
     ))?;
     entries
         .iter()

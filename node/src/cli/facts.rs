@@ -34,7 +34,7 @@ pub(super) fn prices(offers: &[&Flavour]) -> String {
     }
     let price = |offer: &&Flavour| {
         format!(
-            "at its share of {} for {}",
+            "priced proportionally, at {} for {}",
             offer.price.rate.cell(),
             capacity(&offer.characteristics.base.0, &[*offer])
         )

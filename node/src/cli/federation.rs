@@ -259,7 +259,8 @@ async fn only_federation(global: &Global, network: Option<&str>) -> anyhow::Resu
         ),
         (several, _) => {
             let names: Vec<String> = several.iter().map(|it| it.name.cell()).collect();
-            Err(WrongUsage(format!("several federations fit: choose {} with --federation", names.join(" or "))).into())
+            Err(WrongUsage(format!("several federations match: choose {} with --federation", names.join(" or ")))
+                .into())
         }
     }
 }

@@ -96,8 +96,8 @@ pub(super) fn advise(mut error: Error, command: Option<&str>) -> Error {
         }
         // A long option is more likely a mistyped one of the daemon.
         (ErrorKind::UnknownArgument, Some("run")) if error.get(ContextKind::SuggestedArg).is_none() => Some(
-            "`tombolo run` runs this node's daemon. `tombolo submit --image nginx --port 80` runs a container, and \
-             `tombolo job run -- COMMAND` a program that ends",
+            "`tombolo run` runs this node's daemon. `tombolo submit --image nginx --port 80` runs a container, \
+             and `tombolo job run -- COMMAND` runs a program as a job",
         ),
         (ErrorKind::UnknownArgument, Some(command)) => {
             let word = word(ContextKind::InvalidArg);

@@ -70,7 +70,8 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
     if !node.can_be_supernode() {
         client.learn_names().await;
         bail!(
-            "only a supernode accepts invitations of other domains: run the same command {}. All members can then use the lender",
+            "only a supernode accepts invitations of other domains: run the same command {}. All members can \
+             then use the lender's capacity",
             node.place_of_supernode()
         );
     }
@@ -83,7 +84,7 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
     let name = lender.name.cell();
     if offers.is_empty() {
         let text = format!(
-            "{name}, which shares nothing that is free now\n`{}` lists its offers as soon as it does",
+            "{name}, which has no free capacity to share right now\n`{}` will list its offers when it does",
             global.command("tombolo discover")
         );
         return Ok(terminal::print_line(&fact("partner", &text))?);

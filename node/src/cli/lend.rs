@@ -265,12 +265,15 @@ async fn stop(global: &Global, LendArgs { node, to, .. }: LendArgs) -> anyhow::R
         };
         let ended = match &other_zones[..] {
             [] => ended,
-            zones => format!("{ended}; it can still use this machine through {}", terms::zones(zones)),
+            zones => format!("{ended}; the borrower can still use this machine through {}", terms::zones(zones)),
         };
         let list = "`tombolo allocations --state kept`";
         let ended = match kept {
             Some(kept @ 1..) => {
-                format!("{ended}\nits data stays here, in {}: {list} shows for how long", count(kept, "allocation"))
+                format!(
+                    "{ended}\nthe borrower's data stays here, in {}: {list} shows for how long",
+                    count(kept, "allocation")
+                )
             }
             None if contracts > 0 => format!("{ended}\n{list} on that machine shows the data that stays there"),
             Some(0) | None => ended,
@@ -278,7 +281,7 @@ async fn stop(global: &Global, LendArgs { node, to, .. }: LendArgs) -> anyhow::R
         match &elsewhere[..] {
             [] => ended,
             zones => format!(
-                "{ended}\nit can still use other machines, in {}: --node NODE ends such a loan",
+                "{ended}\nthe borrower can still use other machines, in {}: pass --node NODE to end those loans",
                 terms::zones(zones)
             ),
         }

@@ -306,12 +306,15 @@ async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow:
         bail!("there are no files in {}", paths[0].display());
     }
     if found.len() > MAX_FILES {
-        bail!("{} files are too many: a revision may have {MAX_FILES}, so pack them into an archive", found.len());
+        bail!(
+            "{} files are too many: a revision may have at most {MAX_FILES}, so pack them into an archive",
+            found.len()
+        );
     }
     if let [first, others @ ..] = &hidden[..] {
         let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
         terminal::eprint_line(&format!(
-            "note: left out {}{others}: name hidden files to publish them",
+            "note: left out {}{others}: hidden files are only published if you name them explicitly",
             first.display()
         ));
     }

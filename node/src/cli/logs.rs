@@ -75,16 +75,20 @@ pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()>
         };
         match position.advance(&log, reread) {
             Progress::Rebuilt => {
-                note("the provider has started this log again, so some lines may repeat");
+                note("the provider has restarted this log, so some lines may repeat");
                 continue;
             }
             Progress::BegunAgain => {
                 let replica = log.workload.cell();
-                note(&format!("the workload has restarted or moved: the log of '{replica}' follows from its start"));
+                note(&format!(
+                    "the workload has restarted or moved: showing the log of '{replica}' from the beginning"
+                ));
                 continue;
             }
-            Progress::Missing(1) => note("1 line before this is gone: logs keep only the latest"),
-            Progress::Missing(count) => note(&format!("{count} lines before this are gone: logs keep only the latest")),
+            Progress::Missing(1) => note("1 earlier line was discarded: only the most recent lines are kept"),
+            Progress::Missing(count) => {
+                note(&format!("{count} earlier lines were discarded: only the most recent lines are kept"))
+            }
             Progress::Whole => {}
         }
         if global.json() {

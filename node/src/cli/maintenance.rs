@@ -80,7 +80,7 @@ pub(crate) fn backup(global: &Global, to: &Path, extras: Extras) -> anyhow::Resu
     if global.json() {
         return Ok(());
     }
-    Ok(terminal::print_line("store it as securely as the node itself: it contains the node's keys")?)
+    Ok(terminal::print_line("store the backup as securely as the node itself: it contains the node's keys")?)
 }
 
 /// Creates a data directory from a backup.
@@ -103,7 +103,9 @@ pub(crate) fn restore(global: &Global, from: &Path, to_system: bool) -> anyhow::
     if global.json() {
         return Ok(());
     }
-    terminal::print_line("never run it while the original node runs: both would sell the same capacity")?;
+    terminal::print_line(
+        "never run the restored node while the original is running: both would sell the same capacity",
+    )?;
     Ok(terminal::print_line(&format!("next    tombolo run --data-dir {}", copied.dir.display()))?)
 }
 

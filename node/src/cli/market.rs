@@ -188,7 +188,7 @@ async fn offer(global: &Global, file: &Path) -> anyhow::Result<()> {
     // The daemon runs in another folder.
     offer.resolve_paths(|named| {
         let path = path::absolute(folder.join(home::expand(Path::new(named))))?;
-        fs::metadata(&path).with_context(|| format!("cannot find {}, which {name} names", path.display()))?;
+        fs::metadata(&path).with_context(|| format!("cannot find {}, which {name} refers to", path.display()))?;
         path.to_str().map(str::to_owned).with_context(|| format!("the path {} is not Unicode", path.display()))
     })?;
     if let Some(Access { account: AccountSource::Commands { create, remove }, .. }) = &offer.access {

@@ -195,7 +195,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         ))?;
     }
     if !created.has_usual_port {
-        terminal::print_line("port    another program uses port 7401, so this node will listen on free ones")?;
+        terminal::print_line("port    another program uses port 7401, so this node will listen on other ports")?;
     }
     if let Some(offered) = created.offered {
         let amounts = if in_cluster {
@@ -220,7 +220,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         Some(Err(problem)) if problem.step != TrialStep::Search => {
             let command = global.command("tombolo init --runtime docker");
             terminal::eprint_line(&format!(
-                "note: this node runs no containers: {problem}. Then `{command}` adds them"
+                "note: this node runs no containers: {problem}. Then run `{command}` to enable containers"
             ));
         }
         Some(Err(_)) | None => {}
@@ -277,7 +277,7 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     data.node_secret()?;
     data.check_access()?;
     if detached {
-        background::detach(&data).context("cannot leave the terminal")?;
+        background::detach(&data).context("cannot detach from the terminal")?;
     }
     let repairs = recreate(&data, config.is_none())?;
     // A node also starts on a full disk.

@@ -73,7 +73,7 @@ impl<'a> ReadyNode<'a> {
             if !data.has_node()? {
                 create(global, data, new, domain, offers).await?;
             } else if new.domain.is_some() || !new.listen.is_empty() {
-                terminal::eprint_line("note: this machine has a node already, so --domain and --listen change nothing");
+                terminal::eprint_line("note: this machine has a node already, so --domain and --listen are ignored");
             }
             started = background::ensure_running(global, data).await?;
         }
@@ -131,7 +131,7 @@ impl<'a> ReadyNode<'a> {
         {
             let path = settings.path.display();
             if settings.changes.is_empty() {
-                print_fact("restarts", &format!("the daemon, which runs with other settings than those in {path}"));
+                print_fact("restarts", &format!("the daemon, whose settings differ from those in {path}"));
             } else {
                 settings.write(data)?;
                 print_fact("changed", &format!("{} in {path}", settings.changes.join(", ")));
@@ -147,7 +147,7 @@ impl<'a> ReadyNode<'a> {
 }
 
 async fn status(global: &Global) -> anyhow::Result<Status> {
-    Client::find(global)?.read::<Vec<Status>>("/v1/status").await?.pop().context("the daemon has no status")
+    Client::find(global)?.read::<Vec<Status>>("/v1/status").await?.pop().context("the daemon did not report its status")
 }
 
 async fn create(global: &Global, data: &DataDir, new: &NewNode, domain: Domain, offers: bool) -> anyhow::Result<()> {

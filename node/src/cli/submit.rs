@@ -254,7 +254,10 @@ async fn refuse_taken_names(client: &Client, intents: &[Described]) -> anyhow::R
     for Described { intent, .. } in intents {
         if intents::named(client, &intent.name).await?.iter().any(intents::is_live) {
             let name = intent.name.cell();
-            bail!("the intent '{name}' exists already: `--replace` changes it, and `--name NAME` runs another")
+            bail!(
+                "the intent '{name}' exists already: pass `--replace` to update it, or `--name NAME` to run a \
+                 second one"
+            )
         }
     }
     Ok(())
@@ -288,8 +291,8 @@ async fn print_notes(
     let (all, name) = (intents::named(client, &intent.name).await?, intent.name.cell());
     if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|it| intents::is_live(it)).count() > 1 {
         terminal::eprint_line(&format!(
-            "note: another intent '{name}' is live, and the name refers to the new one from now on; \
-             `--replace` changes an intent instead"
+            "note: another intent '{name}' is live, and the name refers to the new one from now on; pass \
+             `--replace` to update an existing intent instead"
         ));
     }
     // A command that waits prints these as they come.

@@ -55,7 +55,7 @@ pub(crate) fn take_over() -> anyhow::Result<()> {
 pub(crate) fn create_folder() -> anyhow::Result<()> {
     ensure!(rustix::process::geteuid().is_root(), "--system needs root privileges: repeat this command with `sudo`");
     let is_installed = Command::new("id").arg(USER).output().is_ok_and(|id| id.status.success());
-    ensure!(is_installed, "there is no user '{USER}': install the package of Tombolo first");
+    ensure!(is_installed, "there is no user '{USER}': install the Tombolo package first");
     run(Command::new("install").args(["-d", "-o", USER, "-g", USER, "-m", "700", DATA]))
 }
 
@@ -153,10 +153,11 @@ pub(crate) fn check_folder(global: &Global) -> Option<Check> {
 fn folder_check(home: &Path, folder: &Path) -> Check {
     const ID: &str = "service";
     if serves_in(home, folder) {
-        return Check::ok(ID, "the service of this user runs this node");
+        return Check::ok(ID, "this node runs as your systemd user service");
     }
     let found = format!(
-        "commands use the node in {}, but the service of this user has another folder: it doesn't know the XDG_DATA_HOME of shells",
+        "commands use the node in {}, but your user service uses a different folder, because it doesn't see the \
+         XDG_DATA_HOME set in your shell",
         folder.display()
     );
     let setting = home.join(FOLDER_SETTING);
@@ -207,7 +208,9 @@ fn start() -> anyhow::Result<()> {
         run(Command::new("systemctl").args(["enable", "tombolo"]))?;
         // It may run already, without containers.
         run(Command::new("systemctl").args(["restart", "tombolo"]))?;
-        terminal::eprint_line("the node runs: `sudo tombolo status` shows it, and `journalctl -u tombolo` its log");
+        terminal::eprint_line(
+            "the node is running: `sudo tombolo status` shows its status, and `journalctl -u tombolo` shows its log",
+        );
     }
     Ok(())
 }

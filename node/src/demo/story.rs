@@ -125,13 +125,13 @@ impl Story<'_> {
         let own_steps = intent.steps.iter().flatten().filter(|step| step.story == intent.story);
         let steps: BTreeSet<_> = own_steps.map(|step| step.step).collect();
         let reason = if intent.story != self.number {
-            Some(format!("it was told as story {}, not {}", intent.story, self.number))
+            Some(format!("the run followed story {} instead of story {}", intent.story, self.number))
         } else if steps.len() != self.steps {
             Some(format!("{} of {} steps were recorded", steps.len(), self.steps))
         } else if !fetched.contains(self.page_names) {
             Some(format!("the page does not name {}: {fetched}", self.page_names))
         } else if !secret {
-            Some("the consumer holds the provider's id or an address of it".to_owned())
+            Some("the consumer has stored the provider's id or one of its addresses".to_owned())
         } else {
             (!restored).then(|| "some resources were not released".to_owned())
         };

@@ -77,10 +77,10 @@ async fn replaced_and_foreign_certificates_are_refused_and_the_operator_sees_why
 
     let expired = ca.issue_with("beta", |it| it.not_after = rcgen::date_time_ymd(2001, 1, 1));
     for (certificate, why) in [
-        (old, "was replaced before"),
+        (old, "has already been replaced"),
         (expired, "it has expired"),
-        (ca.issue_chain("delta"), "another subject"),
-        (Authority::new().issue_chain("beta"), "has not issued it"),
+        (ca.issue_chain("delta"), "subject or alternative names are different"),
+        (Authority::new().issue_chain("beta"), "not issued by the same"),
     ] {
         assert_eq!(certificate.call(&alpha, &ca, "GET /library", "").await.0, 401, "{why}");
         certificate.install(&beta);

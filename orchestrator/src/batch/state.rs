@@ -130,9 +130,9 @@ impl Batch {
         } else if self.providers.is_undecided() {
             return None;
         } else if let Some(limit) = limits.max_failures.filter(|limit| failed > *limit) {
-            format!("{failed} tasks failed, and its limit is {limit}")
+            format!("{failed} tasks failed, more than the job's limit of {limit}")
         } else if let Some(limit) = limits.backoff_limit.filter(|limit| self.failed_attempts > *limit) {
-            format!("{} attempts failed, and its limit is {limit}", self.failed_attempts)
+            format!("{} attempts failed, more than the job's limit of {limit}", self.failed_attempts)
         } else if failed >= FIRST_FAILURES && table.succeeded() == 0 && limits.max_failures.is_none() {
             format!("its first {failed} tasks all failed")
         } else {

@@ -102,7 +102,7 @@ impl Batch {
                     self.begin_stop(
                         cx,
                         set,
-                        format!("this node's disk was too full for its results for {waited}").into(),
+                        format!("this node's disk was too full for the job's results for {waited}").into(),
                     );
                 }
                 Some(wait @ (Wait::Worker | Wait::Transfer)) => self.check_worker(cx, set, placer, index, wait),

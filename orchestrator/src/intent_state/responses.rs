@@ -104,7 +104,7 @@ impl IntentState {
     pub(crate) fn check_starts(&mut self, cx: &mut Context<'_>) {
         for index in 0..self.set.replicas().len() {
             let Some(time) = self.set.count_start_check(cx, index) else { continue };
-            let why = format!("its provider has not started it within {time}");
+            let why = format!("the provider has not started the workload within {time}");
             match self.batch.as_mut().filter(|_| self.set[index].is_slot()) {
                 Some(batch) => {
                     batch.slot_overdue(cx, &mut self.set, &mut self.placer, index, &Reason::new(Cause::NotStarted, why))

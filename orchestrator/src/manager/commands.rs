@@ -31,7 +31,8 @@ impl Manager {
         intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
         let requests = intent.requests();
         if contract.is_some() && intent.port_words().contains(&crate::intent::UDP) {
-            let text = "a manually created contract doesn't promise UDP: submit the intent without the contract";
+            let text =
+                "a manually created contract doesn't guarantee UDP support: submit the intent without the contract";
             return Err(Refusal::new(Code::Malformed, text));
         }
         if contract.is_some() && intent.job().is_some() {
@@ -42,7 +43,8 @@ impl Manager {
         }
         if contract.is_some() && requests != 1 {
             let text = format!(
-                "intent '{}' has {requests} replicas, but a manually created contract runs only one; submit each by itself",
+                "intent '{}' has {requests} replicas, but a manually created contract runs only one; submit \
+                 each replica as a separate intent",
                 intent.name,
             );
             return Err(Refusal::new(Code::Malformed, text));

@@ -380,7 +380,8 @@ fn uses_contract_made_by_hand() {
         intent: intent(&[("web", replicas)]),
         contract: Some(contract(5)),
     };
-    let refused = "respond 1 Malformed: intent 'test' has 2 replicas, but a manually created contract runs only one; submit each by itself";
+    let refused = "respond 1 Malformed: intent 'test' has 2 replicas, but a manually created contract runs only one; \
+        submit each replica as a separate intent";
     assert_eq!(requests_in(&harness.handle(submit(2))), [refused]);
     assert_eq!(requests_in(&harness.handle(submit(1))), ["use 1 contract 5", "respond 1"]);
     assert_eq!(requests_in(&harness.handle(ready(RequestId(1), 5))), ["deploy 1 web contract 5"]);

@@ -64,7 +64,9 @@ impl Placer {
         }
         match capacity {
             CapacityState::Closed => {}
-            CapacityState::Gone => self.fail(cx, set, "the capacity that it used is gone".to_owned()),
+            CapacityState::Gone => {
+                self.fail(cx, set, "the capacity that this intent was using is no longer available".to_owned())
+            }
             CapacityState::Open(place) => {
                 for index in 0..set.replicas.len() {
                     match set[index].state {

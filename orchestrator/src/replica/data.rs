@@ -276,13 +276,13 @@ impl Placer {
             self.lose_data(cx, set, index);
         } else {
             // A relay of an earlier version doesn't pass on the key to the data.
-            let why = format!("waits for its data on node {}: it could not be reached. {EMPTY_START}", data.node);
+            let why = format!("waits for its data on node {}: the node could not be reached. {EMPTY_START}", data.node);
             set.reason = Some(set.about(index, &why).into());
             self.note_trouble(
                 set,
                 cx.now,
                 index,
-                Trouble::Data("waits for its data: it could not be reached".to_owned()),
+                Trouble::Data("waits for its data: the provider could not be reached".to_owned()),
             );
             set.search_later(cx, index);
         }
@@ -311,7 +311,7 @@ impl Placer {
             return self.finish(cx, set, index, Status::Failed { reason }, Vec::new());
         }
         self.note_trouble(set, cx.now, index, Trouble::Data(format!("{DATA_GONE}. {EMPTY_START}")));
-        let why = format!("node {node} no longer has its data. {EMPTY_START}");
+        let why = format!("node {node} no longer has the workload's data. {EMPTY_START}");
         set.reason = Some(set.about(index, &why).into());
         if data.place == NOWHERE {
             set.rest(cx, index)
@@ -355,11 +355,20 @@ impl Placer {
         let left = left.map_or_else(String::new, |left| {
             format!(", which keeps it for {} unless its administrator deletes it", left.rounded())
         });
-        let left = if data.is_overdue(cx.now) { ", where it is overdue".to_owned() } else { left };
+        let left = if data.is_overdue(cx.now) {
+            ", which may now delete it because its retention period has ended".to_owned()
+        } else {
+            left
+        };
         let (cause, obstacle) = match refusal.code() {
             Code::Timeout => (Code::Timeout.sentence(), "the node does not respond".to_owned()),
-            Code::Unavailable => ("it is offline, drained or full, or its loan has ended", refusal.to_string()),
-            Code::NotFound => ("its offer is no longer available, as when a loan has ended", refusal.to_string()),
+            Code::Unavailable => {
+                ("the provider is offline, drained or full, or its loan has ended", refusal.to_string())
+            }
+            Code::NotFound => (
+                "the provider's offer is no longer available, for example because a loan has ended",
+                refusal.to_string(),
+            ),
             code => (code.sentence(), refusal.to_string()),
         };
         let replica = &set[index];
@@ -374,10 +383,10 @@ impl Placer {
         let mut waits = format!("waits for the provider that has its {awaited}: {cause}");
         let mut why = format!("waits for its {awaited} on node {node}{left}: {obstacle}");
         if data.is_overdue(cx.now) {
-            waits += ". The data is overdue";
+            waits += ". The data is overdue, so the provider may delete it";
         }
         if has_own_data && data.is_claimed {
-            let remedy = ". If you have raised its resources, submit the previous ones";
+            let remedy = ". If you have increased the workload's resources, submit it again with the previous amounts";
             waits += remedy;
             why += remedy;
         }
@@ -385,7 +394,7 @@ impl Placer {
             let remedy = format!("{EMPTY_START}, which deletes the data");
             why = format!("{why}. {remedy}");
             if replica.has_only_image_volumes() {
-                waits = format!("{waits}. Its image has a volume. {remedy}");
+                waits = format!("{waits}. The data is in a volume that the workload's image declares. {remedy}");
             }
         }
         self.note_trouble(set, cx.now, index, Trouble::Data(waits));

@@ -46,12 +46,14 @@ impl Placer {
         }
         if replica.has_only_image_volumes() {
             notes.push(if replica.has_siblings {
-                "it has its own copy of its image's volume, and starts empty elsewhere if its provider fails".to_owned()
+                "each replica has its own copy of the image's volume, and starts empty elsewhere if its \
+                 provider fails"
+                    .to_owned()
             } else {
                 let key = replica.ephemeral_key();
                 format!(
-                    "its image has a volume, so it stays with its provider; set {key} to let it move, at the \
-                     cost of losing its files"
+                    "its image has a volume, so the workload stays with its provider; set {key} to let it move, \
+                     at the cost of losing its files"
                 )
             });
         } else if replica.own_data().is_some_and(|data| data.began_in_image) {
@@ -62,23 +64,30 @@ impl Placer {
             );
         }
         if replica.is_unprotected() {
-            notes.push("its provider deletes its volumes when the contract ends: ask for an upgrade or for rear.keep-data, and save the files with `tombolo cp`".to_owned());
+            notes.push(
+                "its provider deletes its volumes when the contract ends: ask the provider to upgrade or to \
+                 set rear.keep-data, and save the files with `tombolo cp`"
+                    .to_owned(),
+            );
         }
         let seconds = if let Image::Pod(pod) = &component.workload.image { pod.grace_seconds } else { None };
         match (replica.provider, seconds.map(|seconds| Span::secs(seconds.into()))) {
             (Provider::Outdated, _) if replica.policy.data.keeps_files() => notes.push(
-                "its provider's version is too old to keep files outside of named volumes, or to grant more disk and long grace periods: ask for an upgrade".to_owned(),
+                "its provider's version is too old to keep files outside of named volumes, or to grant more \
+                 disk and long grace periods: ask the provider to upgrade"
+                    .to_owned(),
             ),
             (Provider::Current { longest_grace }, Some(grace)) if grace > longest_grace => notes.push(format!(
-                "its provider cuts its grace period from {grace} to {longest_grace}: ask for a higher vfabric.grace"
+                "its provider cuts its grace period from {grace} to {longest_grace}: ask the provider to raise \
+                 vfabric.grace"
             )),
             (Provider::Unknown | Provider::Outdated | Provider::Current { .. }, _) => {}
         }
         // A compose file can't say what a service is, so its owner should see the guess.
         if replica.policy.is_presumed_job() && !replica.has_volumes() {
             notes.push(
-                "it counts as a job, so it waits for an unreachable provider for as long as it has run. If it is a \
-                 server, give it 'restart: always'"
+                "it counts as a job, so if its provider becomes unreachable, it is only moved after waiting as \
+                 long as it has already run. If it is a server, give it 'restart: always'"
                     .to_owned(),
             );
         }

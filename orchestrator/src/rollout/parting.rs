@@ -68,9 +68,9 @@ pub(super) fn parting(
     let why = if is_moved {
         "can't be moved to another provider. Leave `where` as it is"
     } else if turns_ephemeral {
-        "is only kept while it isn't ephemeral. Leave that as it is"
+        "is only kept while the workload isn't ephemeral. Leave `ephemeral` as it is"
     } else if set.is_silent(index) && replica.workload() != next.workload() {
-        "is at a provider that does not respond. Submit the change when it does"
+        "is at a provider that does not respond. Submit the change when the provider is back"
     } else if needs_contract && replica.data().is_some_and(|data| data.kept_for == Span::ZERO) {
         let key = replica.ephemeral_key();
         return refuse(&format!(
@@ -112,9 +112,9 @@ fn obstacle_to_change(set: &ReplicaSet, index: usize, new: &ReplicaSet) -> Optio
     } else if new.intent().policy(&changed.name).runs_once() {
         "it is a job that may run only once. Wait for it to finish, or give it another restart policy".to_owned()
     } else if replica.data().is_none_or(|data| data.kept_for == Span::ZERO) {
-        format!("its provider may remove the data when it stops. Leave it as it is, or {ANEW}")
+        format!("its provider may remove the data when the workload stops. Leave the workload as it is, or {ANEW}")
     } else if set.is_silent(index) {
-        "the provider with its data does not respond. Submit the change when it does".to_owned()
+        "the provider with its data does not respond. Submit the change when the provider is back".to_owned()
     } else {
         return None;
     };

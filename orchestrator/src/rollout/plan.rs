@@ -53,7 +53,8 @@ impl Rollout {
         if set.intent().within.is_some() || set.buys_capacity() || intent.within.is_some() {
             return Err(Refusal::new(
                 Code::Malformed,
-                "capacity and the intents that use it can't be changed: submit new ones",
+                "an intent that buys capacity for others, or uses such capacity, can't be changed: submit a new \
+                 one",
             ));
         }
         let mut new = ReplicaSet::new(set.id(), intent, set.arrived(), None);

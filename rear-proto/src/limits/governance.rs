@@ -44,7 +44,7 @@ impl Change {
                 if members.len() < 2 || !members.is_sorted_by(|a, b| a < b) {
                     return Err(malformed(
                         "the list of members",
-                        "must have two or more domains, sorted and each once",
+                        "must have two or more domains, sorted and without duplicates",
                     ));
                 }
                 Ok(())

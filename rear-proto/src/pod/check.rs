@@ -37,7 +37,7 @@ impl Pod {
             container.check(self).map_err(|why| format!("container '{}': {why}", container.name))?;
         }
         if self.bundle.is_none() && self.uses_bundle() {
-            return Err("it refers to a value, but has no bundle".to_owned());
+            return Err("it refers to a ConfigMap or Secret value, but no values were sent with it".to_owned());
         }
         Ok(())
     }
@@ -121,7 +121,7 @@ impl Seed {
         let SeedSource::Files(files) = &self.from else { return Ok(()) };
         let mut mounts = pod.all_containers().flat_map(|container| &container.mounts);
         if mounts.any(|mount| mount.volume == self.volume && mount.sub_path.is_some()) {
-            return Err(format!("volume '{}' starts with files: mount it as a whole", self.volume));
+            return Err(format!("volume '{}' has initial files: mount the whole volume, without subPath", self.volume));
         }
         check_files(files)
     }

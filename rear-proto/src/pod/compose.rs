@@ -73,8 +73,8 @@ mod tests {
         for (container, rest, why) in [
             ("", seed("tmp", "a"), "no persistent volume 'tmp'"),
             ("", seed("data", "../a"), "invalid path"),
-            ("", seed("data", "a"), "no bundle"),
-            (part, seed("data", "a"), "as a whole"),
+            ("", seed("data", "a"), "no values were sent"),
+            (part, seed("data", "a"), "the whole volume"),
             (r#","userName":"a b""#, String::new(), "invalid user"),
             (r#","userName":"www","nonRoot":true"#, String::new(), "only one of them"),
         ] {

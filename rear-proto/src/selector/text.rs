@@ -43,13 +43,17 @@ impl FromStr for Selector {
     fn from_str(text: &str) -> Result<Self, ParseSelectorError> {
         let mut reader = Reader { text, at: 0, filter: 0 };
         if text.len() > MAX_TEXT {
-            return Err(reader.wrong(format!("a selector has at most {MAX_TEXT} bytes, this has {}", text.len())));
+            return Err(
+                reader.wrong(format!("a selector can have at most {MAX_TEXT} bytes, but this one has {}", text.len()))
+            );
         }
         let selector = Self { filters: reader.read_filters()? };
         // With spaces and escapes it may be longer, and others must be able to read it.
         let printed = selector.to_string().len();
         if printed > MAX_TEXT {
-            let why = format!("a selector has at most {MAX_TEXT} bytes, this has {printed} with spaces and escapes");
+            let why = format!(
+                "a selector can have at most {MAX_TEXT} bytes, but this one has {printed} with spaces and escapes"
+            );
             return Err(Reader { text, at: 0, filter: 0 }.wrong(why));
         }
         Ok(selector)
@@ -87,7 +91,7 @@ impl<'a> Reader<'a> {
             self.skip_space();
             self.filter = self.at;
             if filters.len() == MAX_FILTERS {
-                return Err(self.wrong(format!("a selector has at most {MAX_FILTERS} filters")));
+                return Err(self.wrong(format!("a selector can have at most {MAX_FILTERS} filters")));
             }
             filters.push(self.read_filter()?);
             self.skip_space();
@@ -188,7 +192,7 @@ impl<'a> Reader<'a> {
             }
         };
         if filter.to_string().len() > MAX_WORD {
-            return Err(self.wrong(format!("a filter on GPUs has at most {MAX_WORD} bytes")));
+            return Err(self.wrong(format!("a filter on GPUs can have at most {MAX_WORD} bytes")));
         }
         Ok(filter)
     }

@@ -217,7 +217,7 @@ fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer<'_>) -> Res
         Some(false) if planted::is(Bug::IgnoreCeiling) => Ok(price),
         Some(false) => Err(Refusal::new(
             Code::PriceTooLow,
-            format!("flavour {}: {price} for {part} exceeds the ceiling of {ceiling}", flavour.id),
+            format!("flavour {}: {price} for {part} exceeds the maximum price of {ceiling}", flavour.id),
         )),
         None => Err(Refusal::new(
             Code::CurrencyMismatch,

@@ -47,7 +47,7 @@ fn invalid_offers_are_refused_with_a_reason() {
     refused(|o| o["policies"]["aggregatable"] = json!({"minCount": 3, "maxCount": 2}), "taken 3 to 2 times");
     refused(|o| o["price"]["currency"] = json!("euro"), "three capital letters");
     refused(|o| o["price"]["amount"] = json!(-1), "amount of money");
-    refused(|o| o["price"]["priced"] = json!(["gpu"]), "none of the resources that it is priced by");
+    refused(|o| o["price"]["priced"] = json!(["gpu"]), "none of the resources listed in 'priced'");
     refused(|o| drop(o.as_object_mut().unwrap().remove("price")), "missing field `price`");
     refused(|o| o["name"] = json!(""), "needs a name");
     refused(|o| o["expiresIn"] = json!("0s"), "expires in 0s");

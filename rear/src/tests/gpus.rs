@@ -125,7 +125,7 @@ fn offer_that_the_machine_cannot_supply_is_refused() {
         (json!({ "gpu": 1, "gpuModel": "A100" }), "describes GPUs that this machine lacks"),
         (json!({ "gpu": 1, "gpuModel": "L40S", "gpuMemory": "48Gi" }), "describes GPUs that this machine lacks"),
         (json!({ "gpu": 2, "gpuModel": "L40S" }), "has 2 GPUs, but this machine has 1 × NVIDIA L40S"),
-        (json!({ "gpu": 1, "gpuModel": "L4" }), "that other offers have, too"),
+        (json!({ "gpu": 1, "gpuModel": "L4" }), "that are already in other offers"),
     ] {
         let text = refusal_text(
             &n.handle(Input::Offer { ticket: Ticket(1), offer: Box::new(with_gpus("more", &characteristics)) }),

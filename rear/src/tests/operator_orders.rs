@@ -88,7 +88,7 @@ fn invalid_reservation_is_refused_with_a_reason() {
     let request = find_request(&n.handle(reserve_for_operator(resources("600m", "512Mi"), true, Mode::Direct)));
     let out = n.handle(Input::Manager(ToRear::Found { request, candidates: vec![candidate(2)] }));
     check(&out, "Err(NotAStep)");
-    assert!(refusal_text(&out).ends_with("cpu 600m is not 500m plus whole steps of 500m"));
+    assert!(refusal_text(&out).ends_with("cpu 600m is not 500m plus a multiple of 500m"));
     let request = find_request(&n.handle(reserve_for_operator(resources("100m", "512Mi"), true, Mode::Direct)));
     check(&n.handle(Input::Manager(ToRear::Found { request, candidates: vec![candidate(2)] })), "Err(BelowMinimum)");
     let request = find_request(&n.handle(reserve_for_operator(resources("40", "0"), false, Mode::Direct)));

@@ -165,7 +165,7 @@ impl Engine {
             Ok(ExecInspectResponse { running: Some(running), ..state })
         };
         let code = exit_code(wanted.tty, inspect).await.map_err(refused)?;
-        code.ok_or_else(|| "the container engine doesn't tell the exit code of the command".to_owned())
+        code.ok_or_else(|| "the container engine did not report the exit code of the command".to_owned())
     }
 
     async fn start_command(&self, id: &str, has_terminal: bool) -> Result<AttachContainerResults, Error> {

@@ -63,7 +63,7 @@ impl Claims {
         };
         // A stopped pod that only keeps its files gives way if there are no other devices.
         let Some(devices) = beside(|_| true).or_else(|| beside(|it| !it.keeps_files || !it.running.is_empty())) else {
-            return Err(Ended::Failure(Reason::new(Cause::NotStarted, "another workload still has the GPU")));
+            return Err(Ended::Failure(Reason::new(Cause::NotStarted, "another workload is still using the GPU")));
         };
         claims.insert(spec.id.clone(), devices.clone());
         Ok(Claim { is_new: devices != before, devices })

@@ -126,7 +126,11 @@ impl Disk {
         self.readings.send_if_modified(|known| std::mem::replace(known, reading) != reading);
         let has_room = level == Level::Room;
         if self.has_room.send_if_modified(|known| std::mem::replace(known, has_room) != has_room) {
-            tracing::info!(free, has_room, "the disk of the container engine has crossed its floor");
+            tracing::info!(
+                free,
+                has_room,
+                "free space on the container engine's disk has crossed the configured minimum"
+            );
         }
         has_room
     }

@@ -131,7 +131,10 @@ impl Engine {
         let facts = self.disk.facts();
         if facts.space().is_none() {
             let folder = facts.folder.display();
-            tracing::warn!("cannot measure the disk of the container engine at {folder}, so no floor protects it");
+            tracing::warn!(
+                "cannot measure the disk of the container engine at {folder}, so its minimum free space \
+                 can't be enforced"
+            );
         }
     }
 
@@ -191,7 +194,11 @@ impl Engine {
                 return self.recorded(Err(error));
             }
             self.recorded(self.docker.create_container(Some(options), body).await)?;
-            tracing::warn!(name, %error, "the container engine has refused a quota for the layer of a container");
+            tracing::warn!(
+                name,
+                %error,
+                "the container engine refused to limit the size of a container's writable layer"
+            );
         }
         Ok(())
     }

@@ -11,9 +11,9 @@ use super::registry::registry_of;
 /// The message for an image over the limit of this node.
 pub(super) const TOO_LARGE: &str = "the image is too large for this node";
 /// The message for an image that would take the engine's disk below its floor.
-pub(super) const NO_ROOM: &str = "the provider's disk has too little free space for it";
+pub(super) const NO_ROOM: &str = "the provider's disk has too little free space for the image";
 /// The message for a container that the engine has created without its GPUs.
-pub(super) const NO_DEVICES: &str = "the container engine of the node has ignored the request for GPUs";
+pub(super) const NO_DEVICES: &str = "the node's container engine ignored the request for GPUs";
 /// These work for every kind of submission.
 const LOGIN_REMEDY: &str = "run `docker login` and try again, with --with-registry-auth for other nodes";
 const LOCAL_REMEDY: &str = "for a local image, write docker-daemon:NAME";

@@ -61,8 +61,8 @@ pub fn open_engine(socket: &Path) -> Result<(), EngineProblem> {
             let remedy = if is_podman(socket) {
                 "`systemctl --user enable --now podman.socket` starts Podman for this user"
             } else {
-                "`sudo usermod -aG docker $USER`, and restart this machine: a service of this user keeps its groups until \
-                 then. The group has the rights of root"
+                "`sudo usermod -aG docker $USER`, and restart this machine: your user services only get the new \
+                 group after a restart. Membership of this group is equivalent to root access"
             };
             Err(EngineProblem {
                 found: format!("this user may not use the container engine at {shown}"),
@@ -128,7 +128,7 @@ pub(super) fn is_podman(socket: &Path) -> bool {
 pub fn judge_engine(root: Option<&str>, missing_limits: &[&str]) -> Option<EngineProblem> {
     if root.is_some_and(|root| root.starts_with("/var/snap/")) {
         return Some(EngineProblem {
-            found: "Docker from a snap can't read this program, and starts no isolated containers".to_owned(),
+            found: "Docker from a snap can't read this program, and can't start isolated containers".to_owned(),
             remedy: "`sudo snap remove docker`, and install the package docker.io".to_owned(),
         });
     }

@@ -246,7 +246,10 @@ impl Images {
         let saved = self.file.update(pulled::write(pulled).as_bytes());
         let has_warned = self.is_unsaved.swap(saved.is_err(), Ordering::Relaxed);
         if let (Err(error), false) = (saved, has_warned) {
-            tracing::warn!(%error, "cannot store the names of pulled images; after a crash, they would stay");
+            tracing::warn!(
+                %error,
+                "cannot save the list of pulled images, so they would not be cleaned up after a crash"
+            );
         }
     }
 

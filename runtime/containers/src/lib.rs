@@ -441,7 +441,7 @@ impl Driver for Containers {
             workload.until_admitted(task.backoff).await;
             // In a task of its own, so that a defect in one pod doesn't keep the driver waiting for ever.
             if let Err(error) = tokio::spawn(task.run_until_stopped()).await {
-                tracing::error!(id, %error, "the task of a pod has failed");
+                tracing::error!(id, %error, "the internal task that manages a pod has failed");
                 workload.lifecycle.report(Status::Stopped).await;
             }
             workload.claims.release(&id).await;

@@ -86,7 +86,7 @@ impl PodNames {
         let _noting = AbortOnDropHandle::new(tokio::spawn(note_missed(self.folder.clone(), Arc::clone(&self.logs))));
         while self.names.changed().await.is_ok() {
             while let Err(error) = self.publish().await {
-                tracing::warn!(id = self.spec.id, %error, "cannot change the names of a pod");
+                tracing::warn!(id = self.spec.id, %error, "cannot update the host names that a pod can resolve");
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
         }
@@ -176,9 +176,14 @@ impl PodNames {
             Ok(queue) => Some(Arc::clone(&self.network).serve(queue, Arc::clone(&self.connections))),
             // The kernel can't queue packets, or an earlier version has started the pod.
             Err(error) if error.kind() == io::ErrorKind::Other => {
-                tracing::info!(id = self.spec.id, %error, "cannot hold the connections of a pod");
+                tracing::info!(
+                    id = self.spec.id,
+                    %error,
+                    "cannot delay a pod's connections until their destination is ready"
+                );
                 self.logs.note(
-                    "ports of other workloads can look open to this pod before they are: wait for a response, not just a connection",
+                    "this pod may be able to connect to another workload's port before that workload is \
+                     listening: wait for a response, not just a connection",
                 );
                 None
             }
@@ -197,7 +202,8 @@ impl PodNames {
             let knows = sockets::knows_more_ports(&self.folder).await?;
             if !knows {
                 self.logs.note(
-                    "this pod reaches only listed TCP ports, since an earlier version of its node started it: start it again",
+                    "this pod can only reach listed TCP ports, because it was started by an earlier version of \
+                     Tombolo: restart the pod",
                 );
             }
             self.knows_more_ports = Some(knows);

@@ -40,7 +40,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<List, &'static str> {
     let list = str::from_utf8(bytes).ok().map(read);
     let is_valid =
         |list: &List| list.iter().all(|(image, known)| is_name(image) && known.ids.iter().all(|id| is_id(id)));
-    list.filter(is_valid).ok_or("it is no list of images")
+    list.filter(is_valid).ok_or("it is not a list of images")
 }
 
 /// Reads the text of [`write`].

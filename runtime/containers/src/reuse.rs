@@ -108,7 +108,7 @@ impl Workload {
                 }
                 let name = &member.container.name;
                 logs.note(&format!(
-                    "container '{name}' has a new image or new settings, so only the files in its volumes stay"
+                    "container '{name}' has a new image or new settings, so only the files in its volumes are kept"
                 ));
             }
             engine.discard(&spec.id, name).await?;

@@ -59,8 +59,8 @@ impl Setup {
         for seed in self.seeds {
             let seed = engine.resolve_seed(&spec.id, seed).await.map_err(lost)?;
             sockets::send(folder, Command::Seed(seed)).await.map_err(|error| {
-                tracing::warn!(id = spec.id, %error, "cannot fill a volume");
-                Ended::Failure(Reason::new(Cause::NotStarted, "this node cannot write the first files of a volume"))
+                tracing::warn!(id = spec.id, %error, "cannot copy the initial files into a volume");
+                Ended::Failure(Reason::new(Cause::NotStarted, "this node cannot write the initial files of a volume"))
             })?;
         }
         if spec.pod.share_processes {

@@ -140,7 +140,7 @@ fn request(folder: &Path, command: &Command) -> io::Result<(u64, Option<OwnedFd>
     line.set_write_timeout(Some(TIMEOUT))?;
     let body = codec::encode(command);
     let length = u32::try_from(body.len()).ok().filter(|length| *length <= MAX_REQUEST);
-    let length = length.ok_or_else(|| io::Error::other("the volumes have too many bytes"))?;
+    let length = length.ok_or_else(|| io::Error::other("the files for the volumes are too large"))?;
     line.write_all(&length.to_be_bytes())?;
     line.write_all(&body)?;
     let (mut response, mut socket) = (Vec::new(), None);
@@ -265,7 +265,7 @@ async fn passed_holding(folder: &Path, command: Command, turn: Option<FairPermit
         request(&folder, &command)
     };
     let passed = tokio::task::spawn_blocking(requesting).await.map_err(io::Error::other)?;
-    passed?.1.ok_or_else(|| io::Error::other("the program in the namespace passed no socket"))
+    passed?.1.ok_or_else(|| io::Error::other("the helper in the pod's network namespace did not return a socket"))
 }
 
 /// Sends a request for which no socket is passed, and returns the number in the response.

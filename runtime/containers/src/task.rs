@@ -184,10 +184,10 @@ impl PodTask {
         let volumes = Arc::new(volumes);
         self.workload.open_account(is_adopted).await?;
         names.publish().await.map_err(|error| {
-            tracing::warn!(id = spec.id, %error, "cannot set the names of a pod");
+            tracing::warn!(id = spec.id, %error, "cannot set up the host names that a pod can resolve");
             Ended::Failure(Reason::new(
                 Cause::NotStarted,
-                "this node cannot set names in the network namespace of containers",
+                "this node cannot set up host names in the network namespace of containers",
             ))
         })?;
         let namespace = self.workload.namespace();
@@ -247,8 +247,8 @@ impl PodTask {
             data.check(&declared, &of_images, &existing)?;
             if existing.iter().any(|name| !declared.contains(name) && !of_images.contains(name)) {
                 logs.note(
-                    "a volume of an earlier version is kept, but no longer mounted: to reach its files, submit that version again \
-                     and use `tombolo cp`",
+                    "a volume from an earlier version of this workload is kept, but no longer mounted: to reach \
+                     its files, submit that version again and use `tombolo cp`",
                 );
             }
         }

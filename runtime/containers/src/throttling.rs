@@ -30,7 +30,7 @@ impl Engine {
                     _ => return,
                 };
                 if attempt >= ATTEMPTS && engine.runs(&name).await && engine.stop(&name, Duration::ZERO).await.is_ok() {
-                    return tracing::warn!(name, %error, "stopped a container whose processor time cannot be limited");
+                    return tracing::warn!(name, %error, "stopped a container whose CPU usage cannot be limited");
                 }
                 tokio::time::sleep(RETRY_PAUSE).await;
             }

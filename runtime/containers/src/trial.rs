@@ -130,7 +130,7 @@ impl Trial {
         tokio::select! {
             cleaned = timeout(RESPONSE_TIMEOUT, clean(&driver, &workspace)) => match cleaned.unwrap_or(Err(Error::RequestTimeoutError)) {
                 Ok(()) => workspace.remove(),
-                Err(error) => tracing::warn!(%error, "cannot remove the trial pod; the next trial will do that"),
+                Err(error) => tracing::warn!(%error, "cannot remove the trial pod; the next trial will remove it"),
             },
             () = self.closing.cancelled().then(|()| sleep(CLOSING_TIMEOUT)) => {}
         }

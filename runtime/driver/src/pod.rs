@@ -111,7 +111,11 @@ pub fn content(spec: &PodSpec, value: &Value) -> Result<Vec<u8>, String> {
         Value::Text(text) => text.clone().into_bytes(),
         Value::Bundled(number) => {
             let found = spec.bundle.as_ref().and_then(|bundle| bundle.get(*number));
-            found.ok_or_else(|| format!("the pod refers to value {number}, which its bundle lacks"))?.to_vec()
+            found
+                .ok_or_else(|| {
+                    format!("the pod refers to ConfigMap or Secret value {number}, which was not sent with it")
+                })?
+                .to_vec()
         }
         Value::PodName => spec.name.clone().into_bytes(),
         Value::PodIp => POD_ADDRESS.to_string().into_bytes(),

@@ -69,7 +69,10 @@ impl PodData {
         let mut report = self.report.lock();
         let report = report.get_or_insert_default();
         (report.is_missing, report.volumes) = (true, known.clone());
-        Err(Ended::Failure(Reason::new(Cause::NotStarted, "a volume with its data is missing at the provider")))
+        Err(Ended::Failure(Reason::new(
+            Cause::NotStarted,
+            "a volume with the workload's data is missing at the provider",
+        )))
     }
 
     /// Notes the persistent volumes of a pod that has all that it needs, and reports a change.

@@ -38,13 +38,15 @@ impl Problem {
                 "install Intel's CDI generator, and run `sudo intel-cdi-specs-generator gpu`"
             }
             Self::UnreadableFile { .. } => {
-                "let this user read it, or write it again with the tool of the card's vendor"
+                "make the file readable by this user, or generate it again with the GPU vendor's tool"
             }
             Self::OldPodman(_) => "update Podman to 5.4 or later, or use Docker 28.2 or later",
             Self::DockerWithoutCdi(_) => {
                 "update Docker to 28.2 or later; from 25.0 on, `{\"features\": {\"cdi\": true}}` in /etc/docker/daemon.json is enough"
             }
-            Self::UnknownToEngine(_) => "`docker info` lists the devices that it knows, and the errors in their files",
+            Self::UnknownToEngine(_) => {
+                "`docker info` lists the devices that Docker has found, and any errors in their CDI files"
+            }
         }
     }
 }
@@ -53,7 +55,11 @@ impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoCdiFile(vendor) => {
-                write!(f, "this machine has an {} GPU, but no CDI file names it for containers", vendor.title())
+                write!(
+                    f,
+                    "this machine has an {} GPU, but no CDI file makes it available to containers",
+                    vendor.title()
+                )
             }
             Self::UnreadableFile { path, reason } => write!(f, "cannot read the CDI file {}: {reason}", path.display()),
             Self::OldPodman(version) => write!(f, "Podman {version} ignores requests for GPUs, so none is offered"),

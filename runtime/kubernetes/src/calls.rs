@@ -25,7 +25,10 @@ impl Cluster {
         call: PodCall,
     ) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
         if matches!(call.action, PodAction::Read { .. } | PodAction::Write { .. }) {
-            return Ok(text_answer(StatusCode::NOT_IMPLEMENTED.as_u16(), "Kubernetes has no call that copies files"));
+            return Ok(text_answer(
+                StatusCode::NOT_IMPLEMENTED.as_u16(),
+                "the Kubernetes API does not support copying files",
+            ));
         }
         let Some((part, query)) = part_and_query(&call.action) else { return self.usage(key).await };
         let uri = format!("/api/v1/namespaces/{namespace}/pods/{name}/{part}?{query}");

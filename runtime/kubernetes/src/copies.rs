@@ -119,7 +119,10 @@ pub(super) async fn run(
     mut rows: watch::Receiver<CopiedRows>,
 ) {
     if !Copies::is_defined(&client, plural).await {
-        tracing::info!(kind, "the cluster does not define this kind: deploy/kubernetes has its definition");
+        tracing::info!(
+            kind,
+            "the cluster does not define this kind of resource: apply its definition from deploy/kubernetes"
+        );
         return;
     }
     let changed = Arc::new(Notify::new());

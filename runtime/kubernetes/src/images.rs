@@ -126,7 +126,7 @@ pub(super) async fn remove(cluster: &Cluster) {
     if matches!(pods, Ok(Some(_)))
         && let Err(error) = cluster.remove_namespace(&namespace).await
     {
-        tracing::warn!(namespace, error = message(&error), "cannot remove the pods for images of libraries");
+        tracing::warn!(namespace, error = message(&error), "cannot remove the helper pods that serve library images");
     }
 }
 

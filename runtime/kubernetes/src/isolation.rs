@@ -50,7 +50,8 @@ const CLOSED: u8 = b'c';
 /// One sentence, if the test has no result.
 pub(super) async fn test(cluster: &Cluster, command: &str) -> Result<bool, String> {
     let endpoint = cluster.endpoint().await;
-    let own_pod = endpoint.pod.ok_or("this needs a node in the cluster, or runtime.kube-image")?;
+    let own_pod =
+        endpoint.pod.ok_or("this test needs a daemon that runs in the cluster, or the setting runtime.kube-image")?;
     let own = TcpListener::bind((cluster.listen_address().await, 0)).await.map_err(|error| error.to_string())?;
     let port = own.local_addr().map_err(|error| error.to_string())?.port();
     let _open = cluster.open_port(Protocol::Tcp, port).await;
@@ -58,10 +59,10 @@ pub(super) async fn test(cluster: &Cluster, command: &str) -> Result<bool, Strin
     let namespace = cluster.create_own(PURPOSE, Security::Baseline).await.map_err(|error| message(&error))?;
     let tested = timeout(TEST_TIMEOUT, run(cluster, &namespace, pod(&own_pod, command, target))).await;
     if let Err(error) = cluster.remove_namespace(&namespace).await {
-        tracing::warn!(namespace, error = message(&error), "cannot remove the namespace of a test");
+        tracing::warn!(namespace, error = message(&error), "cannot remove the namespace of the network isolation test");
     }
     cluster.pods.forget(&(namespace, NAME.to_owned()));
-    tested.unwrap_or_else(|_| Err("its pod did not start in time".to_owned()))
+    tested.unwrap_or_else(|_| Err("the test pod did not start in time".to_owned()))
 }
 
 async fn run(cluster: &Cluster, namespace: &str, pod: Pod) -> Result<bool, String> {

@@ -435,8 +435,8 @@ impl Driver for Kubernetes {
     async fn start_pod_with(&self, pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
         // A contract made by hand has not asked for the runtime.
         if pod.pod.needs_compose() {
-            let text =
-                "a cluster lacks the runtime compose, which this pod needs: use a provider with Docker or Podman";
+            let text = "a Kubernetes cluster doesn't support the runtime compose, which this pod needs: use a provider \
+                 with Docker or Podman";
             return Err(StartError::Invalid(text.to_owned()));
         }
         let id = pod.id.clone();
@@ -469,7 +469,7 @@ impl Driver for Kubernetes {
         self.tasks.spawn(async move {
             // In a task of its own, so that a defect in one pod doesn't keep the driver waiting for ever.
             if let Err(error) = tokio::spawn(task.run_until_stopped()).await {
-                tracing::error!(id, %error, "the task of a pod has failed");
+                tracing::error!(id, %error, "the internal task that manages a pod has failed");
                 workload.lifecycle.report(Status::Stopped).await;
             }
             workloads.remove(&id);

@@ -123,7 +123,11 @@ impl PodNames {
                 return std::future::pending().await;
             }
             while let Err(error) = self.publish().await {
-                tracing::warn!(id = self.spec.id, error = message(&error), "cannot change the names of a pod");
+                tracing::warn!(
+                    id = self.spec.id,
+                    error = message(&error),
+                    "cannot update the host names that a pod can resolve"
+                );
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
         }

@@ -141,9 +141,9 @@ fn unfinished(pod: &Pod, status: &PodStatus, memory: &str) -> Status {
 fn lacking(pod: &Pod) -> &'static str {
     let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
     if volumes.into_iter().any(|volume| volume.persistent_volume_claim.is_some()) {
-        "the cluster has no volume for its claims yet, or no machine with room for it"
+        "the cluster has no volume for the pod's claims yet, or no machine with room for the pod"
     } else {
-        "no machine of the cluster has room for it"
+        "no machine of the cluster has room for the pod"
     }
 }
 

@@ -260,12 +260,14 @@ impl PodTask {
         let (asked, bought) = (spec.pod.gpus(), spec.place.gpus);
         if asked > bought {
             let gpus = if asked == 1 { "GPU" } else { "GPUs" };
-            return Err(Ended::Final(format!("its containers ask for {asked} {gpus}, but it has bought {bought}")));
+            return Err(Ended::Final(format!(
+                "its containers ask for {asked} {gpus}, but its contract includes {bought}"
+            )));
         }
         let sold = spec.place.machine.clone().filter(|_| !self.is_moved.load(Ordering::Relaxed));
         let (place, machines) = (Place { machine: sold, ..spec.place.clone() }, cluster.machines.borrow());
         let Some(placement) = Placement::find(&place, machines.as_deref().unwrap_or_default()) else {
-            let reason = "no machine of the cluster has the GPUs of its contract now";
+            let reason = "no machine of the cluster currently has the GPUs that the pod's contract specifies";
             return Err(Ended::Failure(Reason::new(Cause::NotStarted, reason)));
         };
         placement.restrict(pod);

@@ -109,7 +109,7 @@ impl<R: AsyncRead + Send + Unpin + 'static> Receive for Reader<R> {
                 continue;
             }
             if u16::from_be_bytes([first, second]) != CONTROL || length > MAX_CONTROL {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "this is no frame of SPDY/3.1"));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "this is not a SPDY/3.1 frame"));
             }
             let mut body = vec![0; length];
             self.from.read_exact(&mut body).await?;

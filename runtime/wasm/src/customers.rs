@@ -25,14 +25,14 @@ pub trait Customers: Send + Sync {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum OverShare {
     #[error(
-        "the components of this customer would have {} MiB here, over the limit of {} MiB; delete one, or ask the provider to \
-         raise `runtime.modules-mib`",
+        "the components of this customer would take up {} MiB here, over the limit of {} MiB; delete one, or \
+         ask the provider to raise `runtime.modules-mib`",
         mib(*total), mib(*limit)
     )]
     Modules { total: u64, limit: u64 },
     #[error(
-        "the compiled code of this customer's components would have {} MiB, over the limit of {} MiB (their memory and {} MiB); \
-         request more memory",
+        "the compiled code of this customer's components would take up {} MiB, over the limit of {} MiB (their \
+         requested memory plus {} MiB); request more memory",
         mib(*total), mib(*limit), mib(CODE_ALLOWANCE)
     )]
     Code { total: u64, limit: u64 },

@@ -225,7 +225,7 @@ impl Wasm {
             return invalid("its id is empty");
         }
         if spec.limits.cpu_millis == 0 || spec.limits.memory_bytes == 0 {
-            return invalid("its processor or memory limit is zero");
+            return invalid("its CPU or memory limit is zero");
         }
         let scratch = match (&self.config.scratch, spec.allow.scratch) {
             (_, false) => None,

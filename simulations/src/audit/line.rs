@@ -79,7 +79,9 @@ impl Lines {
         let waits =
             |id: &IntentId| self.unplaced.contains_key(&(node, *id)) && orchestrator.positions().contains_key(id);
         passed.into_iter().find(|(_, ahead)| waits(ahead)).map_or(Ok(()), |(id, ahead)| {
-            let detail = format!("intent {id} has got a place before {ahead}, which waits ahead of it for the same");
+            let detail = format!(
+                "intent {id} was placed before {ahead}, which is ahead of it in the queue for the same resources"
+            );
             failed("line", node, detail)
         })
     }

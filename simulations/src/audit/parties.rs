@@ -248,7 +248,9 @@ impl Parties {
                 trouble.is_some_and(|end| end.max(since) + AGREES_WITHIN < world.now())
             };
             if kind == OneSided::Lives && own.is_some() && both.into_iter().all(is_well) {
-                let detail = format!("contract {contract} is one-sided, though its parties have long been in contact");
+                let detail = format!(
+                    "contract {contract} is live at only one of its parties, though they have long been in contact"
+                );
                 return failed("leftover", node, detail);
             }
             let lease = lease.max(own.as_ref().and_then(|own| own.away).unwrap_or_default());

@@ -209,11 +209,11 @@ impl Tasks {
                 job.idle_writes = 0;
             }
             if job.idle_writes > IDLE_WRITES.0 + IDLE_WRITES.1 * job.at_once {
-                return failed("tasks", node, format!("job {id} opens slots again and again, but gives them no task"));
+                return failed("tasks", node, format!("job {id} keeps starting workers, but gives them no tasks"));
             }
             if job.stalled > job.stall_limit {
                 let (left, limit) = (tasks.count - tasks.succeeded - tasks.failed, Span::secs(job.stall_limit));
-                let detail = format!("job {id} has {left} tasks left, and has ended none for {limit}");
+                let detail = format!("job {id} has {left} tasks left, but none has finished for {limit}");
                 return failed("tasks", node, detail);
             }
         }

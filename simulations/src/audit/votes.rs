@@ -37,7 +37,7 @@ impl Votes {
         let sent = self.0.entry(node).or_default();
         *sent += 1;
         if *sent > MAX_SYNCS {
-            let detail = format!("the node has sent over {MAX_SYNCS} governance messages without any news");
+            let detail = format!("the node has sent over {MAX_SYNCS} governance messages without any new information");
             return failed("liveness", node, detail);
         }
         Ok(())

@@ -98,7 +98,8 @@ impl Scenario {
                 target_count.saturating_add(self.check_fault(fault).map_err(|invalid| invalid.within(&path))?);
             ensure(target_count <= MAX_STRUCK, &path, || {
                 format!(
-                    "up to here, faults concern {target_count} nodes in total, which exceeds the maximum of {MAX_STRUCK}"
+                    "this fault and those before it affect {target_count} nodes in total, which exceeds the \
+                     maximum of {MAX_STRUCK}"
                 )
             })?;
         }

@@ -45,7 +45,7 @@ fn check_saved_before_sent(
                 continue;
             };
             if !seller.disk.was_wiped() && !seller_managers.contract.contracts().any(|it| it.id == contract.id) {
-                let detail = format!("contract {} with {} is not on that one's disk", contract.id, seller.name);
+                let detail = format!("contract {} with {} is not on the other party's disk", contract.id, seller.name);
                 violations.push(violation("save, then speak", age, &buyer.name, detail));
             }
         }
@@ -63,15 +63,23 @@ pub(crate) fn check_ended(machines: &[Arc<Machine>], age: Duration, violations: 
                 record(violations, age, &machine.name, invariants::check_nothing_held(agent.managers()));
                 record(violations, age, &machine.name, invariants::check_relay(agent.managers()));
             }
-            None => {
-                violations.push(violation("ending in order", age, &machine.name, "the node did not end".to_owned()))
-            }
+            None => violations.push(violation(
+                "ending in order",
+                age,
+                &machine.name,
+                "the node did not shut down".to_owned(),
+            )),
         }
     }
     record(violations, age, "", invariants::check_agreement(&managers));
     record(violations, age, "", invariants::check_both_or_neither(&managers));
     for contract in invariants::without_far_end(&managers) {
-        violations.push(violation("invariant 2", age, "", format!("contract {contract} has no far end")));
+        violations.push(violation(
+            "invariant 2",
+            age,
+            "",
+            format!("contract {contract} is missing at the other party"),
+        ));
     }
 }
 
@@ -84,13 +92,13 @@ pub(crate) fn check_liveness(
 ) {
     let ran = outcomes.iter().filter(|outcome| outcome.ran_at_ms.is_some()).count();
     if (ran as f64) < input.running * outcomes.len() as f64 {
-        violations.push(violation("running", age, "", format!("{ran} of {} intents came to run", outcomes.len())));
+        violations.push(violation("running", age, "", format!("{ran} of {} intents ran", outcomes.len())));
     }
     let limit = input.stated_within.to_std();
     let is_undecided =
         |outcome: &&IntentOutcome| outcome.ran_at_ms.is_none() && outcome.reason.is_none() && outcome.lives >= limit;
     for outcome in outcomes.iter().filter(is_undecided) {
-        let detail = format!("intent {} never ran, and nobody says why: {:?}", outcome.number, outcome.phase);
+        let detail = format!("intent {} never ran, and no reason was given: {:?}", outcome.number, outcome.phase);
         violations.push(violation("liveness", age, &outcome.node, detail));
     }
 }

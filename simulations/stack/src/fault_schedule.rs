@@ -73,7 +73,9 @@ impl FaultSchedule {
                 }
                 FaultAct::Line { nodes, line, lasts } => {
                     if (line.lost, line.twice, line.late, line.bandwidth) != (0, 0, 0, 0) {
-                        left_out.push("loss, duplicates, reordering and bandwidth of a line: hidden by TCP".to_owned());
+                        left_out.push(
+                            "packet loss, duplication, reordering and bandwidth limits: hidden by TCP".to_owned(),
+                        );
                     }
                     changes.push((at, ScheduledChange::SetLatency(nodes.clone(), Some(line.latency))));
                     changes.push((after(lasts), ScheduledChange::SetLatency(nodes.clone(), None)));

@@ -67,7 +67,7 @@ pub async fn run(
     trim: &Trim,
     watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> anyhow::Result<RunResult> {
-    let program = program::find("tombolo").context("found no program tombolo: build or install it, too")?;
+    let program = program::find("tombolo").context("cannot find the program tombolo: build or install it first")?;
     Processes::of(program).run_scenario(scenario, seed, trim, watch).await
 }
 
@@ -110,7 +110,9 @@ impl Processes {
         let mut result = self.release_within(scenario.quiet).run(&scenario.name, seed, &plan, watch).await?;
         let conditions = scenario.hold;
         if conditions.running > 0.0 || conditions.within.is_some() || conditions.stated_within.is_some() {
-            result.left_out.push("hold: shares and times are not judged, as they are the machine's".to_owned());
+            result.left_out.push(
+                "hold: success rates and timings are not checked, because they depend on this machine".to_owned(),
+            );
         }
         Ok(result)
     }

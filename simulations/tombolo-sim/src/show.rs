@@ -57,7 +57,7 @@ pub(super) fn begin(scenario: &Scenario, seeds: &Range<u64>, trim: &Trim) -> io:
     };
     terminal::print_line(&format!("{DIM}{} nodes, {length}, {seeds}{DIM:#}", thousands(nodes)))?;
     if trim.nodes.is_some_and(|wanted| u64::from(wanted) > nodes) {
-        terminal::eprint_line("note: this scenario has no more nodes: `--nodes` leaves some out, and adds none");
+        terminal::eprint_line("note: this scenario has no more nodes: `--nodes` can only reduce their number");
     }
     Ok(())
 }
@@ -203,7 +203,7 @@ fn describe_fault(plan: &Plan, act: &simulations::plan::FaultAct) -> String {
         }
         FaultAct::Upgrade { node } => format!("{} is upgraded", one(node)),
         FaultAct::Reprice { node, percent } => {
-            format!("{} changes its prices to {percent} % of the first ones", one(node))
+            format!("{} changes its prices to {percent} % of the original prices", one(node))
         }
         FaultAct::Withdraw { node, lasts } => format!("{} withdraws its offers for {}", one(node), short(*lasts)),
         FaultAct::Remove { node } => format!("{} is removed from its domain", one(node)),

@@ -44,7 +44,7 @@ pub(super) async fn run_with_daemons(
     bar.clear();
     let processes::RunResult { mut outcome, mut left_out } = result?;
     if !scenario.misbehaviour.is_empty() {
-        left_out.push("misbehaviour: left out, since the program has no code for it".to_owned());
+        left_out.push("misbehaviour: left out, since real daemons can't be made to misbehave".to_owned());
     }
     outcome.wall_s = stopwatch.elapsed().as_secs_f64();
     let command = format!("{} --on processes", search::command(word, args.seed, trim));

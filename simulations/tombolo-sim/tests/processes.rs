@@ -219,7 +219,7 @@ async fn a_scenario_runs_and_reports_its_omitted_faults() {
     eprintln!("{}\n{:?}", serde_json::to_string(&result.outcome).unwrap(), result.left_out);
     assert!(result.outcome.violations.is_empty(), "{:#?}", result.outcome.violations);
     assert!(result.outcome.intents.running > 0, "{:?}", result.outcome.intents);
-    for sentence in ["skew (1): left out", "hold: shares"] {
+    for sentence in ["skew (1): left out", "hold: success rates"] {
         assert!(result.left_out.iter().any(|it| it.starts_with(sentence)), "{sentence}: {:?}", result.left_out);
     }
 }

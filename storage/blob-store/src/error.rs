@@ -47,7 +47,7 @@ pub enum StoreError {
         stated: u64,
     },
     /// The bytes don't continue the upload, or the claimed piece.
-    #[error("bytes from offset {offset} don't fit: the next offset is {expected}")]
+    #[error("cannot accept data at offset {offset}: the expected offset is {expected}")]
     WrongOffset {
         /// The offset of the refused bytes.
         offset: u64,

@@ -213,10 +213,16 @@ impl Received {
         // With the fields of both, two programs could read different contents from the same digest.
         if is_index {
             let is_pure = self.config.is_none() && self.layers.is_none();
-            return if is_pure { Ok(Kind::Index) } else { unsupported("an index has no configuration and no layers") };
+            return if is_pure {
+                Ok(Kind::Index)
+            } else {
+                unsupported("an index must not have a configuration or layers")
+            };
         }
         let (Some(config), None) = (&self.config, &self.manifests) else {
-            return unsupported("the manifest of an image or artifact has a configuration, but no other manifests");
+            return unsupported(
+                "the manifest of an image or artifact must have a configuration, and must not list other manifests",
+            );
         };
         // Some clients write `null` for an empty list.
         let layers = self.layers.as_deref().unwrap_or_default();

@@ -63,7 +63,7 @@ fn read_partial(folder: &Path, state: &mut State) -> io::Result<()> {
                     state.used = state.used.saturating_add(copy.size());
                     state.copies.insert(digest, copy);
                 } else {
-                    tracing::warn!(%digest, "the copy of a blob starts again: its progress is unknown");
+                    tracing::warn!(%digest, "restarting the copy of a blob, because its progress is unknown");
                     durable::atomic::remove(&path)?;
                 }
             }

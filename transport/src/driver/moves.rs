@@ -95,7 +95,7 @@ impl Driver {
         let late = self.links.range(..connection).filter(|(_, old)| old.peer == new.peer && old.check == Check::Late);
         let old = late.filter_map(|(_, old)| old.seen_at.as_ref()).find(|old| has_moved(old, &seen));
         if let Some(old) = old.and_then(listen::ip) {
-            tracing::info!(address = %seen, "this node has a new public address: it connects to its peers again");
+            tracing::info!(address = %seen, "this node has a new public address, and is reconnecting to its peers");
             self.close_from(old);
         }
     }

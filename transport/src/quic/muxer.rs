@@ -68,7 +68,7 @@ impl Drop for Stream {
 /// Completes a handshake. TLS has then verified the peer's key.
 pub(super) async fn establish(connecting: Connecting) -> io::Result<(PeerId, StreamMuxerBox)> {
     let connection = connecting.await?;
-    let peer = peer_of(&connection).ok_or_else(|| io::Error::other("the peer has no certificate of libp2p"))?;
+    let peer = peer_of(&connection).ok_or_else(|| io::Error::other("the peer has no libp2p certificate"))?;
     let accepted = stream::unfold(connection.clone(), async |it| Some((it.accept_bi().await, it))).boxed();
     let opened = stream::unfold(connection.clone(), async |it| Some((it.open_bi().await, it))).boxed();
     let muxer = Muxer { connection, accepted, opened, allowed: FIRST_STREAMS as usize, open: Arc::default() };

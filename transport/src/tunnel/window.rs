@@ -111,7 +111,9 @@ impl Window {
     }
 
     fn spend(&mut self, bytes: usize) -> io::Result<()> {
-        let exceeded = || io::Error::new(io::ErrorKind::InvalidData, "the peer has exceeded the tunnel's credit");
+        let exceeded = || {
+            io::Error::new(io::ErrorKind::InvalidData, "the peer sent more data than the tunnel's flow control allows")
+        };
         self.credit = self.credit.checked_sub(bytes).ok_or_else(exceeded)?;
         Ok(())
     }

@@ -117,7 +117,7 @@ impl Manager {
         let Some(hosted) = self.hosted(instance).filter(is_unread).filter(|_| !lines.is_empty()) else { return };
         hosted.data.unread_log = Part::END.of(lines);
         if hosted.runs_once() && !hosted.log.is_closed() {
-            let text = "its contract ended while it ran, and 'restart: never' allows no second run";
+            let text = "its contract ended while it ran, and 'restart: never' prevents running it again";
             hosted.status = Some(Status::Failed { reason: Reason::new(Cause::Lost, text) });
         }
     }

@@ -210,10 +210,16 @@ impl Manager {
         let AllocationUser::Tenant(tenant) = &hosted_allocation.user else { return Ok(()) };
         let (partition, abroad, name) = (tenant.partition, tenant.abroad, workload.name.clone());
         if partition.is_zero() {
-            return Err(Refusal::new(Code::TooLarge, "the contract has no capacity, and can only delete data"));
+            return Err(Refusal::new(
+                Code::TooLarge,
+                "the contract has no capacity, and can only be used to delete data",
+            ));
         }
         if hosted_allocation.undeployed_since(&name, version) {
-            return Err(Refusal::new(Code::Closed, format!("workload '{name}' was undeployed after this was sent")));
+            return Err(Refusal::new(
+                Code::Closed,
+                format!("workload '{name}' was undeployed after this request was sent"),
+            ));
         }
         if let Some(hosted) = hosted_allocation.workloads.get_mut(&name) {
             if hosted.stopping.is_some() {

@@ -63,7 +63,8 @@ impl Authorities {
             match Self::read(client).await {
                 Ok(authorities) => return authorities,
                 Err(error) if attempts == ATTEMPTS || matches!(&error, Error::Api(status) if status.code == 403) => {
-                    tracing::warn!(%error, "cannot read the authority of the API server's certificate: its calls need a token");
+                    tracing::warn!(%error, "cannot read the certificate authority for the API server's client \
+                         certificate, so the API server must authenticate with a token");
                     return Self::default();
                 }
                 Err(_) => attempts += 1,
@@ -93,7 +94,9 @@ pub(super) async fn check<B>(
     request: &Request<B>,
     (part, node): (&str, &str),
 ) -> Result<(), (StatusCode, String)> {
-    let unavailable = |error: Error| (StatusCode::SERVICE_UNAVAILABLE, format!("the cluster can't tell: {error}"));
+    let unavailable = |error: Error| {
+        (StatusCode::SERVICE_UNAVAILABLE, format!("the cluster can't check the caller's permissions: {error}"))
+    };
     let header = request.headers().get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     let user = match (&caller.0, header.and_then(|value| value.strip_prefix("Bearer "))) {
         (Some(user), _) => Some(user.clone()),

@@ -81,7 +81,10 @@ impl Certificate {
             match self.request(client).await {
                 Ok(lifetime) => sleep(lifetime.mul_f32(0.8)).await,
                 Err(error) => {
-                    tracing::info!(%error, "the cluster has signed no certificate for virtual nodes: they use their own");
+                    tracing::info!(
+                        %error,
+                        "the cluster has not signed a certificate for virtual nodes, so they use a self-signed one"
+                    );
                     sleep(SIGNATURE_TIMEOUT).await;
                 }
             }

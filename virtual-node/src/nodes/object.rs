@@ -162,7 +162,7 @@ impl NodeTemplate {
             }
         };
         let ready = match &state.problem {
-            None => condition("Ready", "True", "ContractActive", "the provider holds the capacity"),
+            None => condition("Ready", "True", "ContractActive", "the provider has reserved the capacity"),
             Some((reason, message)) => condition("Ready", "False", reason, message),
         };
         let absent = ["MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"];

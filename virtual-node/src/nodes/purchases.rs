@@ -140,7 +140,8 @@ impl Purchases {
         let is_due = |uid: &str| self.attempts.get(uid).is_none_or(|attempts| attempts.next <= now);
         let (purchases, too_large) = plan(requests, coming, &size, is_due);
         for pod in with_uids(unschedulable, &too_large) {
-            let reason = "it needs more than one virtual node may have: see virtual-nodes.cpu and virtual-nodes.memory";
+            let reason = "the pod needs more resources than a single virtual node may have: see virtual-nodes.cpu \
+                 and virtual-nodes.memory";
             self.warn(pod, reason.to_owned(), out);
         }
         if self.awaits_more(now, purchases.iter().map(|purchase| purchase.pods.len()).sum()) {
@@ -150,7 +151,8 @@ impl Purchases {
         for mut purchase in purchases {
             if claims >= limits.nodes {
                 for pod in with_uids(unschedulable, &purchase.pods) {
-                    let reason = format!("there are {claims} virtual nodes, as many as virtual-nodes.nodes allows");
+                    let reason =
+                        format!("there are already {claims} virtual nodes, the most that virtual-nodes.nodes allows");
                     self.warn(pod, reason, out);
                 }
                 continue;
@@ -167,7 +169,8 @@ impl Purchases {
             let id = IntentId::derive("virtual node", &parts);
             let (pods, intent) = (purchase.pods.clone(), intent(&id, purchase, limits));
             if intent.ceiling.zip(intent.gpu_ceiling).is_some_and(|(all, each)| all.currency != each.currency) {
-                let reason = "the highest prices of its node and of each GPU have different currencies: use one";
+                let reason = "the maximum prices for the pod's virtual node and for each GPU are in different \
+                     currencies: use the same currency";
                 with_uids(unschedulable, &pods).for_each(|pod| self.warn(pod, reason.to_owned(), out));
                 continue;
             }

@@ -170,7 +170,9 @@ impl PodManager {
         let progress = match (&self.state, progress, start_error) {
             (State::Refused { reason, .. }, ..) => Progress::Refused(reason.clone()),
             (State::Started { .. }, None, Some(error)) => Progress::Refused(error.clone()),
-            (State::Started { .. }, None, None) => Progress::Refused("its intent is gone".into()),
+            (State::Started { .. }, None, None) => {
+                Progress::Refused("the intent that ran this pod no longer exists".into())
+            }
             (State::Started { .. }, Some(progress), _) => progress.clone(),
             (State::Unknown, Some(progress), _) => {
                 self.state = State::Started { since: now };

@@ -125,7 +125,8 @@ async fn nodes_of_liqo_count_for_the_most_nodes() {
             pod["spec"]["tolerations"].as_array_mut().unwrap().push(json!({"key": TAINT, "operator": "Exists"}));
         });
     }
-    let is_refused = || (0..5).any(|number| cluster.has_event(&format!("web-{number}"), "there are 4 virtual nodes"));
+    let is_refused =
+        || (0..5).any(|number| cluster.has_event(&format!("web-{number}"), "there are already 4 virtual nodes"));
     cluster.until("four have a slice", || is_refused() && cluster.api.paths(SLICES).len() == 4).await;
     assert_eq!(cluster.agent.state().claims.len(), 4);
 }
@@ -186,12 +187,12 @@ async fn denied_slice_is_given_up_with_its_reason_and_the_next_contract_does_wit
     let cluster = peered().await;
     offload(&cluster, "web");
     let slice = slice(&cluster).await;
-    let denial = json!([{"type": "Resources", "status": "Denied", "message": "other amounts"}]);
+    let denial = json!([{"type": "Resources", "status": "Denied", "message": "different amounts"}]);
     cluster.api.edit(&slice, |slice| slice["status"]["conditions"] = denial);
     cluster.until_gone(&slice).await;
     assert!(cluster.has_event("web", "denies the ResourceSlice of the contract: other amounts"));
     cluster.until_running("web").await;
-    assert!(cluster.has_event("web", "no node for the last contract") && purchases(&cluster) == 1);
+    assert!(cluster.has_event("web", "did not create a node for the last contract") && purchases(&cluster) == 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -212,7 +213,7 @@ async fn pod_gets_a_node_of_this_program_and_the_reason_if_liqo_cannot_run_it() 
     type Change = fn(&mut Cluster);
     let cases: [(Change, &str); 6] = [
         (|cluster| cluster.agent.state().liqo = Some(Err(Obstacle::Off)), "runtime.liqo"),
-        (|cluster| cluster.agent.state().liqo = Some(Err(Obstacle::Relay)), "a relay lies between"),
+        (|cluster| cluster.agent.state().liqo = Some(Err(Obstacle::Relay)), "relayed through another node"),
         (|cluster| cluster.agent.state().liqo = None, "doesn't answer"),
         (|cluster| cluster.api.edit(BETA, |it| it["status"]["role"] = json!("Consumer")), "has not peered"),
         (|cluster| cluster.liqo = Some("elsewhere".to_owned()), "finds no Liqo"),

@@ -60,7 +60,7 @@ impl Manager {
         }
         let until = pending.until - self.config.hop_margin;
         if until <= cx.now {
-            return Err(Refusal::new(Code::Timeout, "no time left to ask the next hop"));
+            return Err(Refusal::new(Code::Timeout, "there is no time left to forward the order towards the provider"));
         }
         let mut order = relay::order(front, self.me, &next_hop);
         if let Some(share) = share.filter(|_| !next_hop.abroad) {

@@ -44,7 +44,7 @@ impl Manager {
             Phase::Held | Phase::Live(_) | Phase::Ending(_) => return Err(not_found()),
         };
         if until <= now {
-            return Err(Refusal::new(Code::Timeout, "the next hop responded too late"));
+            return Err(Refusal::new(Code::Timeout, "the next node on the route to the provider responded too late"));
         }
         let order = signed.claimed().ok_or_else(not_found)?.clone();
         Ok((ContractDraft { signed, order, held, abroad }, relay))

@@ -43,7 +43,7 @@ impl Manager {
             .ok_or_else(not_held)?;
         let until = now + deadline - self.config.hop_margin;
         if until <= now {
-            return Err(Refusal::new(Code::Timeout, "no time left to ask the next hop"));
+            return Err(Refusal::new(Code::Timeout, "there is no time left to forward the order towards the provider"));
         }
         let purchase = Purchase { key, reserved, extensions: Extensions::new() };
         let tries = Tries::new(since, until.min(lapses));

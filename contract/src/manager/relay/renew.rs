@@ -56,7 +56,7 @@ impl Manager {
         let back = self.contracts.live(&link.other).ok_or_else(not_found)?;
         let deadline = renew.deadline.min(MAX_DEADLINE).minus(self.config.hop_margin);
         if deadline == Span::ZERO {
-            return Err(Refusal::new(Code::Timeout, "no time left to ask the next hop"));
+            return Err(Refusal::new(Code::Timeout, "there is no time left to forward the order towards the provider"));
         }
         let own = RenewalRequest {
             contract: back.digest,

@@ -15,7 +15,7 @@ fn remedy(partner: &PartnerView) -> Option<String> {
     let PartnerView { name, state, grants_access, supernodes, ban_reason, .. } = partner;
     if ban_reason.is_some() {
         return Some(format!(
-            "change the rules of the federation that forbids contracts with {name}: `tombolo federation list`"
+            "change the rules of the federation that forbids contracts with {name} (see `tombolo federation list`)"
         ));
     }
     if *grants_access == Some(false) {

@@ -110,7 +110,7 @@ pub(super) fn refused(code: Code) -> Option<String> {
         Code::Storage => "free space on the disk of the provider: `tombolo doctor` there shows how much it needs",
         Code::ClockSkew => "correct the clock of the provider or of this node: `timedatectl set-ntp true`",
         Code::QuotaExceeded => "ask the partner for a higher quota: `tombolo zone list` there shows it",
-        Code::Overloaded => "wait: the provider is overloaded, and this node tries again",
+        Code::Overloaded => "wait: the provider is overloaded, and this node will try again",
         _ => return None,
     };
     Some(remedy.to_owned())
@@ -263,7 +263,8 @@ fn runtime(selector: &Selector, offers: &[Offer]) -> Option<String> {
         }
         Filter::Word(_, WordTest::Is(word)) if [ALL_PORTS, UDP, rear_proto::pod::COMPOSE].contains(&word.as_str()) => {
             format!(
-                "upgrade or add a node with Docker or Podman: clusters and earlier versions lack the runtime {word}"
+                "upgrade or add a node with Docker or Podman: clusters and earlier versions don't support the \
+                 runtime {word}"
             )
         }
         other => format!("add a node with {other}"),
@@ -273,7 +274,9 @@ fn runtime(selector: &Selector, offers: &[Offer]) -> Option<String> {
 /// Returns the remedy if no known node can help.
 fn new_offer(selector: &Selector) -> String {
     match selector.service() {
-        Some(name) => format!("offer the service '{name}' at a node that reaches it: `tombolo flavours offer FILE`"),
+        Some(name) => {
+            format!("offer the service '{name}' from a node that can connect to it: `tombolo flavours offer FILE`")
+        }
         None => "add a node with more capacity: `tombolo domain invite` prints a token for it".to_owned(),
     }
 }

@@ -90,8 +90,8 @@ impl Tokens {
         let mut codes = self.codes.lock();
         let at = codes.iter().position(|known| known.hash == hash && known.expires > now);
         let Some(LoginCode { opener, .. }) = at.and_then(|at| codes.remove(at)) else {
-            let text = "this link has expired, or was used before in another browser, which ends that session: run \
-                        `tombolo ui` again";
+            let text = "this link has expired, or was already used in another browser, which has now been logged \
+                 out: run `tombolo ui` again";
             return Err(Refusal::new(Code::Closed, text).into());
         };
         drop(codes);
@@ -115,7 +115,9 @@ impl Tokens {
     fn resume(&self, key: &str) -> Result<Session, Problem> {
         let Some(StoredToken { name, hash, code: Some(code), login: Some(login), is_of_this_run, .. }) = self.key(key)
         else {
-            return Err(Refusal::new(Code::Closed, "the login of this browser has ended: run `tombolo ui`").into());
+            return Err(
+                Refusal::new(Code::Closed, "this browser's login has ended: run `tombolo ui` to log in again").into()
+            );
         };
         let scope = if is_of_this_run { login } else { Scope::Read };
         let (token, expires_at) = self.add(Kind::Session, Caller { name: Some(name), scope, hash }, code)?;
@@ -148,7 +150,7 @@ impl Tokens {
             tokens.retain(|token| token.expires > created);
             if let Some(creator) = &creator {
                 let known = tokens.iter().find(|token| token.name == *creator);
-                let text = "the token that has made this link is no longer valid";
+                let text = "the token that created this link is no longer valid";
                 expires = expires.min(known.ok_or_else(|| Refusal::new(Code::Closed, text))?.expires);
             }
             let siblings: Vec<_> = tokens.iter().filter(|it| it.code.is_some() && it.creator == creator).collect();
@@ -158,7 +160,10 @@ impl Tokens {
             }
             let origin = origin(tokens, creator.as_ref());
             if origin != creator && logins_of(tokens, origin.as_ref()) >= MAX_LOGINS {
-                let text = format!("this token has {MAX_LOGINS} sessions and keys: log some browsers out");
+                let text = format!(
+                    "this token has reached the limit of {MAX_LOGINS} browser sessions and saved \
+                     logins: log some browsers out"
+                );
                 return Err(Refusal::new(Code::Overloaded, text).into());
             }
             let (hash, code, is_of_this_run) = (Digest::of(secret.as_bytes()), Some(code), true);
@@ -174,7 +179,7 @@ impl Tokens {
         let code = stored.iter().find(|token| Some(&token.name) == caller.name.as_ref()).and_then(|token| token.code);
         drop(stored);
         let first = code.and_then(|code| self.login_with(code));
-        let text = "this token is not a browser session: `tombolo token revoke` ends other tokens";
+        let text = "this token is not a browser session: use `tombolo token revoke` to revoke it";
         let name = first.ok_or_else(|| Refusal::new(Code::Closed, text))?;
         self.revoke(&name)?;
         Ok(name)

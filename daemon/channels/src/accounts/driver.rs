@@ -44,7 +44,7 @@ impl AccountDriver {
     async fn accounts(&self, id: &str) -> Result<Vec<NamedAccount>, StartError> {
         let Some(instance) = Instance::parse(id) else { return Ok(Vec::new()) };
         if self.sold.is_service(instance.allocation).await {
-            return Err(StartError::Invalid("the contract is for a service, and runs no workloads".to_owned()));
+            return Err(StartError::Invalid("the contract is for a service, so it cannot run workloads".to_owned()));
         }
         self.accounts.of_instance(instance).await.map_err(|_| StartError::ShuttingDown)
     }

@@ -290,7 +290,12 @@ impl SoldServices {
         Some(match connected.and_then(|stream| stream.set_nodelay(true).map(|()| stream)) {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => {
-                tracing::warn!(endpoint = endpoint.name, to = endpoint.to, %error, "a sold service is down");
+                tracing::warn!(
+                    endpoint = endpoint.name,
+                    to = endpoint.to,
+                    %error,
+                    "a service that this node sells is down"
+                );
                 Err(not_serving())
             }
         })

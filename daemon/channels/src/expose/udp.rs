@@ -32,7 +32,11 @@ pub(super) async fn carry(
     let port = destinations.borrow().port;
     let mut remote = connect(opener, destinations).await.inspect_err(|error| {
         warning.call_once(|| {
-            tracing::warn!(%error, port, "cannot pass datagrams to a workload: check that its provider has the runtime udp");
+            tracing::warn!(
+                %error,
+                port,
+                "cannot forward UDP traffic to a workload: check that its provider supports the runtime udp"
+            );
         });
     })?;
     tokio::io::copy_bidirectional(&mut sender, &mut remote).await.map(drop)

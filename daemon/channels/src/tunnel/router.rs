@@ -115,7 +115,10 @@ impl Router {
     pub(super) fn check_is_provider(&self) -> Result<(), Failure> {
         match self.side {
             Side::Provider => Ok(()),
-            Side::Consumer => Err(Failure::Refused(Refusal::new(Code::NotFound, "no workloads run at this end"))),
+            Side::Consumer => Err(Failure::Refused(Refusal::new(
+                Code::NotFound,
+                "this node is not the contract's provider, so it runs no workloads for it",
+            ))),
         }
     }
 

@@ -313,7 +313,7 @@ impl<S: AsyncRead + Unpin> Secure<S> {
             plain.as_mut_slice()
         };
         let opened = self.noise.read_message(*count, &record[HEAD..sealed], out);
-        let length = opened.map_err(|_| invalid("cannot decrypt a record: it was changed on its way"))?;
+        let length = opened.map_err(|_| invalid("cannot decrypt the tunnel's data: it was changed in transit"))?;
         *count += 1;
         (*record, *filled) = (Vec::new(), 0);
         if length == 0 {

@@ -103,10 +103,11 @@ impl VirtualNodes {
         match self.fluidos.trim() {
             "" => Ok(None),
             _ if !self.enabled => {
-                Err("virtual-nodes.fluidos sells virtual nodes: set virtual-nodes.enabled".to_owned())
+                Err("virtual-nodes.fluidos needs virtual nodes: set virtual-nodes.enabled".to_owned())
             }
             _ if self.max_price.trim().is_empty() => {
-                Err("virtual-nodes.fluidos lets every caller buy: set virtual-nodes.max-price, such as 0.5EUR/h"
+                Err("virtual-nodes.fluidos lets any caller buy capacity, so it needs a price limit: set \
+                     virtual-nodes.max-price, such as 0.5EUR/h"
                     .to_owned())
             }
             text => (text.parse().map(Some))

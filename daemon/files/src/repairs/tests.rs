@@ -29,7 +29,7 @@ fn a_missing_file_is_reported_with_its_effect_for_a_day_and_over_restarts() {
     let (_dir, data) = started(&[("tokens.json", "[]"), ("api.address", "http://127.0.0.1:1")]);
     fs::remove_file(data.api_tokens()).unwrap();
     fs::remove_file(data.api_address()).unwrap();
-    let told = "tokens.json was missing (all additional tokens and dashboard logins are no longer valid)";
+    let told = "tokens.json was missing (additional tokens and dashboard logins are no longer valid)";
     assert_eq!(start(&data, NOW), told);
     assert_eq!(start(&data, NOW + Span::secs(86_399)), told);
     assert_eq!(start(&data, NOW + REPORTED_FOR), "");

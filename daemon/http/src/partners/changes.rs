@@ -52,7 +52,7 @@ enum ListedChange {
 /// # Errors
 /// If it has another form than the `next` of an answer.
 pub fn position(text: &str) -> Result<Position, Refusal> {
-    let invalid = || Refusal::new(Code::Malformed, "'after' must be the 'next' of an earlier answer");
+    let invalid = || Refusal::new(Code::Malformed, "'after' must be the value of 'next' from an earlier response");
     if text.is_empty() {
         return Ok(Position::default());
     }

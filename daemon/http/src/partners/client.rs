@@ -185,7 +185,9 @@ impl<'a> GatewayClient<'a> {
             "" => request,
             key => request.header(header::AUTHORIZATION, format!("Bearer {key}")),
         };
-        request.body(Full::new(body)).context("the partner's API key is invalid in an HTTP header")
+        request
+            .body(Full::new(body))
+            .context("the partner's API key contains characters that are not allowed in an HTTP header")
     }
 
     async fn exchange(&mut self, request: Request<Full<Bytes>>) -> anyhow::Result<Response<Incoming>> {
@@ -238,7 +240,8 @@ pub fn read<T: DeserializeOwned + Default>(body: &Bytes) -> anyhow::Result<T> {
     }
     let mut value: Value = serde_json::from_slice(body).context("the partner's response is not valid JSON")?;
     drop_nulls(&mut value);
-    serde_json::from_value(lower_names(value)).context("the partner's response does not have the interconnect's format")
+    serde_json::from_value(lower_names(value))
+        .context("the partner's response is not in the format of the operator interconnect API")
 }
 
 fn drop_nulls(value: &mut Value) {

@@ -53,15 +53,16 @@ impl Identity {
         let path = data.gateway();
         let read = |text: &[u8]| certified(text).map(|certified| (text.to_vec(), certified));
         let file = SmallFile::new(&path);
-        let last = match file.read(|text| read(text).or(Err("it has no certificate with its key")))? {
-            Some(last) => last,
-            None => {
-                let made = rcgen::generate_simple_self_signed(names).context("cannot create a certificate")?;
-                let text = format!("{}{}", made.cert.pem(), made.key_pair.serialize_pem());
-                data.write_private(&path, text.as_bytes())?;
-                read(text.as_bytes())?
-            }
-        };
+        let last =
+            match file.read(|text| read(text).or(Err("it does not contain both a certificate and its private key")))? {
+                Some(last) => last,
+                None => {
+                    let made = rcgen::generate_simple_self_signed(names).context("cannot create a certificate")?;
+                    let text = format!("{}{}", made.cert.pem(), made.key_pair.serialize_pem());
+                    data.write_private(&path, text.as_bytes())?;
+                    read(text.as_bytes())?
+                }
+            };
         Ok(Self { path, last: Mutex::new(last), partners: Recognition::new(agent, data.authorities()) })
     }
 
@@ -84,7 +85,8 @@ impl Identity {
                 Ok(renewed) => last.1 = renewed,
                 Err(error) => {
                     let path = self.path.display();
-                    tracing::warn!(%error, "{path} contains no certificate with its key: the gateway keeps the previous one");
+                    tracing::warn!(%error, "{path} does not contain both a certificate and its private key: the \
+                         gateway keeps using the previous certificate");
                 }
             }
             last.0 = text;

@@ -20,25 +20,26 @@ const MAX_CHAIN_BYTES: usize = 12 << 10;
 pub enum NoRenewal {
     #[error("federation.renewals is off")]
     Off,
-    #[error("this node has never seen the expected one")]
+    #[error("this node has never seen the expected certificate")]
     NeverSeen,
     #[error("it is unreadable, or too large")]
     Unreadable,
-    #[error("it has another subject, or other alternative names")]
+    #[error("its subject or alternative names are different")]
     OtherNames,
     #[error("it has expired")]
     Expired,
     #[error("it is not valid yet")]
     NotYetValid,
-    #[error("it has another key, and the expected one has no authority")]
+    #[error("it has a different key, and the expected certificate was not issued by a certificate authority")]
     NoAuthority,
     #[error(
-        "nothing proves that it has the same authority: once, add the authority's certificate to authorities.pem in the data directory"
+        "this node can't verify that the same authority issued both: add the authority's certificate to \
+         authorities.pem in the data directory"
     )]
     UnknownAuthority,
-    #[error("the authority of the expected one has not issued it")]
+    #[error("it was not issued by the same certificate authority")]
     OtherAuthority,
-    #[error("it is older, or was replaced before")]
+    #[error("it is older than the current certificate, or has already been replaced")]
     Superseded,
     #[error("it belongs to another partner, or has names that another partner has used")]
     Ambiguous,

@@ -106,7 +106,7 @@ impl Library {
                 return Err(malformed("has a manifest that doesn't match its digest"));
             }
             if !manifest.manifests.is_empty() {
-                return Err(malformed("has an index inside of its index, and the library keeps only one level"));
+                return Err(malformed("has nested image indexes, which the library doesn't support"));
             }
             blobs.push(blob);
             blobs.extend(of(&manifest));

@@ -68,7 +68,7 @@ async fn answer(library: &Library, request: Request) -> Result<Response, Failure
         _ => false,
     };
     if !is_read {
-        let text = "the library's hub can only be read: store models with `tombolo library publish`";
+        let text = "the library's Hugging Face API is read-only: store models with `tombolo library publish`";
         return Err(Failure::new(StatusCode::FORBIDDEN, text));
     }
     let (id, revision, action) = match call {
@@ -78,8 +78,8 @@ async fn answer(library: &Library, request: Request) -> Result<Response, Failure
             return Ok(Json(json!({"type": "user", "name": USER, "orgs": [], "auth": auth})).into_response());
         }
         None => {
-            let text =
-                "the library's hub doesn't have this call: it serves each item of `tombolo library list` as a model";
+            let text = "the library's Hugging Face API doesn't support this call: it serves each item of `tombolo \
+                 library list` as a model";
             return Err(Failure::new(StatusCode::NOT_FOUND, text));
         }
     };
@@ -175,7 +175,7 @@ async fn card(library: &Library, snapshot: &Snapshot) -> Option<String> {
 /// Returns the files and folders that a form names.
 async fn paths_info(snapshot: &Snapshot, request: Request) -> Result<Value, Failure> {
     let form = to_bytes(request.into_body(), MAX_PATHS).await.map_err(|_| {
-        let text = format!("a list of paths may have {MAX_PATHS} bytes: ask for fewer at once");
+        let text = format!("a list of paths may have at most {MAX_PATHS} bytes: ask for fewer at once");
         Failure::new(StatusCode::PAYLOAD_TOO_LARGE, &text)
     })?;
     let paths = form_urlencoded::parse(&form).filter(|(field, _)| field == "paths");

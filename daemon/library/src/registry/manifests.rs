@@ -75,7 +75,7 @@ pub(super) async fn write(library: &Library, item: ItemName, reference: Referenc
         blobs.push(Blob { digest: child.digest, size: bytes.len() as u64 });
         let child = Manifest::parse(&bytes).map_err(|error| invalid(error.to_string()))?;
         if !child.manifests.is_empty() {
-            return Err(invalid("an index may not list another index: list the images of that one instead".to_owned()));
+            return Err(invalid("an index may not list another index: list the images directly".to_owned()));
         }
         add_blobs(library, &child, &mut blobs).await?;
     }

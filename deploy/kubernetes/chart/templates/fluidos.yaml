@@ -1,9 +1,9 @@
 {{- if .Values.virtualNodes.fluidos }}
 {{- if not .Values.virtualNodes.enabled }}
-{{- fail "virtualNodes.fluidos sells virtual nodes: set virtualNodes.enabled" }}
+{{- fail "virtualNodes.fluidos needs virtual nodes: set virtualNodes.enabled" }}
 {{- end }}
 {{- if not .Values.virtualNodes.maxPrice }}
-{{- fail "virtualNodes.fluidos lets every caller buy: set virtualNodes.maxPrice, such as 0.5EUR/h" }}
+{{- fail "virtualNodes.fluidos lets any caller buy capacity, so it needs a price limit: set virtualNodes.maxPrice, such as 0.5EUR/h" }}
 {{- end }}
 # FLUIDOS proves no identity, so its port is not one of the Service for other nodes, which has a load balancer.
 apiVersion: v1

@@ -47,8 +47,8 @@ impl GovernanceState {
             State::Failed | State::Dissolved => {}
         }
         if entry.initiator(id) != Some(self.me) {
-            let text = "only the domain that initiated the federation can delete it; the federations that ended first \
-                        are dropped when space is needed";
+            let text = "only the domain that initiated the federation can delete it; the oldest ended federations \
+                 are removed automatically when space is needed";
             return refused(Code::NotAMember, text);
         }
         self.drop_ended(now, id, true, changed);

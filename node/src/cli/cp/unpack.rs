@@ -13,7 +13,7 @@ use archive::{Entry, Kind};
 /// Bytes that are written at once.
 const BUFFER: usize = 256 << 10;
 
-const LEADS_OUT: &str = "it leads out of the copy";
+const LEADS_OUT: &str = "its path leads outside the destination folder";
 
 /// Writes the file or the folder of an archive to `root`, and reports each entry that it leaves out, with the reason.
 pub(super) fn unpack(bytes: impl Read, root: &Path, mut leave_out: impl FnMut(&Path, &str)) -> anyhow::Result<()> {
@@ -46,12 +46,12 @@ fn write(entry: &mut Entry<'_>, root: &Path) -> io::Result<Option<&'static str>>
         return Ok(Some(LEADS_OUT));
     }
     let inner = &below_root(&entry.path);
-    let Some(path) = path_of(root, inner) else { return Ok(Some("it is below a link")) };
+    let Some(path) = path_of(root, inner) else { return Ok(Some("its path goes through a symbolic link")) };
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let mode = entry.mode.unwrap_or(0o600);
     let old = fs::symlink_metadata(&path).ok();
     if entry.kind != Kind::Folder && old.as_ref().is_some_and(|old| !old.is_file() && !old.is_symlink()) {
-        return Err(io::Error::other("a folder or a special file has its name"));
+        return Err(io::Error::other("a folder or special file with the same name already exists"));
     }
     let make_way = || if old.is_some() { fs::remove_file(&path) } else { fs::create_dir_all(parent) };
     match &entry.kind {

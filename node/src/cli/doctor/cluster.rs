@@ -63,7 +63,7 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
 
 async fn gpus(cluster: &ClusterAccess, config: &Config) -> Vec<Check> {
     let survey = tokio::time::timeout(TIMEOUT, cluster.gpus()).await;
-    match survey.unwrap_or_else(|_| Err(format!("it did not list them within {} s", TIMEOUT.as_secs()))) {
+    match survey.unwrap_or_else(|_| Err(format!("the cluster did not list its GPUs within {} s", TIMEOUT.as_secs()))) {
         Ok(survey) => gpus::checks(&survey, Limits::of(&config.runtime)),
         Err(error) => vec![Check::skipped(gpus::ID, format!("cannot read the GPUs of the cluster: {error}"))],
     }
@@ -104,11 +104,13 @@ fn purchases(config: &Config, autoscaler: Option<&str>) -> Check {
     const ID: &str = "autoscaler";
     match autoscaler {
         Some(pod) if config.virtual_nodes.delay.0 == 0 => {
-            let found = format!("{pod} may add a machine for the same pods for which this node buys capacity");
+            let found =
+                format!("the autoscaler {pod} may add a machine while this node is buying capacity for the same pods");
             Check::warning(
                 ID,
                 found,
-                "let it try first: `virtual-nodes.delay = \"5m\"`, in the chart `virtualNodes.delay`",
+                "let the autoscaler try first: set `virtual-nodes.delay = \"5m\"` (`virtualNodes.delay` in the \
+                 chart)",
             )
         }
         Some(pod) => Check::ok(ID, format!("{pod} tries first")),

@@ -116,7 +116,7 @@ fn version(status: &Status) -> Check {
     if status.version == own {
         return Check::ok("daemon", format!("version {own} runs"));
     }
-    let found = format!("the daemon has version {}, and this command {own}", status.version);
+    let found = format!("the daemon has version {}, but this command has version {own}", status.version);
     Check::warning("daemon", found, "restart the daemon with the new program")
 }
 
@@ -148,7 +148,7 @@ fn supernodes(status: &Status) -> Check {
 fn members(status: &Status, peers: &[Peer]) -> Check {
     const ID: &str = "members";
     if status.role.as_deref() != Some("supernode") && !status.supernodes.is_empty() {
-        return Check::skipped(ID, "a supernode checks that");
+        return Check::skipped(ID, "this check only runs on a supernode");
     }
     let is_lost = |peer: &&Peer| {
         &*peer.realm == "own" && !peer.connected && peer.last_heard_s.is_some_and(|seconds| seconds >= PATIENCE)
@@ -160,7 +160,11 @@ fn members(status: &Status, peers: &[Peer]) -> Check {
         1 => format!("{name} is not connected"),
         count => format!("{count} nodes are not connected, such as {name}"),
     };
-    Check::warning(ID, found, format!("start it; if it won't come back: `tombolo domain remove {name}`"))
+    Check::warning(
+        ID,
+        found,
+        format!("start that node, or remove it if it is gone for good: `tombolo domain remove {name}`"),
+    )
 }
 
 fn overload(status: &Status) -> Check {
@@ -178,8 +182,8 @@ fn restart(global: &Global) -> Check {
     const ID: &str = "restart";
     match crate::cli::background::has_newer_config(&global.data_dir()) {
         Some(true) => Check::warning(ID, "config.toml has changed since the daemon started", "restart the daemon"),
-        Some(false) => Check::ok(ID, "the daemon uses the present configuration"),
-        None => Check::skipped(ID, "the daemon has another data directory"),
+        Some(false) => Check::ok(ID, "the daemon uses the current configuration"),
+        None => Check::skipped(ID, "the daemon uses a different data directory"),
     }
 }
 
@@ -187,7 +191,7 @@ fn restart(global: &Global) -> Check {
 fn offers(flavours: &[Flavour]) -> Option<Check> {
     let slices = flavours.iter().filter(|flavour| &*flavour.kind == "K8Slice");
     let warning = measure::oversold_capacity(slices.map(|flavour| flavour.characteristics.base.0))?;
-    Some(Check::warning("offers", warning, "`tombolo flavours withdraw` ends one of them"))
+    Some(Check::warning("offers", warning, "withdraw an offer with `tombolo flavours withdraw`"))
 }
 
 /// Checks whether partners can use the capacity of a cluster.
@@ -203,8 +207,8 @@ fn isolation(flavours: &[Flavour]) -> Check {
         return Check::ok(ID, "partners may use the capacity of the cluster");
     }
     let found = "the network of the cluster is not known to isolate pods, so only this domain may use its capacity";
-    let remedy = "install a network that enforces NetworkPolicies, such as Calico or Cilium; if it does, set \
-                  `runtime.isolates-pods = true`";
+    let remedy = "install a network plugin that enforces NetworkPolicies, such as Calico or Cilium; if the cluster \
+         already has one, set `runtime.isolates-pods = true`";
     Check::warning(ID, found, remedy)
 }
 
@@ -235,7 +239,7 @@ fn partner(listed: &ListedPartner) -> Check {
         return Check::warning("partner", found, "ask its operator, who can run `tombolo partner resume`");
     }
     if let Some(trouble) = &listed.trouble {
-        let remedy = format!("`tombolo partner ping {}` tries again", partner.name);
+        let remedy = format!("run `tombolo partner ping {}` to try again", partner.name);
         // The trouble of a partner that uses HTTP names its own remedy.
         let remedy = if partner.supernodes.is_empty() {
             format!("fix that problem, or ask its operator; {remedy}")
@@ -246,8 +250,11 @@ fn partner(listed: &ListedPartner) -> Check {
     }
     match &*partner.state {
         "Silent" => {
-            let remedy =
-                format!("ask its operator whether it runs; `tombolo partner ping {}` tries again", partner.name);
+            let remedy = format!(
+                "ask the partner's operator whether its supernode is running, then run `tombolo partner \
+                     ping {}` to try again",
+                partner.name
+            );
             Check::warning("partner", found, remedy)
         }
         _ => Check::ok("partner", found),

@@ -87,7 +87,7 @@ fn registries(engine: &Path, allowed: &[String]) -> Check {
         })
         .collect();
     if tests.is_empty() {
-        return Check::skipped(ID, "no image of `runtime.registries` is on this machine");
+        return Check::skipped(ID, "no image on this machine comes from a registry in `runtime.registries`");
     }
     let failures: Vec<_> = tests.iter().filter_map(|(registry, test)| Some((*registry, failure(test)?))).collect();
     match &failures[..] {

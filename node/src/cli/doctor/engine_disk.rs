@@ -29,7 +29,8 @@ fn judge(space: DiskSpace, config: &Config) -> Check {
     let (free, floor) = (space.free / MIB, engine_floor(config).bytes(space) / MIB);
     let remedy = "free space there (`docker system df`), or lower runtime.engine-floor-mib in config.toml";
     if free < floor {
-        let found = format!("{free} MiB free, below the minimum of {floor} MiB: this node sells no containers");
+        let found =
+            format!("{free} MiB free, below the minimum of {floor} MiB: this node has stopped offering containers");
         Check::failed(ID, found, remedy)
     } else if let Some(warning) = measure::oversold_engine(&config.offer, space.size) {
         Check::warning(ID, warning, "lower the storage in [[offer]] of config.toml")
@@ -52,12 +53,12 @@ fn quotas(facts: &EngineFacts) -> Check {
 }
 
 fn rights(facts: &EngineFacts) -> Check {
-    Check::ok("engine-rights", if facts.is_rootless { "the engine runs without the rights of root" } else { ROOT })
+    Check::ok("engine-rights", if facts.is_rootless { "the engine runs without root privileges" } else { ROOT })
 }
 
 /// The sentence about an engine of root.
-pub(in crate::cli) const ROOT: &str =
-    "the engine runs as root, and gives this node the same rights; rootless Podman or Docker doesn't";
+pub(in crate::cli) const ROOT: &str = "the engine runs as root, which gives this node root privileges too; \
+    use rootless Podman or Docker to avoid this";
 
 #[cfg(test)]
 mod tests {

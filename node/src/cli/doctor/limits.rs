@@ -21,7 +21,7 @@ pub(super) fn check(config: &Config, status: &Status, peers: &[Peer]) -> Check {
     let (found, settings): (Vec<_>, Vec<_>) =
         close.map(|(count, limit, name, setting)| (format!("{count} of {limit} {name}"), *setting)).unzip();
     if found.is_empty() {
-        return Check::ok(ID, "less than 80 % of each is in use");
+        return Check::ok(ID, "no limit is more than 80 % used");
     }
     let remedy = format!("raise {} in config.toml, and restart the daemon", settings.join(" and "));
     Check::warning(ID, found.join(", "), remedy)

@@ -132,9 +132,9 @@ fn speed(data: &DataDir) -> Check {
 
 fn api(config: &Config) -> Check {
     if config.api.ip().is_loopback() {
-        return Check::ok("api", "only this machine reaches the API");
+        return Check::ok("api", "only this machine can reach the API");
     }
-    let found = format!("other machines reach the API at {}, without encryption", config.api);
+    let found = format!("other machines can reach the API at {}, without encryption", config.api);
     Check::warning("api", found, "set `api` in config.toml to an address such as \"127.0.0.1:0\"")
 }
 

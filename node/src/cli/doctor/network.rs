@@ -15,7 +15,7 @@ fn reachable(status: &Status, tests: &[Reachability]) -> Check {
     let (can, cannot): (Vec<_>, Vec<_>) = tests.iter().partition(|test| !test.reached.is_empty());
     let Some(failed) = cannot.first() else {
         return match &can[..] {
-            [] => Check::skipped(ID, "no connected node could test the addresses of this one"),
+            [] => Check::skipped(ID, "no connected node could test whether this node is reachable"),
             [first, ..] => Check::ok(ID, format!("{} can open connections to {}", name(first), first.reached[0])),
         };
     };
@@ -24,15 +24,19 @@ fn reachable(status: &Status, tests: &[Reachability]) -> Check {
                 router, forward them, and set `external-addresses` in config.toml";
     if status.role.as_deref() == Some("supernode") && status.members == 1 {
         // Only a partner can have tested it, so the two are connected.
-        return Check::ok(ID, format!("{found}; it connects to its partners itself, but can't invite others"));
+        return Check::ok(ID, format!("{found}; this node can still connect to its partners, but can't invite others"));
     }
     if status.role.as_deref() == Some("supernode") {
         return Check::failed(ID, found, open);
     }
     if !status.supernodes.is_empty() {
-        return Check::ok(ID, format!("{found}; such nodes reach it through a supernode"));
+        return Check::ok(ID, format!("{found}; traffic reaches this node through a supernode"));
     }
-    Check::warning(ID, found, format!("{open}; or make the domain's first node its supernode, which passes traffic on"))
+    Check::warning(
+        ID,
+        found,
+        format!("{open}; or make the domain's first node its supernode, so that it can relay traffic"),
+    )
 }
 
 fn name(test: &Reachability) -> String {
@@ -61,7 +65,9 @@ fn quic(open: &[(&Peer, &Connection)]) -> Check {
     let fast = dialled.iter().filter(|(_, connection)| is_quic(&connection.address)).count();
     match (fast, dialled.len() - fast) {
         (0, 0) => Check::skipped(ID, "this node hasn't connected to any node that offers QUIC"),
-        (0, count) if count < ENOUGH => Check::skipped(ID, "this node has too few connections to tell"),
+        (0, count) if count < ENOUGH => {
+            Check::skipped(ID, "this node has too few connections to tell whether QUIC works")
+        }
         (0, count) => {
             let found = format!("{count} nodes offer QUIC, but all connections use TCP");
             Check::warning(ID, found, "allow outgoing UDP in the firewall")

@@ -90,7 +90,10 @@ impl<'a> Table<'a> {
                 }
                 // Most programs write TSV without any quoting.
                 _ if self.delimiter == '\t' => {}
-                _ => bail!("a quotation mark is out of place: quote the whole value, and double the marks inside it"),
+                _ => bail!(
+                    "a quotation mark is out of place: quote the whole value, and write each quotation mark \
+                     inside it twice"
+                ),
             }
         }
         let (cell, rest) = self.rest.split_at(self.rest.find(ends).unwrap_or(self.rest.len()));

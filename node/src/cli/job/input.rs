@@ -159,7 +159,7 @@ struct Walk {
 impl Walk {
     /// Adds a file, or a folder with its contents. `below` is its path in the source.
     fn add(&mut self, source: &Source, mut path: PathBuf, below: &Path) -> anyhow::Result<()> {
-        let unreadable = || format!("cannot read {}; {RULES} can leave it out", source.root.join(below).display());
+        let unreadable = || format!("cannot read {}; to leave it out, use {RULES}", source.root.join(below).display());
         let mut metadata = fs::symlink_metadata(&path).with_context(unreadable)?;
         // A link to a folder above itself would be followed for ever.
         let target = metadata.is_symlink().then(|| path.canonicalize().ok()).flatten();

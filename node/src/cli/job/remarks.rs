@@ -45,7 +45,11 @@ impl Remarks {
 
     pub(super) fn on_files(&self) -> Vec<String> {
         let notes = [
-            list("kept files with the same name; the new ones are beside them:", &self.beside, 1),
+            list(
+                "existing files with the same names were kept; the new files were saved beside them:",
+                &self.beside,
+                1,
+            ),
             list("left out because of an unsafe name, file type or link target:", &self.left_out, NAMED),
             self.lacks_attributes.then(|| "could not set the permissions or times of some files".to_owned()),
         ];

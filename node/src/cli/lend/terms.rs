@@ -26,15 +26,17 @@ pub(super) fn describe(
     let offers: Vec<&Flavour> = offers.iter().filter(|offer| offer.characteristics.runtimes.is_some()).collect();
     let all = offers.iter().fold(Resources::default(), |sum, offer| sum.saturating_add(&offer.characteristics.base.0));
     let amounts = match (offers.is_empty(), loan.limit.is_empty()) {
-        (true, _) => "nothing yet, since the machine has no offer: `tombolo lend` on it makes one".to_owned(),
+        (true, _) => {
+            "nothing yet, since the machine has no offer: run `tombolo lend` on that machine to create one".to_owned()
+        }
         (false, true) => format!("{}\n{}; --limit lends less", capacity(&all, &offers), prices(&offers)),
         (false, false) => format!("{}\n{}", capacity(&within(all, &loan.limit), &offers), prices(&offers)),
     };
     let name = loan.to.cell();
     let borrower = match (loan.joined, is_named) {
-        (true, _) => format!("{name}, who has joined and needs no invitation; --to NAME invites another"),
+        (true, _) => format!("{name}, who has joined and needs no invitation; use --to NAME to invite someone else"),
         (false, _) if loan.partner => {
-            format!("{name}, a partner that may use it from now on; --to NAME invites another")
+            format!("{name}, a partner that may use the machine from now on; use --to NAME to invite someone else")
         }
         (false, true) => format!("the first domain that uses the invitation, as {name}"),
         (false, false) => "the first domain that uses the invitation".to_owned(),
@@ -44,7 +46,10 @@ pub(super) fn describe(
         facts.push(("and more", format!("beyond this limit, through {}", zones(other_zones))));
     }
     if config.is_some_and(|config| config.discovery.expose.iter().any(|rule| rule.is_for(&loan.to))) {
-        facts.push(("and more", "without a limit, all offers that `discovery.expose` shows to it".to_owned()));
+        facts.push((
+            "and more",
+            "all offers that `discovery.expose` shows to this borrower, without a limit".to_owned(),
+        ));
     }
     if !others.is_empty() {
         facts.push(("also to", others.iter().map(other).collect::<Vec<_>>().join("\n")));

@@ -95,7 +95,10 @@ pub(super) fn files_in(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
 fn check_folders(named: &[PathBuf]) -> anyhow::Result<()> {
     for (at, folder) in named.iter().enumerate().filter(|(_, path)| path.is_dir()) {
         if at > 0 {
-            bail!("{} would merge into the project before it: submit it separately", folder.display());
+            bail!(
+                "{} would be merged into the compose project listed before it: submit it separately",
+                folder.display()
+            );
         }
         if files_in(folder)?.is_empty() {
             bail!("{} has no compose.yaml: name the compose file to submit", folder.display());

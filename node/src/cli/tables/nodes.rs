@@ -98,9 +98,8 @@ fn jobs(status: &Status) -> Vec<String> {
     let more = status.unfinished_jobs.saturating_sub(status.jobs.len());
     let more = (more > 0).then(|| format!("and {more} more: `tombolo job list`"));
     let name = if let [only] = &*status.jobs { only.name.cell() } else { "NAME".to_owned() };
-    let hint = format!(
-        "jobs keep running without their command: use `tombolo job attach {name}` or `tombolo job stop {name}`"
-    );
+    let hint =
+        format!("jobs keep running in the background: use `tombolo job attach {name}` or `tombolo job stop {name}`");
     listed.chain(more).chain((!status.jobs.is_empty()).then_some(hint)).collect()
 }
 

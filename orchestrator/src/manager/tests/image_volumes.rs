@@ -62,7 +62,7 @@ fn other_resources_get_a_new_contract_at_the_same_place() {
     // There is no room, so its owner goes back.
     send(&mut harness, ToOrchestrator::Failed { request: RequestId(2), refusal: no_capacity() });
     let problem = harness.view().standing.problem.unwrap();
-    assert!(problem.contains("submit the previous") && problem.contains("which deletes"), "{problem}");
+    assert!(problem.contains("with the previous amounts") && problem.contains("which deletes"), "{problem}");
     assert_eq!(asked(&update(&mut harness, service())), Some((RequestId(3), 5)));
 }
 

@@ -82,7 +82,7 @@ fn survey_gives_every_job_in_the_queue_the_true_reason() {
     let (mut harness, id) = (queued(job("out: results")), IntentId([99; 16]));
     harness.handle(Input::Submit { ticket: Ticket(1), id, intent: job("out: results"), contract: None });
     assert_eq!(harness.manager.jobs_to_survey(), [(ID, true)]);
-    let too_large = "it can never fit the loan from ben: a task needs 2 cores, but the limit is cpu=1 ";
+    let too_large = "the job can never fit the loan from ben: a task needs 2 cores, but the limit is cpu=1 ";
     for (provider, reason) in [
         (absent(Access::Offline), "ben is offline"),
         (offering("oci tasks", 4, 1, None), "ben is full (not enough free cores)"),
@@ -90,7 +90,10 @@ fn survey_gives_every_job_in_the_queue_the_true_reason() {
         (offering("oci tasks", 4, 1, Some(1)), too_large),
         (Provider { limits: vec![cores(1)], ..absent(Access::Offline) }, too_large),
         (Provider { limits: vec![cores(1), cores(2)], ..absent(Access::Offline) }, "ben is offline"),
-        (offering("oci tasks", 1, 1, None), "it can never fit on ben: a task needs 2 cores, but the offer has 1 core"),
+        (
+            offering("oci tasks", 1, 1, None),
+            "the job can never fit on ben: a task needs 2 cores, but the offer has 1 core",
+        ),
         (offering("wasm", 4, 4, None), "ben can't run containers"),
         (offering("oci", 4, 4, None), "ben can't run jobs with files"),
     ] {

@@ -31,7 +31,7 @@ fn a_replica_leaves_a_provider_that_does_not_start_it_and_gives_the_next_one_twi
     let (minutes, requests) = wait(&mut harness);
     assert_eq!(requests, ["avoid 1", "give up 1", "undeploy 1 web contract 1", "release 1", "look up 2"]);
     assert_eq!(minutes, 7);
-    assert_eq!(harness.view().reason.unwrap(), "workload 'web': its provider has not started it within 6m");
+    assert_eq!(harness.view().reason.unwrap(), "workload 'web': the provider has not started the workload within 6m");
     place(&mut harness, RequestId(2), 2);
     assert_eq!(wait(&mut harness).0, 13);
 }
@@ -60,7 +60,7 @@ fn a_replica_that_must_not_run_twice_fails_instead_of_moving() {
     once.workloads[0].workload.restart = Restart::Never;
     let request = harness.submit_intent(once)[0];
     place(&mut harness, request, 1);
-    let why = "its provider has not started it within 6m, and 'restart: never' prevents another attempt";
+    let why = "the provider has not started the workload within 6m, and 'restart: never' prevents another attempt";
     assert_eq!(wait(&mut harness).1, [format!("give up 1: {why}")]);
 }
 

@@ -121,7 +121,7 @@ fn length_and_number_of_filters_are_bounded() {
     assert!(error.why.contains("at most 4096 bytes") && error.to_string().len() < 200, "{error}");
     // Each control character takes six bytes when it is printed.
     let error = format!("tags=\"{}\"", "\u{11}".repeat(1000)).parse::<Selector>().unwrap_err();
-    assert!(error.why.contains("this has 6007 with spaces and escapes"), "{error}");
+    assert!(error.why.contains("this one has 6007 with spaces and escapes"), "{error}");
 }
 
 fn bounds<T: Clone + std::fmt::Debug + PartialOrd + 'static>(

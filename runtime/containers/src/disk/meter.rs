@@ -25,8 +25,8 @@ const REST: u32 = 4;
 /// The bytes of kept volumes that can't be measured: beyond every limit, but other writes must still raise the sum.
 const UNMEASURABLE: u64 = 1 << 62;
 /// What the owner of a pod with Docker's lifetimes can do about its limit.
-const REMEDY: &str = "raise it with `x-tombolo: { disk: 10Gi }` or `submit --image … --disk`, within the provider's \
-                      limit for you; `tombolo cp` copies the files";
+const REMEDY: &str = "raise the limit with `x-tombolo: { disk: 10Gi }` or `submit --image … --disk`, up to what the \
+     provider allows; `tombolo cp` copies the files";
 
 impl Excess {
     /// Returns the reason for the pod's owner.
@@ -40,9 +40,15 @@ impl Excess {
             }
             Self::Contract(bytes) => {
                 let storage = Quantity::bytes(bytes);
-                (Cause::DiskLimit, format!("the pods of its contract exceeded their storage of {storage}: buy more"))
+                (
+                    Cause::DiskLimit,
+                    format!("the pods of its contract exceeded their storage of {storage}: request more storage"),
+                )
             }
-            Self::Floor => (Cause::Lost, "the provider stopped it, because its disk is nearly full".to_owned()),
+            Self::Floor => (
+                Cause::Lost,
+                "the provider stopped the workload, because the provider's disk is nearly full".to_owned(),
+            ),
         };
         Reason::new(cause, text)
     }
@@ -67,8 +73,9 @@ impl Workload {
         self.is_frozen.store(!is_writable, Ordering::Relaxed);
         if !is_writable {
             self.logs.note(
-                "its persistent volumes are read-only, since they have kept growing beyond their storage: copy the files with \
-                 `tombolo cp`, or run `tombolo delete` and `tombolo intents restore` for another chance to delete some",
+                "its persistent volumes are read-only, because they kept growing beyond their limit: copy the \
+                 files with `tombolo cp`, or run `tombolo delete` and `tombolo intents restore`, and then remove \
+                 some files",
             );
         }
         Ok(())

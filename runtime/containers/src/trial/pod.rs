@@ -97,7 +97,10 @@ async fn check_running(driver: &Containers, id: &str) -> Result<Report, Failed> 
     // A file system that compresses, or counts with a delay, may report less than was written.
     match engine.disk_use(&container).await.map_err(|error| (TrialStep::Measurement, message(&error)))? {
         ..=MAX_MEASURED => Ok(report),
-        bytes => Err((TrialStep::Measurement, format!("{} KiB count as {} MiB", WRITTEN_BYTES >> 10, bytes >> 20))),
+        bytes => Err((
+            TrialStep::Measurement,
+            format!("{} KiB of files were reported as {} MiB", WRITTEN_BYTES >> 10, bytes >> 20),
+        )),
     }
 }
 

@@ -30,13 +30,16 @@ pub enum Obstacle {
     #[error("the provider's Liqo has no active tenant for this cluster: peer the two clusters")]
     NotPeered,
     /// The buyer has bought from a relay.
-    #[error("a relay lies between this node and the provider: buy from a node in the provider's cluster")]
+    #[error(
+        "Liqo can't use a contract that is relayed through another node: buy directly from a node in the \
+         provider's cluster"
+    )]
     Relay,
     /// The buyer has named another cluster before.
-    #[error("the contract belongs to another cluster of Liqo")]
+    #[error("the contract belongs to another Liqo cluster")]
     OtherCluster,
     /// It can't read Liqo's objects, or can't store the agreement.
-    #[error("the provider cannot use its Liqo: its log has the reason")]
+    #[error("the provider cannot use Liqo: see the provider's log for the reason")]
     Unusable,
 }
 
@@ -46,7 +49,7 @@ impl TryFrom<String> for ClusterId {
     fn try_from(id: String) -> Result<Self, String> {
         let is_plain = id.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
         let is_valid = is_plain && (1..=MAX_ID).contains(&id.len());
-        is_valid.then_some(Self(id)).ok_or_else(|| format!("the id of a cluster has 1 to {MAX_ID} letters or digits"))
+        is_valid.then_some(Self(id)).ok_or_else(|| format!("a cluster id must have 1 to {MAX_ID} letters or digits"))
     }
 }
 

@@ -197,7 +197,7 @@ impl Provider {
                 api(Kind::Quota).patch(&name, &parameters, &Patch::Merge(patch)).await.map(drop)
             }
             Change::DeleteShadowPod => {
-                tracing::info!(namespace = object.namespace(), name, "ending a pod of Liqo that has no contract");
+                tracing::info!(namespace = object.namespace(), name, "stopping a Liqo pod that has no contract");
                 let this = Preconditions { uid: object.uid(), resource_version: None };
                 let parameters = DeleteParams { preconditions: Some(this), ..DeleteParams::default() };
                 api(Kind::ShadowPod).delete(&name, &parameters).await.map(drop)

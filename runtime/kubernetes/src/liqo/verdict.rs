@@ -151,10 +151,12 @@ fn judge<'a>(
 /// Returns the status of a slice, unless it has that already.
 fn answer(now: Timestamp, slice: Slice<'_>, verdict: Result<&Bound<'_>, Denial>) -> Option<Change> {
     let (reason, message) = match verdict {
-        Ok(_) => ("ContractFound", "a signed contract has this cluster and these amounts"),
+        Ok(_) => ("ContractFound", "a signed contract covers this cluster and these amounts"),
         Err(Denial::NoContract) => ("NoContract", "the provider has no active contract of this name that uses Liqo"),
         Err(Denial::OtherCluster) => ("OtherCluster", "the contract of this name belongs to another cluster"),
-        Err(Denial::OtherAmounts) => ("OtherAmounts", "the contract of this name has other amounts"),
+        Err(Denial::OtherAmounts) => {
+            ("OtherAmounts", "the contract of this name is for different amounts of resources")
+        }
         Err(Denial::ContractInUse) => ("ContractInUse", "the contract of this name runs workloads without Liqo"),
         Err(Denial::TenantInactive) => ("TenantInactive", "the provider has cordoned or drained this tenant"),
     };

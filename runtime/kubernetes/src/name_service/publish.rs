@@ -87,7 +87,7 @@ impl NameService {
                 let from = cluster.origin(stream.peer_addr()?);
                 let Some((id, client)) = clients.find(from).await else {
                     return Err(io::Error::other(format!(
-                        "{from} is neither a pod that knows this name nor its machine"
+                        "{from} is not the address of a pod that may use this name, or of that pod's machine"
                     )));
                 };
                 let _slot = client.connections.acquire().await.map_err(io::Error::other)?;

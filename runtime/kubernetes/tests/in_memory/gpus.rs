@@ -122,7 +122,10 @@ async fn pod_waits_for_its_gpus_instead_of_starting_without() {
     let spec = bought(1, kind(&provider, GPU).await);
     cordon(&provider).await;
     provider.start(spec).await;
-    assert_eq!(provider.back_off(WEB).await.text(), "no machine of the cluster has the GPUs of its contract now");
+    assert_eq!(
+        provider.back_off(WEB).await.text(),
+        "no machine of the cluster currently has the GPUs that the pod's contract specifies"
+    );
     assert_eq!(provider.pod_of(WEB), None);
     provider.api.edit(&format!("{NODES}/g"), |node| node["spec"]["unschedulable"] = json!(false));
     assert_eq!(provider.object(&provider.scheduled(WEB).await)["spec"]["nodeName"], "g");
@@ -136,7 +139,7 @@ async fn pod_that_asks_for_more_gpus_than_it_has_bought_fails() {
     provider.start(spec).await;
     assert_eq!(
         provider.end(WEB).await,
-        failed(Cause::NotStarted, "its containers ask for 2 GPUs, but it has bought 1")
+        failed(Cause::NotStarted, "its containers ask for 2 GPUs, but its contract includes 1")
     );
 }
 

@@ -184,7 +184,7 @@ async fn capacity_of_a_placeholder_goes_to_its_contract_and_not_to_a_pod_that_ha
     let mut other = workload("blog/web");
     other.limits.cpu_millis = 1000;
     provider.start(other).await;
-    assert_eq!(provider.back_off("blog/web").await.text(), "no machine of the cluster has room for it");
+    assert_eq!(provider.back_off("blog/web").await.text(), "no machine of the cluster has room for the pod");
     assert!(provider.stays(&path), "another contract has bought the capacity");
     let pod = provider.run(web()).await;
     assert_eq!(provider.object(&pod)["status"]["nominatedNodeName"], "a");

@@ -59,7 +59,7 @@ async fn pod_for_any_machine_waits_until_one_has_room() {
     let provider = Provider::new().await;
     let database = add_foreign_pod(&provider.api, "database", "a", "4");
     provider.start(web()).await;
-    assert_eq!(provider.back_off(WEB).await.text(), "no machine of the cluster has room for it");
+    assert_eq!(provider.back_off(WEB).await.text(), "no machine of the cluster has room for the pod");
     pass(120).await;
     provider.remove(&database);
     provider.kubelet.run(&provider.scheduled(WEB).await, true);

@@ -112,7 +112,7 @@ async fn reason_of_a_waiting_pod_with_claims_names_its_volumes() {
     let provider = Provider::new().await;
     add_foreign_pod(&provider.api, "large", "a", "4");
     provider.start(database()).await;
-    assert!(provider.back_off(WEB).await.text().starts_with("the cluster has no volume for its claims yet"));
+    assert!(provider.back_off(WEB).await.text().starts_with("the cluster has no volume for the pod's claims yet"));
 }
 
 #[tokio::test(start_paused = true)]

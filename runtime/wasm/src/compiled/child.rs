@@ -106,7 +106,7 @@ fn lower(resource: Resource, limit: u64) -> io::Result<()> {
 fn compile(order: &Order) -> Result<(), (u8, String)> {
     let module = fs::read(&order.module).map_err(of_io(UNREADABLE))?;
     if Digest::of(&module) != order.digest {
-        return Err((UNREADABLE, "the module has another digest".to_owned()));
+        return Err((UNREADABLE, "the module does not match its digest".to_owned()));
     }
     inspect(&module).map_err(failure(REFUSED))?;
     let engine = Engine::new(&super::engine_config()).map_err(failure(UNPREPARED))?;

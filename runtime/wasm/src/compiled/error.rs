@@ -43,8 +43,8 @@ pub(crate) enum Exceeded {
     )]
     Memory { bytes: u64 },
     #[error(
-        "compiling the component needs more than the limit of {seconds} s of processor time; make it smaller, or ask the \
-         provider to raise `runtime.compile-time`"
+        "compiling the component needs more than the limit of {seconds} s of CPU time; make it smaller, or ask \
+         the provider to raise `runtime.compile-time`"
     )]
     Time { seconds: u64 },
 }

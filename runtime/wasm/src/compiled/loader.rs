@@ -71,7 +71,7 @@ impl Loader {
         // Its entry has the only new name. Files beside an entry have that name, too, with an extension.
         let mut names = files(&self.directory.join("modules")).into_iter().map(|file| file.with_extension(""));
         let entry = names.find(|name| !stand_ins.entries.contains(name));
-        let entry = entry.ok_or_else(|| io::Error::other("the engine's cache takes no entries"))?;
+        let entry = entry.ok_or_else(|| io::Error::other("cannot add entries to the WebAssembly engine's cache"))?;
         stand_ins.entries.insert(entry.clone());
         Ok(StandIn { component, entry })
     }

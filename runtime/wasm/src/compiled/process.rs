@@ -121,7 +121,7 @@ fn outcome(status: ExitStatus, reason: String, budget: Budget) -> Result<(), Fai
             CompileError::Process(io::Error::other("it was killed, probably because the machine lacks memory")).into()
         }
         _ => {
-            tracing::warn!(%status, ?reason, "the compiler of components has failed");
+            tracing::warn!(%status, ?reason, "the WebAssembly compiler failed");
             CompileError::Process(io::Error::other(format!("it ended with {status}"))).into()
         }
     })

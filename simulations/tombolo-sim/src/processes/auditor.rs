@@ -138,10 +138,13 @@ impl Auditor {
                     TemporaryViolation::FarEnd(node, contract) => (
                         *node,
                         2,
-                        format!("the virtual node of contract {contract} is active, and nothing at its far end is"),
+                        format!(
+                            "the virtual node of contract {contract} is active, but the provider has no active \
+                             allocation for it"
+                        ),
                     ),
                     TemporaryViolation::OneSided(node, contract) => {
-                        (*node, 4, format!("contract {contract} lives, and at the other party it does not"))
+                        (*node, 4, format!("contract {contract} is live at this node, but not at the other party"))
                     }
                 };
                 self.report(number, node, at, format!("{detail}, for over {} since {since}", self.bound));
@@ -160,7 +163,8 @@ impl Auditor {
             let show = |flavours: &BTreeMap<FlavourId, Resources>| {
                 flavours.iter().map(|(id, base)| format!("{id}: {base}")).collect::<Vec<_>>().join(", ")
             };
-            let what = format!("it offers [{}], and offered [{}]", show(&now), show(&audited.offered));
+            let what =
+                format!("the node now offers [{}], but originally offered [{}]", show(&now), show(&audited.offered));
             self.report(3, node, at, what);
         }
     }
@@ -178,7 +182,7 @@ impl Auditor {
                 .filter(|it| it.is_live())
                 .try_fold(Resources::default(), |sum, it| sum.checked_add(&it.resources.0));
             let Some(taken) = taken else {
-                self.report(1, node, at, format!("flavour {}: more is taken than can be counted", flavour.id));
+                self.report(1, node, at, format!("flavour {}: the total of its allocations overflows", flavour.id));
                 continue;
             };
             for resource in Resource::ALL {

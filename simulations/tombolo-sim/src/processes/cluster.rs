@@ -163,7 +163,8 @@ async fn build(sandbox: &Sandbox, planned: &PlannedNode<'_>, init: &[&str]) -> a
             }
             Err(error) => {
                 deviation = Some(format!(
-                    "full disks: a restart with a floor that no disk has, as no file system may be made ({error:#})"
+                    "full disks: simulated by restarting with an unreachable minimum of free space, because no \
+                     file system could be created ({error:#})"
                 ));
             }
         }

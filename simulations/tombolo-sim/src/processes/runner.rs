@@ -187,11 +187,11 @@ impl<'a> PlanRun<'a> {
             let name = name(arrival);
             observer.users().record_submission(name.clone(), node, observer.age());
             let result = match watch.client() {
-                None => Err(anyhow::anyhow!("Away: the node is not there")),
+                None => Err(anyhow::anyhow!("Away: the node is not running")),
                 Some((client, start_number)) => {
                     let intent = users::intent(plan, arrival, &name);
                     let result = watch.while_up(start_number, users::submit(&client, &intent)).await;
-                    result.unwrap_or_else(|| Err(anyhow::anyhow!("Away: the node went meanwhile")))
+                    result.unwrap_or_else(|| Err(anyhow::anyhow!("Away: the node stopped during the request")))
                 }
             };
             if let Some(refused) = result.as_ref().err().and_then(|error| error.downcast_ref::<ApiError>())
@@ -263,7 +263,7 @@ impl<'a> PlanRun<'a> {
     /// Describes which peers and offers a node knows, to explain why it finds no provider.
     async fn describe_knowledge(&self, node: usize) -> String {
         let Some((client, _)) = self.observer.watch(node).and_then(|watch| watch.client()) else {
-            return "its node is not there".to_owned();
+            return "its node is not running".to_owned();
         };
         let peers: Vec<Peer> = client.rows("/v1/peers").await.unwrap_or_default();
         let peers: Vec<_> = peers.iter().map(|peer| format!("{} {}", peer.node, peer.connected)).collect();
@@ -355,7 +355,7 @@ async fn end_and_audit(observer: &Observer<'_>, nodes: &mut [Node]) -> anyhow::R
     let ended = join_all(nodes.iter_mut().map(Node::stop)).await;
     for (node, result) in ended.into_iter().enumerate() {
         if let Err(error) = result {
-            observer.report("daemon", node, format!("it did not end well: {error:#}"));
+            observer.report("daemon", node, format!("the daemon did not shut down cleanly: {error:#}"));
         }
     }
     let ledgers: Vec<PathBuf> = nodes.iter().map(|node| node.dir().join("ledger")).collect();

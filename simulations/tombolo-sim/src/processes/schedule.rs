@@ -98,7 +98,7 @@ fn orders_for(
                 order(*node, Span::ZERO, DaemonOrder::Hold);
                 order(*node, *lasts, DaemonOrder::GoOn);
             }
-            Some(("partition", "the smaller side stood still for as long"))
+            Some(("partition", "simulated by pausing the nodes on the smaller side"))
         }
         FaultAct::Hold { side, lasts } => {
             for node in side {
@@ -120,7 +120,7 @@ fn orders_for(
         FaultAct::Upgrade { node } => {
             order(*node, Span::ZERO, DaemonOrder::End);
             order(*node, Span::ZERO, DaemonOrder::Start);
-            Some(("upgrade", "it was ended and started again, with the same program"))
+            Some(("upgrade", "simulated by restarting the daemon with the same version"))
         }
         FaultAct::Leave { node, back_after } => {
             order(*node, Span::ZERO, DaemonOrder::End);
@@ -151,13 +151,15 @@ fn orders_for(
             order(*node, *lasts, DaemonOrder::Offer(offers));
             None
         }
-        FaultAct::Line { .. } => Some(("line", "left out: the loopback has one quality")),
-        FaultAct::Skew { .. } => Some(("skew", "left out: all processes have the machine's clock")),
-        FaultAct::SlowDisk { .. } => Some(("slow disk", "left out: the disk is as fast as it is")),
-        FaultAct::LostDisk { .. } => Some(("lost disk", "left out: a membership can't be kept without the rest")),
-        FaultAct::Lie { .. } => Some(("lie", "left out: the program does not lie")),
+        FaultAct::Line { .. } => Some(("line", "left out: the quality of loopback connections can't be changed")),
+        FaultAct::Skew { .. } => Some(("skew", "left out: all processes share the machine's clock")),
+        FaultAct::SlowDisk { .. } => Some(("slow disk", "left out: a real disk can't be slowed down")),
+        FaultAct::LostDisk { .. } => {
+            Some(("lost disk", "left out: a real node can't lose its data and still be a member of its domain"))
+        }
+        FaultAct::Lie { .. } => Some(("lie", "left out: real daemons can't be made to lie")),
         FaultAct::Deal { .. } | FaultAct::Propose { .. } | FaultAct::Publish { .. } | FaultAct::HttpOutage { .. } => {
-            Some(("operator", "left out: here operators become partners, and do no more"))
+            Some(("operator", "left out: with real daemons, operators only set up partnerships"))
         }
         FaultAct::Remove { .. } => Some(("remove", "left out: removed nodes are not audited here")),
     }

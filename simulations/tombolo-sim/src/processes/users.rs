@@ -114,7 +114,7 @@ impl SimulatedUsers {
                 // Nodes list deleted intents only for a while.
                 tracked.phase = "Deleted".into();
             } else if tracked.accepted_at.is_some_and(|taken| taken < requested_at) {
-                forgotten.push((node, format!("intent {name} was taken in, and is not there any more")));
+                forgotten.push((node, format!("intent {name} was accepted, but no longer exists")));
             }
         }
         forgotten
@@ -143,7 +143,7 @@ impl SimulatedUsers {
     pub(crate) fn undeleted(&self) -> Vec<IntentViolation> {
         let undeleted = self.intents.iter().filter(|(_, it)| it.deleted && it.id.is_some() && it.phase != "Deleted");
         undeleted
-            .map(|(name, it)| (it.node, format!("intent {name} was deleted, and is {}: {}", it.phase, it.reason)))
+            .map(|(name, it)| (it.node, format!("intent {name} was deleted, but is {}: {}", it.phase, it.reason)))
             .collect()
     }
 

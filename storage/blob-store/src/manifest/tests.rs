@@ -109,8 +109,8 @@ fn bad_manifests_are_refused_with_the_reason() {
     };
     assert_eq!(with("schemaVersion", json!(1)), "unsupported manifest: version 1");
     assert_eq!(with("mediaType", json!("text/plain")), "unsupported manifest: media type 'text/plain'");
-    assert!(with("manifests", json!([])).contains("but no other manifests"));
-    assert!(with("mediaType", json!(INDEX)).contains("an index has no configuration"));
+    assert!(with("manifests", json!([])).contains("must not list other manifests"));
+    assert!(with("mediaType", json!(INDEX)).contains("an index must not have a configuration"));
     assert!(with("config", json!({ "mediaType": "a", "size": 1, "digest": "md5:00" })).contains("sha256"));
     assert!(with("config", json!({ "mediaType": "a", "size": -1, "digest": "x" })).contains("invalid manifest"));
     let mut other_size = descriptor("a/b", "{}", Value::Null);

@@ -30,7 +30,7 @@ fn a_wrong_offset_is_refused_with_the_right_one() {
     let id = store.begin_upload(hours(1)).unwrap();
     store.append(id, Some(0), b"abc", hours(1)).unwrap();
     let error = store.append(id, Some(1), b"bcd", hours(1)).unwrap_err();
-    assert_eq!(error.to_string(), "bytes from offset 1 don't fit: the next offset is 3");
+    assert_eq!(error.to_string(), "cannot accept data at offset 1: the expected offset is 3");
     assert_eq!((store.length(id).unwrap(), store.used()), (3, 3));
 }
 

@@ -14,7 +14,7 @@ use crate::{Context, pool::NodeClaim};
 /// Why a claim gets a virtual node of this program.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Reason {
-    #[error("no pod waits for it")]
+    #[error("no pod is waiting for this capacity")]
     NoPods,
     #[error("Liqo doesn't offload the pod {0}: run `liqoctl offload namespace`, and create the pod again")]
     NotOffloaded(String),
@@ -24,7 +24,7 @@ pub(super) enum Reason {
     NoLiqo,
     #[error("Liqo has not peered this cluster with the provider's cluster {0}: run `liqoctl peer`")]
     NotPeered(ClusterId),
-    #[error("Liqo has made no node for the last contract with this provider: run `liqoctl info peer`")]
+    #[error("Liqo did not create a node for the last contract with this provider: run `liqoctl info peer`")]
     HasFailed,
     #[error(transparent)]
     Provider(#[from] Obstacle),
@@ -51,7 +51,7 @@ pub(super) async fn choose(
     }
     let failed = |error: Error| match error {
         Error::Api(status) if matches!(status.code, 403 | 404) => Reason::NoLiqo,
-        error => Reason::NoAnswer(format!("cannot read the objects of Liqo: {error}")),
+        error => Reason::NoAnswer(format!("cannot read Liqo's objects: {error}")),
     };
     let own = with_timeout(own_cluster(&context.client, namespace)).await.map_err(failed)?;
     let own = own.filter(|_| has_slices).ok_or(Reason::NoLiqo)?;

@@ -117,7 +117,7 @@ fn number_and_size_of_nodes_have_limits() {
     cluster.create(with("a", "nodeSelector", json!({"tombolo.io/domain": "beta"})));
     cluster.create(pod("b"));
     cluster.schedule();
-    let full = "warn b: there are 1 virtual nodes, as many as virtual-nodes.nodes allows";
+    let full = "warn b: there are already 1 virtual nodes, the most that virtual-nodes.nodes allows";
     assert_eq!(cluster.decide(), ["buy 1 pods, 500m cpu", full]);
 
     let size = Resources { cpu: Quantity::millis(400), ..limits().size };
@@ -125,7 +125,10 @@ fn number_and_size_of_nodes_have_limits() {
     cluster.create(pod("a"));
     cluster.schedule();
     let actions = cluster.decide();
-    assert!(actions.len() == 1 && actions[0].starts_with("warn a: it needs more than one virtual node"), "{actions:?}");
+    assert!(
+        actions.len() == 1 && actions[0].starts_with("warn a: the pod needs more resources than a single virtual node"),
+        "{actions:?}"
+    );
 }
 
 #[test]

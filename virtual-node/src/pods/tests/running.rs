@@ -83,7 +83,7 @@ fn pod_with_annotations_for_another_place_does_not_start() {
 fn deleted_intent_of_a_pod_comes_back() {
     let mut harness = Harness::running();
     harness.progress = None;
-    assert!(harness.settle().contains(&"warn: its intent is gone".to_owned()));
+    assert!(harness.settle().contains(&"warn: the intent that ran this pod no longer exists".to_owned()));
     assert_eq!(harness.after(10)[0], "start");
 }
 

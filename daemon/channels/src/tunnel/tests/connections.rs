@@ -84,7 +84,7 @@ async fn failed_connections_have_a_reason() {
     let error = opening(ContractId([0; 16]), 80).await.err().unwrap();
     assert!(error.to_string().contains("no virtual router"), "{error}");
     let error = provider.opens_within(Duration::ZERO).await.err().unwrap();
-    assert!(error.to_string().contains("no workloads run"), "a consumer must offer no ports: {error}");
+    assert!(error.to_string().contains("runs no workloads"), "a consumer must offer no ports: {error}");
 }
 
 #[tokio::test]

@@ -53,8 +53,8 @@ pub(super) fn checks(survey: &GpuSurvey, limits: Limits) -> Vec<Check> {
     let states = [
         ("offered", &offered),
         (
-            "offered to this domain only (partners too with `runtime.time-sliced-for-partners = true`; in the chart \
-             `timeSlicedForPartners`)",
+            "offered to this domain only (to include partners, set `runtime.time-sliced-for-partners = true`, \
+             or `timeSlicedForPartners` in the chart)",
             &own,
         ),
         ("used by the cluster's own pods", &used),
@@ -102,7 +102,9 @@ fn explain(obstacle: &GpuObstacle, hides_slices: bool) -> (String, String) {
             ("they only appear in node labels, so pods can't request them".to_owned(), plugin.to_owned())
         }
         GpuObstacle::NoResource { driver } => (
-            format!("the DRA driver {driver} has them, and no DeviceClass makes them a resource for pods"),
+            format!(
+                "the DRA driver {driver} manages these GPUs, but no DeviceClass lets pods request them as a resource"
+            ),
             format!(
                 "set `spec.extendedResourceName: {}/gpu` in their DeviceClass (Kubernetes 1.36, or the feature gate \
                  DRAExtendedResource), or {plugin}",
@@ -111,11 +113,14 @@ fn explain(obstacle: &GpuObstacle, hides_slices: bool) -> (String, String) {
         ),
         GpuObstacle::UnknownSelector { class } => (
             format!("this node can't tell which devices the DeviceClass {class} gives to a pod"),
-            format!("let it select by `device.driver` and the attribute `type` alone, without `config`, or {plugin}"),
+            format!(
+                "make the DeviceClass select by `device.driver` and the attribute `type` alone, without \
+                 `config`, or {plugin}"
+            ),
         ),
         GpuObstacle::SeveralKinds { class } => (
             format!("the DeviceClass {class} may give a pod devices of another kind"),
-            format!("let it select one `type` of devices, on machines with one model, or {plugin}"),
+            format!("make the DeviceClass select one `type` of device, on machines with one model, or {plugin}"),
         ),
     }
 }

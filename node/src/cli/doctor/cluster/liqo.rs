@@ -29,14 +29,14 @@ pub(super) async fn check(cluster: &ClusterAccess, config: &Config) -> Option<Ch
         Err(error) => {
             let remedy = "check `runtime.liqo-namespace`, and set `liqo.sell` or `liqo.buy` in the chart to grant the \
                  permissions";
-            Check::failed(ID, format!("cannot read the objects of Liqo: {error}"), remedy)
+            Check::failed(ID, format!("cannot read Liqo's objects: {error}"), remedy)
         }
     })
 }
 
 fn judge(survey: &Survey, namespace: &str) -> Check {
     let Some(cluster) = &survey.cluster else {
-        let remedy = "install Liqo, or set `runtime.liqo-namespace`, in the chart `liqo.namespace`";
+        let remedy = "install Liqo, or set `runtime.liqo-namespace` (`liqo.namespace` in the chart)";
         return Check::failed(ID, format!("Liqo isn't installed in the namespace {namespace}"), remedy);
     };
     if let Some(first) = survey.other_slices.first() {

@@ -79,7 +79,9 @@ impl Follower<'_> {
             "a failed task has a checkpoint"
         } else {
             let deleted = self.client.now().delete(self.path()?).await;
-            return deleted.map(|_| true).with_context(|| format!("wrote the results of {name}, but cannot remove it"));
+            return deleted
+                .map(|_| true)
+                .with_context(|| format!("wrote the results of {name}, but cannot remove the job"));
         };
         self.progress.note(&self.job, &format!("not removed, because {reason}; `tombolo delete {name}` removes it"));
         Ok(false)

@@ -6,7 +6,7 @@ use crate::messages::Transfer;
 #[test]
 fn job_fails_if_no_provider_starts_it_or_no_worker_can_be_reached() {
     for (status, waiting, failure) in [
-        (Status::Starting, "download and start", "has not started it"),
+        (Status::Starting, "download and start", "has not started the workload"),
         (Status::Running, "can't be reached", "gave up after 5m"),
     ] {
         let mut batch = Batch::with("count: 1", |batch, _| batch.status = status);
