@@ -52,9 +52,9 @@ impl Policy {
         self.row().away
     }
 
-    /// Returns whether it is a compose service that only counts as a job because nothing shows that it is a server.
-    pub fn is_presumed_job(self) -> bool {
-        self.kind == Kind::Job && self.data.resumes && self.restart == Restart::OnFailure && !self.is_bounded
+    /// Returns whether it is a compose service whose restart rule and limits fit both a server and a job.
+    pub fn is_guess(self) -> bool {
+        self.data.resumes && self.restart == Restart::OnFailure && !self.is_bounded
     }
 
     /// Returns whether it finishes its work, and then frees its capacity.

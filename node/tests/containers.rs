@@ -426,7 +426,11 @@ spec:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failure_counts_once_when_the_provider_restarts_before_the_next_try() {
-    let Some(mut pair) = containers().await else { return };
+    if !create_image() {
+        return;
+    }
+    let offer = container_offer("2", 8).replace("architecture", "storage = \"1Gi\", architecture");
+    let mut pair = Pair::new(&offer, SETTINGS).await;
     let file = pair.sandbox.path().join("job.yaml");
     fs::write(&file, include_str!("containers/retries.yaml")).unwrap();
     let id = submit(&pair.consumer, &file).await;

@@ -84,12 +84,15 @@ impl Placer {
             (Provider::Unknown | Provider::Outdated | Provider::Current { .. }, _) => {}
         }
         // A compose file can't say what a service is, so its owner should see the guess.
-        if replica.policy.is_presumed_job() && !replica.has_volumes() {
-            notes.push(
+        if replica.policy.is_guess() && replica.workload.ports.is_empty() && !replica.has_volumes() {
+            let note = if replica.policy.ends_by_itself() {
                 "it counts as a job, so if its provider becomes unreachable, it is only moved after waiting as \
                  long as it has already run. If it is a server, give it 'restart: always'"
-                    .to_owned(),
-            );
+            } else {
+                "it counts as a server, so if its provider becomes unreachable, it soon starts over elsewhere. If it is \
+                 a script that would lose its work, give it 'restart: \"no\"'"
+            };
+            notes.push(note.to_owned());
         }
         notes
     }

@@ -100,7 +100,8 @@ impl ReplicaSet {
     /// Deploys a replica that has a place.
     pub(crate) fn deploy(&mut self, cx: &mut Context<'_>, index: usize) {
         let buys_capacity = self.buys_capacity();
-        let first_run = self.times.running.map(|after| self.arrived + after);
+        // An intent whose later steps are still waiting has never run as a whole.
+        let first_run = self.times.running.or(self.was_placed.then_some(Span::ZERO)).map(|after| self.arrived + after);
         let replica = &mut self.replicas[index];
         let State::Placed { request, place, fresh } = &replica.state else { return };
         let request = *request;

@@ -167,3 +167,16 @@ fn order_that_is_added_during_the_first_search_applies() {
     harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: shop() });
     assert_eq!(place(&mut harness, &requests), ["db-1", "db-2"]);
 }
+
+#[test]
+fn first_step_still_waits_for_its_provider_after_a_restart() {
+    let mut intent = shop();
+    intent.workloads[1].workload.restart = Restart::OnFailure;
+    let (mut harness, _) = until_setup(intent);
+    harness.now = harness.now + Span::secs(3600);
+    let requests = restart(&mut harness);
+    place(&mut harness, &requests);
+    report(&mut harness, requests[2], Status::Running);
+    let silent = ToOrchestrator::Silent { request: requests[2], lasts: Config::default().lease };
+    assert_eq!(requests_in(&harness.handle(Input::Manager(silent))), [""; 0]);
+}
