@@ -44,8 +44,8 @@ impl Supervisor<'_> {
     /// runs for the first time.
     pub(super) async fn run(&self, started: &CancellationToken) -> Result<(), Reason> {
         let mut restarts = Restarts::new(self.restart, self.backoff);
-        let mut is_reported = self.member.is_adopted.load(Ordering::Relaxed)
-            && self.workload.folder.join(self.report_marker()).exists();
+        let mut is_reported =
+            self.member.is_adopted.load(Ordering::Relaxed) && self.workload.folder.join(self.report_marker()).exists();
         let result = loop {
             let since = now();
             let was_reported = std::mem::take(&mut is_reported);
