@@ -8,17 +8,22 @@ use std::{
     io,
     os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use globset::{Glob, GlobMatcher};
+use kernel::Digest;
+use parking_lot::Mutex;
 use rustix::{
-    fs::{Access, FileType, access},
+    fs::{Access, access},
     io::Errno,
 };
 
 use crate::{
     archive::{self, Extent},
-    clock, sudo,
+    clock,
+    originals::Originals,
+    sudo,
     values::ARCHIVE_ENDING,
 };
 
@@ -71,8 +76,8 @@ pub(crate) struct Changes {
     pub(crate) deleted: Vec<PathBuf>,
 }
 
-/// The size of an input file and the second of its last edit, which are the same in every slot.
-pub(crate) type InputVersion = (u64, i64);
+/// The size and the digest of an input file. A link has no digest.
+pub(crate) type InputVersion = (u64, Option<Digest>);
 
 /// Returns whether a path of `out` stands for several names.
 pub fn is_pattern(path: &str) -> bool {
@@ -118,6 +123,7 @@ pub(crate) struct Folder {
     created: Vec<PathBuf>,
     /// All files before the setup.
     unpacked: Listing,
+    originals: Arc<Mutex<Originals>>,
     /// The wanted files before the task.
     before: Listing,
     /// All files before the first task since the setup, except the contents of caches.
@@ -164,6 +170,7 @@ impl Folder {
             before: Listing::new(),
             initial: None,
             started: 0,
+            originals: Arc::default(),
         }
     }
 
@@ -209,9 +216,8 @@ impl Folder {
     }
 
     pub(crate) fn input_version(&self, name: &Path) -> Option<InputVersion> {
-        let stamp = self.unpacked.get(name)?;
-        // The input doesn't record the times of links.
-        Some((stamp.size, if FileType::from_raw_mode(stamp.mode).is_symlink() { 0 } else { stamp.modified?.0 }))
+        let stamp = self.unpacked.get(name).filter(|it| it.modified.is_some())?;
+        Some((stamp.size, self.originals.lock().digest(&self.archives, name).ok()))
     }
 
     pub(crate) fn changes(&self) -> Changes {

@@ -12,6 +12,7 @@
 //! | `state.rs`, `journal.rs` | the plan and the waiting results; the file in which these survive a restart |
 //! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
 //! | `resuming.rs`, `scratch.rs` | the working folder in a checkpoint; what happens if it is too large |
+//! | `originals.rs` | whether a retry has changed an input file |
 //! | `pause.rs`, `sqlite.rs` | pausing a task while its checkpoint is copied; databases that can be copied while they are open |
 //! | `ipc.rs` | the System V objects that a task leaves behind |
 //! | `salvage.rs` | the result of a task that was killed along with its worker |
@@ -34,6 +35,7 @@ mod folder;
 mod ipc;
 mod journal;
 pub mod messages;
+mod originals;
 mod parcel;
 mod pause;
 mod process;

@@ -33,9 +33,12 @@ fn with_files(files: &[(&str, &str)]) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
     ["input", "queue"].iter().for_each(|name| fs::create_dir(at(name)).unwrap());
+    // As in a new checkout, all files have another time if any of them differs.
+    let seconds = files.iter().flat_map(|it| it.1.bytes()).map(u64::from).sum();
+    let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(seconds);
     for (name, text) in files {
         fs::write(at(name), text).unwrap();
-        fs::File::open(at(name)).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        fs::File::open(at(name)).unwrap().set_modified(time).unwrap();
     }
     archive::pack(files.iter().map(|it| (at(it.0), it.0)), fs::File::create(at("input/1.tar")).unwrap()).unwrap();
     folder
@@ -60,8 +63,8 @@ fn input_that_a_retry_has_changed_wins() {
         let input = |text| with_files(&[("settings", text), ("log", ""), ("queue/1", "same"), ("queue/2", text)]);
         let script = "echo edit | tee -a settings log; rm -r queue; mkdir __pycache__; echo x >__pycache__/x";
         let (_, checkpoint) = interrupt(input("old"), script, brief(&[out]));
-        let (found, notes) = resume(input("newer"), "grep -r . | sort", brief(&[out]), &checkpoint);
-        assert_eq!(found, "log:edit\nqueue/2:newer\nsettings:newer\n");
+        let (found, notes) = resume(input("new"), "grep -r . | sort", brief(&[out]), &checkpoint);
+        assert_eq!(found, "log:edit\nqueue/2:new\nsettings:new\n");
         assert!(notes.contains("(queue/2, settings)"), "{notes}");
     }
 }
