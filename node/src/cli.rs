@@ -196,7 +196,7 @@ enum Command {
     /// Run these commands at a supernode.
     #[command(subcommand)]
     Zone(zone::ZoneCommand),
-    /// Fetch partners' offers regularly, without registering there
+    /// Fetch partners' offers on a schedule or on demand
     ///
     /// Run these commands at a supernode.
     #[command(subcommand)]
