@@ -1,6 +1,6 @@
 # Tombolo as a provider in a cluster, with the default settings. Build the image first (`just release`), and write its name in
 # two places below. Then: kubectl apply -f deploy/kubernetes/provider.yaml
-# `just manifest` renders this file from the chart with the digest fd35323148b0caa0.
+# `just manifest` renders this file from the chart with the digest 4cb6d77072803648.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -211,7 +211,7 @@ async fn status_doctor_and_metrics_tell_the_repairs_and_losses() {
     node.kill().await.unwrap();
     node.start().await.unwrap();
     let (status, doctor) = (node.expect(&["status"]).await.unwrap(), node.command(&["doctor"]).await.unwrap().stdout);
-    for told in ["tables was damaged (rebuilt", "config.toml was damaged", "tokens.json was missing (all additional"] {
+    for told in ["tables was damaged (rebuilt", "config.toml was damaged", "tokens.json was missing (additional"] {
         assert!(status.contains(told) && doctor.contains(told), "{told}: {status}\n{doctor}");
     }
     let token = fs::read_to_string(dir.join("api.token")).unwrap();

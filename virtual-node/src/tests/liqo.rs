@@ -187,7 +187,7 @@ async fn denied_slice_is_given_up_with_its_reason_and_the_next_contract_does_wit
     let cluster = peered().await;
     offload(&cluster, "web");
     let slice = slice(&cluster).await;
-    let denial = json!([{"type": "Resources", "status": "Denied", "message": "different amounts"}]);
+    let denial = json!([{"type": "Resources", "status": "Denied", "message": "other amounts"}]);
     cluster.api.edit(&slice, |slice| slice["status"]["conditions"] = denial);
     cluster.until_gone(&slice).await;
     assert!(cluster.has_event("web", "denies the ResourceSlice of the contract: other amounts"));

@@ -96,7 +96,7 @@ fn order_beyond_the_offer_or_the_limits_is_refused() {
         (json!({"cpu": "100"}), 409, "the offer has"),
         (json!({"cpu": "1", "storage": "1Gi"}), 409, "the offer has"),
         (json!({"cpu": "1", "gpu": {"cores": "1"}}), 409, "no GPUs"),
-        (json!({"cpu": "1", "pods": "21"}), 403, "virtual-nodes.pods allows 20"),
+        (json!({"cpu": "1", "pods": "21"}), 403, "virtual-nodes.pods allows only 20"),
         (json!({"cpu": "4500m"}), 403, "virtual-nodes.max-price allows only 0.4EUR/h"),
     ] {
         let failure = shop.reserve(order(&flavour, data)).unwrap_err();
