@@ -39,13 +39,19 @@ impl Batch {
     }
 
     /// Makes the next task the workload of a slot; returns whether there is one.
-    fn take_instance(&mut self, cx: &Context<'_>, set: &mut ReplicaSet, index: usize, node: kernel::NodeId) -> bool {
+    fn take_instance(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        node: kernel::NodeId,
+    ) -> bool {
         let Some(slot) = set.slot(index) else { return false };
         let Some(task) = self.table.take(index, |task| self.failed_at.get(&task) == Some(&node)) else { return false };
         let attempt = self.table.attempt(task);
         slot.running = Some(task);
         slot.instance = Some(attempt);
-        slot.since = Some(cx.now);
+        slot.begin_work(cx, self.mean);
         set.assign_task(index, attempt);
         self.is_unsaved = true;
         true

@@ -131,7 +131,8 @@ impl Batch {
             slot.has_reported = had_place;
             slot.has_searched = true;
             slot.is_unreported = had_place;
-            slot.since = Some(cx.now);
+            slot.since = slot.stored_since().or(Some(cx.now));
+            slot.is_restored = had_place && slot.stored_since().is_some() && !self.stores_tasks();
         }
         self.await_reports(cx);
     }

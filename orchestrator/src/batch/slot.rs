@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use kernel::{RequestId, Span, Time};
 use rear_proto::tasks::{Attempt, Share};
 
-use crate::messages::Transfer;
+use crate::{context::Context, messages::Transfer};
 
 /// The time after which a quiet worker is assumed to have read its latest orders, which it doesn't acknowledge.
 pub(super) const SETTLING: Span = Span::secs(3);
@@ -38,6 +38,10 @@ pub(crate) struct Slot {
     pub(super) running: Option<u32>,
     /// When that task began, or saved its latest checkpoint.
     pub(super) since: Option<Time>,
+    /// The stored copy of `since`, which may be up to a lease older. Short tasks have none, since they lose little by a move.
+    stored_since: Option<Time>,
+    /// Whether `since` is from before this node's restart, and the worker hasn't said yet which task it is running.
+    pub(super) is_restored: bool,
     /// The tasks whose results wait at its worker.
     pub(super) finished: BTreeSet<u32>,
     /// The task whose pod or component is deployed, or not removed yet.
@@ -79,7 +83,7 @@ pub(crate) struct Slot {
     pub(super) is_unsaved: bool,
 }
 
-kernel::rebase!(Slot: since);
+kernel::rebase!(Slot: since, stored_since);
 
 impl Slot {
     pub(crate) const fn has_reported(&self) -> bool {
@@ -102,7 +106,32 @@ impl Slot {
 
     /// Returns the start of the work that a move would lose; `None` if it has no tasks.
     pub(crate) fn working_since(&self, now: Time) -> Option<Time> {
+        if self.is_restored {
+            return self.since;
+        }
         (!self.is_idle()).then(|| self.since.filter(|_| self.running.is_some()).unwrap_or(now))
+    }
+
+    /// Notes that a task has begun or saved a checkpoint. `usual` is how long the job's tasks take.
+    pub(super) fn begin_work(&mut self, cx: &mut Context<'_>, usual: Option<Span>) {
+        let lease = cx.config.lease;
+        let recent = self.stored_since.filter(|stored| cx.now.since(*stored) < lease);
+        let stored = usual.is_none_or(|usual| usual >= lease).then_some(recent.unwrap_or(cx.now));
+        cx.is_dirty |= std::mem::replace(&mut self.stored_since, stored) != stored;
+        self.since = Some(cx.now);
+    }
+
+    pub(super) const fn forget_work(&mut self) {
+        self.stored_since = None;
+        self.is_restored = false;
+    }
+
+    pub(crate) const fn stored_since(&self) -> Option<Time> {
+        self.stored_since
+    }
+
+    pub(crate) const fn restore_since(&mut self, stored: Option<Time>) {
+        self.stored_since = stored;
     }
 
     pub(super) fn is_idle(&self) -> bool {

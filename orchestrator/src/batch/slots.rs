@@ -268,6 +268,7 @@ pub(super) fn reset_slot(set: &mut ReplicaSet, index: usize) {
     slot.is_retiring = false;
     slot.only_collects = false;
     slot.is_unreported = false;
+    slot.forget_work();
     slot.instance = None;
     slot.has_reported = false;
     slot.is_ending = false;

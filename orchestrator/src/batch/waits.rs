@@ -122,7 +122,7 @@ impl Batch {
     ) {
         let Some(slot) = set[index].slot() else { return };
         let patience = match slot.since {
-            _ if slot.is_idle() => Span::ZERO,
+            _ if slot.is_idle() && !slot.is_restored => Span::ZERO,
             _ if self.runs_once => LONG_TIMEOUT,
             since => since.map_or(Span::ZERO, |since| cx.now.since(since).minus(slot.waited)),
         };

@@ -159,7 +159,7 @@ impl Batch {
             (SlotNews::Progress(progress), Some(index)) => self.follow(cx, set, index, &progress),
             (SlotNews::Checkpoint(task), Some(index)) => {
                 let slot = set.slot(index).filter(|slot| slot.running == Some(task));
-                slot.into_iter().for_each(|slot| slot.since = Some(cx.now));
+                slot.into_iter().for_each(|slot| slot.begin_work(cx, self.mean));
             }
             (SlotNews::Disconnected, Some(index)) => {
                 set.slot(index).into_iter().for_each(|slot| (slot.connection, slot.is_unreported) = (None, true));
@@ -178,6 +178,8 @@ impl Batch {
     ) {
         let Some(slot) = set.slot(index) else { return };
         let was_away = std::mem::take(&mut slot.is_unreported);
+        // With a result waiting, the running task has begun at an unknown time.
+        slot.is_restored &= progress.finished.is_empty();
         slot.connection = Some(connection);
         slot.needs_plan = true;
         slot.has_reported = true;
@@ -188,6 +190,7 @@ impl Batch {
             self.lose_task(cx, set, index, task);
         }
         self.follow(cx, set, index, progress);
+        set.slot(index).into_iter().for_each(|slot| slot.is_restored = false);
         if set.slot(index).is_some_and(|slot| slot.only_collects) {
             self.take_back_queue(cx, set, index);
         }
@@ -239,7 +242,9 @@ impl Batch {
             // Its latest plan may lack the task.
             slot.needs_plan |= holder != Some(index);
             slot.finished.extend(slot.running.replace(task));
-            slot.since = slot.since.filter(|_| was_running).or(Some(cx.now));
+            if !was_running && !slot.is_restored {
+                slot.begin_work(cx, self.mean);
+            }
             cx.changed |= !was_running;
         }
     }

@@ -65,6 +65,9 @@ pub(crate) struct ReplicaRecord {
     pub(crate) is_unstarted: bool,
     pub(crate) last_ports: BTreeMap<String, u16>,
     pub(crate) data: Option<ReplicaData>,
+    /// For a slot with long tasks: the start of the work that a move would lose.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) working_since: Option<Time>,
 }
 
 /// An allocation that is being released.

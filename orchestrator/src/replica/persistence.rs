@@ -10,6 +10,7 @@ use super::{
     state::{Replica, State},
 };
 use crate::{
+    batch::slot::Slot,
     record::fields::{IdleRecord, Progress, ReleaseRecord, ReplicaRecord, StoredKeep},
     story::Steps,
 };
@@ -26,6 +27,7 @@ impl ReplicaSet {
             replica.awaits_others = stored.is_unstarted;
             replica.last_ports = stored.last_ports;
             replica.data = stored.data;
+            replica.slot.iter_mut().for_each(|slot| slot.restore_since(stored.working_since));
             if let Some(name) = progress.kept_names.remove(&replica.component) {
                 replica.workload.name = name;
             }
@@ -73,6 +75,7 @@ impl ReplicaSet {
                 is_unstarted: replica.awaits_others || replica.is_changing,
                 last_ports: replica.last_ports.clone(),
                 data: left.map_or(replica.data, |left| left.data),
+                working_since: replica.slot.as_ref().and_then(Slot::stored_since),
             }
         };
         Progress {

@@ -265,3 +265,25 @@ fn job_that_retries_a_pull_is_not_called_failed() {
     fail_pull(&mut batch, 1);
     assert_eq!(batch.harness.view().standing.problem.unwrap(), "no image; a can't start; next try in 1 s");
 }
+
+#[test]
+fn long_task_still_waits_for_its_provider_after_a_restart() {
+    for (reconnects, has_checkpoint) in [(false, false), (true, false), (false, true), (true, true)] {
+        let mut batch = Batch::new("count: 1");
+        batch.connect(0);
+        batch.begin(0, Some(1));
+        batch.pass(3600);
+        if has_checkpoint {
+            batch.report(0, SlotNews::Checkpoint(1));
+        }
+        let out = batch.harness.restart();
+        batch.follow(&out);
+        if reconnects {
+            let progress = Progress { running: Some(Attempt::first(1)), finished: Vec::new() };
+            batch.report(1, SlotNews::Connected { connection: 1, progress });
+        }
+        batch.pass(600);
+        batch.handle(Input::Manager(ToOrchestrator::Silent { request: batch.slots[1], lasts: Span::secs(600) }));
+        assert_eq!(batch.slots.len() > 2, has_checkpoint, "reconnects: {reconnects}");
+    }
+}
