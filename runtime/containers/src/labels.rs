@@ -8,6 +8,8 @@ pub(super) const WORKLOAD: &str = "io.tombolo.workload";
 pub(super) const SPEC: &str = "io.tombolo.spec";
 /// The digest of the settings of one container. Those of version 0.3 have none.
 pub(super) const SETTINGS: &str = "io.tombolo.settings";
+/// The digest of those settings that the container's owner has chosen.
+pub(super) const DEFINITION: &str = "io.tombolo.definition";
 /// The GPUs of a pod, separated by spaces.
 pub(super) const GPUS: &str = "io.tombolo.gpus";
 /// Marks persistent volumes, and containers that keep their files.

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `workload.rs` | the state of a pod |
 //! | `task.rs`, `supervisor.rs` | the task of one pod, and of one of its containers |
-//! | `planning.rs`, `reuse.rs` | the containers that a pod needs; those of its last run that can start again |
+//! | `planning.rs`, `digests.rs`, `reuse.rs` | the containers that a pod needs; those of its last run that can start again |
 //! | `saved_files.rs` | keeps the files of a container that Podman must replace |
 //! | `interruptions.rs`, `output.rs` | stops by somebody else; the output of a container |
 //! | `parts.rs`, `labels.rs`, `removal.rs` | the containers and volumes of pods in the engine; their labels; their removal |
@@ -42,6 +42,7 @@ mod cgroups;
 mod copying;
 mod credentials;
 mod devices;
+mod digests;
 mod disk;
 mod engine;
 mod engine_watch;

@@ -9,6 +9,7 @@ use driver::{Cause, Reason};
 use rear_proto::pod::Container;
 use rear_proto::tasks::SALVAGE_VARIABLE;
 
+use super::digests::Digests;
 use super::errors::{is_refused_for_good, public_message};
 use super::images::Image;
 use super::pod_folder;
@@ -23,8 +24,7 @@ pub(super) struct Member {
     /// Its name in the engine.
     pub(super) name: String,
     pub(super) image: Image,
-    /// The digest of its settings.
-    pub(super) digest: String,
+    pub(super) digests: Digests,
     pub(super) limits: Limits,
     /// Its GPUs, by their names for the engine.
     pub(super) gpus: Vec<String>,
@@ -113,7 +113,7 @@ impl Member {
             args: expand(&self.container.args)?,
             program: &workload.program,
             namespace: workload.namespace(),
-            digest: &self.digest,
+            digests: &self.digests,
             options: workload.data.options(),
             grace: workload.grace,
         })

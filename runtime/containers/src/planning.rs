@@ -23,7 +23,7 @@ use super::parts::Parts;
 use super::pod_folder::{self, DIGEST, STARTED_AT};
 use super::volumes::Volumes;
 use super::workload::Workload;
-use super::{platforms, reuse};
+use super::{digests, platforms};
 
 /// How often an image of another architecture counts as a temporary failure. The owner tries another provider after three failures,
 /// and allows each further provider one more, so the workload fails at the fourth one.
@@ -84,11 +84,12 @@ impl Planner<'_> {
         let folders = library::folders(&spec.id, library::references(&spec.pod), &self.noting_library()).await?;
         for (number, container) in spec.pod.all_containers().enumerate() {
             let (name, gpus) = (engine.container(&spec.id, number), devices::of_container(spec, &devices, number));
-            let digest = reuse::digest(spec, container, &gpus, &folders, folder).map_err(Ended::Final)?;
+            let digests = digests::digests(spec, container, &gpus, &folders, folder).map_err(Ended::Final)?;
             let found = engine.find(&name).await.map_err(lost)?;
-            let found = found.filter(|it| is_adopted || keeps_images && reuse::is_unchanged(it, spec, &digest, &gpus));
+            let found = found.filter(|it| is_adopted || keeps_images && digests::has_definition(it, spec, &digests));
             let found = found.unwrap_or_default();
-            let saved = engine.saved(&name).filter(|saved| is_adopted || keeps_images && saved.digest == digest);
+            let saved =
+                engine.saved(&name).filter(|saved| is_adopted || keeps_images && saved.digest == digests.definition);
             let present = saved
                 .as_ref()
                 .map(|saved| &*saved.image)
@@ -110,7 +111,7 @@ impl Planner<'_> {
                 is_created: AtomicBool::new(false),
                 limits: limits(spec, container),
                 name,
-                digest,
+                digests,
                 gpus,
                 image,
                 mounts,

@@ -2,7 +2,7 @@
 //!
 //! A container refers to the id of the container that holds its namespace, so that one starts again too. If it can't, as when its
 //! mounts have changed, its successor gets that id as its name: Docker then finds it. With Podman, the containers are replaced, and
-//! [take their files along](super::saved_files).
+//! [take their files along](super::saved_files). So does any container whose settings only this machine has changed.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,61 +10,13 @@ use std::sync::Arc;
 
 use bollard::errors::Error;
 use bollard::models::{ContainerCreateBody, ContainerInspectResponse};
-use driver::library::Folders;
-use driver::pod::{PodSpec, limits, memory_of};
-use rear_proto::pod::{Container, VolumeSource};
-use serde_json::json;
-use sha2::{Digest as _, Sha256};
 
+use super::digests::{has_definition, is_unchanged};
 use super::engine::label;
-use super::labels::{GPUS, SETTINGS, SPEC};
+use super::labels::GPUS;
 use super::member::Member;
 use super::parts::Parts;
-use super::variables::Variables;
 use super::workload::Workload;
-
-/// Returns a digest of the settings that an engine fixes when it creates a container, except for the id of its image.
-/// `folder` is that of the pod.
-///
-/// A change of this function makes all containers lose their files after an upgrade.
-pub(super) fn digest(
-    spec: &PodSpec,
-    container: &Container,
-    gpus: &[String],
-    libraries: &Folders,
-    folder: &Path,
-) -> Result<String, String> {
-    let (pod, limits) = (&spec.pod, limits(spec, container));
-    let mounted = pod.volumes.iter().filter(|volume| container.mounts.iter().any(|it| it.volume == volume.name));
-    let sources = mounted.map(|volume| match volume.source {
-        VolumeSource::Empty { memory: true, size } => json!(memory_of(spec, size)),
-        VolumeSource::Empty { memory: false, .. } | VolumeSource::Kept { .. } => json!("disk"),
-        VolumeSource::Files { .. } => json!("files"),
-        VolumeSource::Library { .. } => {
-            json!(libraries.get(&volume.name).and_then(|path| Some(path.canonicalize().ok()?.display().to_string())))
-        }
-    });
-    let mounts = container.mounts.iter().map(|it| json!([it.volume, it.path, it.sub_path, it.read_only]));
-    let settings = json!([
-        [container.name, container.image, container.command, container.args, container.working_dir],
-        [container.user, container.group, container.user_name, container.drop_capabilities, container.add_capabilities],
-        [container.read_only, container.stdin, container.worker],
-        [pod.share_processes, pod.grace_seconds, pod.fs_group, pod.groups],
-        [limits.cpu_millis, limits.memory_bytes, gpus, spec.oci_runtime, folder.to_string_lossy()],
-        [Variables::of(spec, container)?.to_engine(), mounts.collect::<Vec<_>>(), sources.collect::<Vec<_>>()],
-    ]);
-    Ok(hex::encode(Sha256::digest(settings.to_string())))
-}
-
-/// Returns whether a container has the settings with this [`digest`].
-pub(super) fn is_unchanged(found: &ContainerInspectResponse, spec: &PodSpec, digest: &str, gpus: &[String]) -> bool {
-    if let Some(known) = label(found, SETTINGS) {
-        return known == digest;
-    }
-    let requests = found.host_config.iter().flat_map(|host| host.device_requests.iter().flatten());
-    label(found, SPEC).is_some_and(|known| spec.has_digest(known))
-        && requests.flat_map(|request| request.device_ids.iter().flatten()).eq(gpus)
-}
 
 impl Workload {
     /// Removes the parts of the last run that the next one can't use. Returns whether the namespace's container has stayed.
@@ -87,12 +39,17 @@ impl Workload {
         for name in &parts.members {
             if let Some(member) = members.iter().find(|member| member.name == *name && self.keeps_files()) {
                 let Some(found) = engine.find(name).await? else {
-                    if !engine.saved(name).is_some_and(|it| it.digest == member.digest && it.image == member.image.id) {
+                    if !engine
+                        .saved(name)
+                        .is_some_and(|it| it.digest == member.digests.definition && it.image == member.image.id)
+                    {
                         engine.discard(&spec.id, name).await?;
                     }
                     continue;
                 };
-                let joined = self.joined_by(&found, member);
+                let keeps_files = self.has_image(&found, member) && has_definition(&found, spec, &member.digests);
+                let is_reusable = keeps_files && is_unchanged(&found, spec, &member.digests.settings, &member.gpus);
+                let joined = joined_by(&found).filter(|_| is_reusable);
                 if joinable.is_empty() && is_docker {
                     joinable.extend(joined.clone());
                 }
@@ -100,10 +57,10 @@ impl Workload {
                     keeps_any = true;
                     continue;
                 }
-                if joined.is_some() && !is_docker {
+                if keeps_files {
                     // Without this mark, the next start doesn't miss the container.
                     let _ = tokio::fs::remove_file(self.folder.join(name)).await;
-                    engine.save_files(name, &member.digest, &member.image.id).await?;
+                    engine.save_files(name, &member.digests.definition, &member.image.id).await?;
                     continue;
                 }
                 let name = &member.container.name;
@@ -124,13 +81,15 @@ impl Workload {
         Ok(stays)
     }
 
-    /// Returns the namespace that a container joins; `None` if its settings or its image have changed.
-    fn joined_by(&self, found: &ContainerInspectResponse, member: &Member) -> Option<String> {
-        let image = self.engine.saved(&member.name).map(|saved| saved.image).or_else(|| found.image.clone())?;
-        let has_image = image.trim_start_matches("sha256:") == member.image.id.trim_start_matches("sha256:");
-        let joined = found.host_config.as_ref()?.network_mode.as_ref()?.strip_prefix("container:")?;
-        (has_image && is_unchanged(found, &self.spec, &member.digest, &member.gpus)).then(|| joined.to_owned())
+    fn has_image(&self, found: &ContainerInspectResponse, member: &Member) -> bool {
+        let image = self.engine.saved(&member.name).map(|saved| saved.image).or_else(|| found.image.clone());
+        image.is_some_and(|image| image.trim_start_matches("sha256:") == member.image.id.trim_start_matches("sha256:"))
     }
+}
+
+/// Returns the namespace that a container joins.
+fn joined_by(found: &ContainerInspectResponse) -> Option<String> {
+    found.host_config.as_ref()?.network_mode.as_ref()?.strip_prefix("container:").map(str::to_owned)
 }
 
 /// Returns whether the container of a namespace has the wanted host name, GPUs and mounts. Its read-only mounts are this program.
@@ -147,29 +106,4 @@ fn has_settings(found: &ContainerInspectResponse, wanted: &ContainerCreateBody, 
         && found.config.as_ref().is_some_and(|config| config.hostname == wanted.hostname)
         && label(found, GPUS) == wanted.labels.as_ref().and_then(|labels| labels.get(GPUS)).map(String::as_str)
         && present.collect::<BTreeSet<_>>() == mounts.map(|mount| (mount.source.as_ref(), &mount.target)).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use driver::pod::sample;
-    use kernel::Quantity;
-    use rear_proto::pod::Pod;
-
-    use super::*;
-
-    fn digest_after(change: fn(&mut PodSpec)) -> String {
-        let named = |name: &str| Container { name: name.to_owned(), ..Container::default() };
-        let mut spec = sample(Pod { containers: vec![named("web"), named("ssh")], ..Pod::single(named("")) });
-        change(&mut spec);
-        digest(&spec, &spec.pod.containers[0], &[], &Folders::default(), Path::new("/pod")).unwrap()
-    }
-
-    #[test]
-    fn digest_of_a_container_changes_only_with_its_own_settings() {
-        let unchanged = "6e4f256c8ab1384702e7e6e8828c81b43e69c667f8313b31210160b783bf8548";
-        assert_eq!(digest_after(|_| {}), unchanged);
-        assert_eq!(digest_after(|spec| spec.within.storage = Quantity::bytes(7)), unchanged);
-        assert_eq!(digest_after(|spec| spec.pod.containers[1].stdin = true), unchanged);
-        assert_ne!(digest_after(|spec| spec.pod.containers[0].stdin = true), unchanged);
-    }
 }

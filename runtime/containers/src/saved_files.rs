@@ -1,7 +1,8 @@
 //! Carries the files of a container over to its successor, as an image.
 //!
-//! Podman can't move a container to another network namespace, so an unchanged one must be replaced when its namespace is. A record in
-//! the pod's folder stands in for the container until the successor exists. Both the record and the image are removed with that.
+//! Podman can't move a container to another network namespace, so an unchanged one must be replaced when its namespace is. No engine can
+//! change a container's OCI runtime, GPUs or mounts. A record in the pod's folder stands in for the container until the successor exists.
+//! Both the record and the image are removed with that.
 
 use std::fs;
 use std::path::PathBuf;
@@ -24,7 +25,7 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The record of a container whose files are in an image.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Saved {
-    /// The digest of its settings.
+    /// The digest of its definition.
     pub(super) digest: String,
     /// The id of its original image.
     pub(super) image: String,
@@ -70,7 +71,7 @@ impl Engine {
 
     /// Removes the saved files of a container that no longer exists.
     pub(super) async fn remove_saved(&self, name: &str) -> Result<(), Error> {
-        if self.profile().is_docker {
+        if self.profile().is_docker && !self.record(name).exists() {
             return Ok(());
         }
         unless_missing(self.docker.remove_image(&image_name(name), None::<RemoveImageOptions>, None).await.map(drop))?;

@@ -17,9 +17,10 @@ use rear_proto::pod::Container;
 use rear_proto::tasks::SKIPPED_ENTRYPOINT_VARIABLE;
 
 use super::devices;
+use super::digests::Digests;
 use super::engine::Engine;
 use super::images::Image;
-use super::labels::{KEPT, SETTINGS};
+use super::labels::{DEFINITION, KEPT, SETTINGS};
 use super::names::NAME_FILES;
 use super::namespace::{NAME_SERVER, VOLUMES};
 use super::processors::billionths;
@@ -69,8 +70,8 @@ pub(super) struct ContainerPlan<'a> {
     pub(super) program: &'a Program,
     /// The name of the container that holds the pod's namespace.
     pub(super) namespace: String,
-    /// The digest by which a later start recognises the container as unchanged.
-    pub(super) digest: &'a str,
+    /// The digests by which a later start recognises the container as unchanged.
+    pub(super) digests: &'a Digests,
     pub(super) options: DataOptions,
     /// The time that it gets when the engine stops it.
     pub(super) grace: Duration,
@@ -131,7 +132,7 @@ impl Engine {
             args,
             program,
             namespace,
-            digest,
+            digests,
             options,
             grace,
         } = plan;
@@ -176,7 +177,9 @@ impl Engine {
         let keeps_files = options.lifetimes == Lifetimes::Docker;
         let mut labels = self.labels(&spec.id, &spec.digest());
         // A container with frozen volumes suits no later start.
-        labels.insert(SETTINGS.to_owned(), if frozen.is_empty() { digest } else { "" }.to_owned());
+        for (label, digest) in [(SETTINGS, &digests.settings), (DEFINITION, &digests.definition)] {
+            labels.insert(label.to_owned(), if frozen.is_empty() { digest.clone() } else { String::new() });
+        }
         labels.extend(keeps_files.then(|| (KEPT.to_owned(), String::new())));
         // Unlike measurements, a quota includes deleted files that are still open. But no engine can change it.
         let has_fixed_limit = !keeps_files && options.allowance == 0;
