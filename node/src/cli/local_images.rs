@@ -11,6 +11,7 @@ mod archive;
 mod engine;
 mod import;
 mod oci;
+mod watched;
 
 use std::{
     collections::BTreeMap,

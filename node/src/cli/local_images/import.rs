@@ -5,6 +5,7 @@ use std::{
     fs::File,
     io::{self, Read, Write},
     path::PathBuf,
+    time::Duration,
 };
 
 use anyhow::{Context as _, ensure};
@@ -19,11 +20,16 @@ use super::{
     archive::{self, Imported, Store},
     engine,
     oci::{self, Config, Descriptor, Manifest, digits},
+    watched::Watched,
 };
 use crate::{
     cli::{api_path::ApiPath, blob_writer, client::Client},
     terminal,
 };
+
+/// The longest silence of an engine. Docker copies the whole image before it sends the first byte, and a slow disk copies some
+/// 50 GB in this time.
+const EXPORT_TIMEOUT: Duration = Duration::from_mins(20);
 
 pub(crate) enum Input {
     Engine(engine::Image),
@@ -104,14 +110,18 @@ impl Library {
             return Ok(Imported { manifest: *manifest, new_bytes: 0 });
         }
         let mut child = image.save()?;
-        let mut output = child.stdout.take().context("cannot read from the engine")?;
+        let mut output = Watched::new(child.stdout.take().context("cannot read from the engine")?, EXPORT_TIMEOUT);
         let imported = self.read(&mut output);
         // If there is more to read, the failure isn't the engine's.
-        let has_more = output.read(&mut [0])? > 0;
+        let has_more = !matches!(output.read(&mut [0]), Ok(0));
         if has_more {
             child.kill()?;
         }
         ensure!(child.wait()?.success() || has_more, "the engine failed to export the image: see its output above");
+        ensure!(
+            !output.has_stalled(),
+            "the engine stopped responding while it exported the image: restart it, and try again"
+        );
         imported
     }
 
