@@ -231,8 +231,8 @@ extensions! {
         /// An empty flag, sent with extension 5. When the retention period ends, the provider keeps any data that the
         /// owner has not deleted, and marks it as overdue.
         OVERDUE: () = 7, FLAG;
-        /// The longest grace period that the provider grants, in milliseconds (8 bytes). Its presence also shows that
-        /// the provider knows extensions 28 to 31 of requests.
+        /// The longest time that the provider gives a workload to shut down, in milliseconds (8 bytes). Its presence
+        /// also shows that the provider knows extensions 28 to 31 of requests.
         LONGEST_GRACE: Span = 8, MILLIS;
     }
     opening: TunnelOpening, "a tunnel's `Opening`" {

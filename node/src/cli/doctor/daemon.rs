@@ -163,7 +163,7 @@ fn members(status: &Status, peers: &[Peer]) -> Check {
     Check::warning(
         ID,
         found,
-        format!("start that node, or remove it if it is gone for good: `tombolo domain remove {name}`"),
+        format!("start that node, or remove it if it won't come back: `tombolo domain remove {name}`"),
     )
 }
 
