@@ -10,6 +10,7 @@ mod compose;
 mod gpus;
 mod privileges;
 mod report;
+mod request;
 mod usage;
 
 use kernel::{Digest, Quantity};
@@ -21,6 +22,7 @@ pub use self::{
     check::check_mounts,
     compose::{COMPOSE, Seed, SeedSource},
     report::{ContainerEnd, ContainerReport, ContainerState, PodReport},
+    request::{PodCommand, PodRequest},
     usage::{ContainerUsage, MAX_USAGE, PodUsage, UsedGpu},
 };
 use crate::refusal::{Code, Refusal};

@@ -219,6 +219,9 @@ pub struct LogLine {
 }
 
 impl LogLine {
+    /// Follows the service's name at the start of each line, if several services of a compose file share a pod.
+    pub const SERVICE_SEPARATOR: &'static str = " | ";
+
     /// Reads the complete log of an ended workload, whose lines are in order. Returns the lines from number `from` on,
     /// and the number to request next.
     ///

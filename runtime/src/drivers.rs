@@ -10,7 +10,7 @@ use driver::logs::LogChunk;
 use driver::pod::PodSpec;
 use driver::spec::Spec;
 use driver::{CallError, ConnectError, Driver, StartError, Stream, Usage};
-use rear_proto::pod::{Bundle, PodAnswer, PodCall, PodReport, Volume};
+use rear_proto::pod::{Bundle, PodAnswer, PodCall, PodReport, PodRequest, Volume};
 use tokio::sync::watch;
 
 /// A driver for components and one for containers.
@@ -104,6 +104,10 @@ impl Driver for Drivers {
 
     async fn call(&self, id: &str, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
         self.containers.call(id, call).await
+    }
+
+    async fn request(&self, id: &str, request: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+        self.containers.request(id, request).await
     }
 
     async fn refresh(&self, id: &str, volumes: Vec<Volume>, bundle: Option<Bundle>) -> Result<(), CallError> {

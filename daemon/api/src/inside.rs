@@ -65,7 +65,7 @@ impl Target {
     /// Carries out a call, and returns the answer unless that is a refusal.
     async fn call(&self, state: &State, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
         let here = state.0.surroundings.as_ref().ok_or(Code::Unavailable)?;
-        let (answer, stream) = here.tunnels.call_pod_at(self.place, &self.workload, call).await?;
+        let (answer, stream) = here.tunnels.call_pod_at(self.place, &self.workload, call.into()).await?;
         let code = match answer.status {
             101 | 200 => return Ok((answer, stream)),
             404 => Code::NotFound,

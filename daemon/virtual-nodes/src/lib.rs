@@ -183,7 +183,7 @@ impl Pool for AgentPool {
         pod: &str,
         call: PodCall,
     ) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
-        self.tunnels.call_pod(contract, pod, &call).await
+        self.tunnels.call_pod(contract, pod, &call.into()).await
     }
 
     async fn last_lines(&self, id: IntentId) -> Option<Vec<String>> {

@@ -38,7 +38,7 @@ use std::io::Cursor;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use rear_proto::pod::{Bundle, PodAnswer, PodCall, PodReport, Volume};
+use rear_proto::pod::{Bundle, PodAnswer, PodCall, PodReport, PodRequest, Volume};
 pub use rear_proto::workload::{Cause, Reason, Status};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
@@ -172,6 +172,12 @@ pub trait Driver: Send + Sync {
     /// Carries out a call to a container of a pod, and returns the answer and the stream of its data.
     async fn call(&self, _id: &str, _call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
         Err(CallError::Unsupported)
+    }
+
+    /// Carries out any call to a pod. By default, a driver supports only those of [`call`](Self::call).
+    async fn request(&self, id: &str, request: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+        let PodRequest::Call(call) = request else { return Err(CallError::Unsupported) };
+        self.call(id, call).await
     }
 
     /// Replaces the content of files in the volumes of a pod, with a bundle for their values. The pod keeps running.

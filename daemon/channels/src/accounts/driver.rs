@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use kernel::Digest;
 use rear_proto::{
     account::NamedAccount,
-    pod::{Bundle, File, Mount, PodAnswer, PodCall, PodReport, Value, Variable, Volume, VolumeSource},
+    pod::{Bundle, File, Mount, PodAnswer, PodCall, PodReport, PodRequest, Value, Variable, Volume, VolumeSource},
 };
 use runtime::{
     BackendError, CallError, ConnectError, ContainerFiles, DataOptions, DataReport, Deletion, Driver, Halted, LogChunk,
@@ -170,6 +170,10 @@ impl Driver for AccountDriver {
 
     async fn call(&self, id: &str, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
         self.workloads.call(id, call).await
+    }
+
+    async fn request(&self, id: &str, request: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+        self.workloads.request(id, request).await
     }
 
     async fn refresh(&self, id: &str, volumes: Vec<Volume>, bundle: Option<Bundle>) -> Result<(), CallError> {

@@ -12,7 +12,7 @@ use rear_proto::{
     fabric::{FabricRequest, FabricRequestMessage, FabricResponseMessage},
     flavour::Party,
     local::Placement,
-    pod::{Bundle, LogLines, PodAction, PodAnswer, PodCall, PodReport, Volume},
+    pod::{Bundle, LogLines, PodAction, PodAnswer, PodReport, PodRequest, Volume},
 };
 use runtime::{CallError, ConnectError, Driver, Stream};
 use tokio::{
@@ -213,7 +213,13 @@ impl Environment for Daemon {
         })
     }
 
-    async fn call(&self, instance: &str, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
+    async fn call(&self, instance: &str, call: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
+        let PodRequest::Call(call) = call else {
+            return self.driver.request(instance, call).await.map_err(|error| {
+                let code = if error == CallError::Unsupported { Code::UnsupportedVersion } else { Code::Unavailable };
+                Refusal::new(code, error.to_string())
+            });
+        };
         // The driver of components measures them without a call.
         if matches!(call.action, PodAction::Usage)
             && let Some(used) = self.driver.usage(instance)

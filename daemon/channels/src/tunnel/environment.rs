@@ -6,7 +6,7 @@ use rear_proto::{
     account::NamedAccount,
     fabric::{FabricRequestMessage, FabricResponseMessage},
     flavour::Party,
-    pod::{Bundle, PodAnswer, PodCall, PodReport, Volume},
+    pod::{Bundle, PodAnswer, PodReport, PodRequest, Volume},
 };
 use runtime::Stream;
 use tokio::sync::watch;
@@ -75,7 +75,7 @@ pub(super) trait Environment: Send + Sync + 'static {
     }
 
     /// Carries out a call to a local pod.
-    async fn call(&self, _instance: &str, _call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
+    async fn call(&self, _instance: &str, _call: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
         Err(Code::Unavailable.into())
     }
 

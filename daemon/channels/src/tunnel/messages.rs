@@ -77,7 +77,7 @@ pub(super) enum Purpose {
     Call {
         /// The replica's name.
         workload: String,
-        /// A [`PodCall`](rear_proto::pod::PodCall) as JSON.
+        /// A [`PodRequest`](rear_proto::pod::PodRequest) as JSON.
         call: String,
     },
     /// After [`Verdict::Go`] another opening follows when the initiator needs the stream.

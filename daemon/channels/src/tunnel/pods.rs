@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use kernel::ContractId;
 use rear_proto::{
     Code, Refusal,
-    pod::{Bundle, PodAnswer, PodCall, PodReport, Volume},
+    pod::{Bundle, PodAnswer, PodReport, PodRequest, Volume},
 };
 use runtime::Stream;
 use serde::{Deserialize, Serialize};
@@ -146,7 +146,7 @@ impl Tunnels {
         &self,
         contract: ContractId,
         workload: &str,
-        call: &PodCall,
+        call: &PodRequest,
     ) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
         let router = self.0.routers.of(&contract).ok_or(Failure::NoRouter)?;
         let slot = Arc::clone(&router.connections).try_acquire_owned().map_err(|_| router.full())?;
@@ -262,7 +262,7 @@ pub(super) async fn call(
         router.check_is_provider()?;
         let slot = router.connections.try_acquire().map_err(|_| router.full())?;
         let unknown = |error| Refusal::new(Code::Malformed, format!("this provider doesn't support the call: {error}"));
-        let call = serde_json::from_str::<PodCall>(&call).map_err(|error| Failure::Refused(unknown(error)))?;
+        let call = serde_json::from_str::<PodRequest>(&call).map_err(|error| Failure::Refused(unknown(error)))?;
         let instance = state.environment.instance(router.contract, workload).await.map_err(Failure::Refused)?;
         let called = state.environment.call(&instance, call).await;
         Ok::<_, Failure>((slot, called.map_err(Failure::Refused)?))

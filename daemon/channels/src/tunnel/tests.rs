@@ -35,7 +35,7 @@ use rear_proto::{
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
     flavour::Party,
     local::Side,
-    pod::{PodAnswer, PodCall, PodReport},
+    pod::{PodAnswer, PodReport, PodRequest},
     tunnel::public,
 };
 use runtime::Stream;
@@ -188,7 +188,7 @@ impl Environment for TestEnvironment {
         (instance == "allocation/web").then(|| self.report.subscribe())
     }
 
-    async fn call(&self, instance: &str, _call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
+    async fn call(&self, instance: &str, _call: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
         let stream = self.connect(instance, 80).await?;
         Ok((PodAnswer { status: 101, headers: Vec::new() }, stream))
     }

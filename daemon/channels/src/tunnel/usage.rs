@@ -3,7 +3,7 @@
 use kernel::{AllocationId, ContractId};
 use rear_proto::{
     Refusal,
-    pod::{ContainerUsage, MAX_USAGE, PodAction, PodAnswer, PodCall, PodUsage},
+    pod::{ContainerUsage, MAX_USAGE, PodAction, PodAnswer, PodCall, PodRequest, PodUsage},
 };
 use runtime::Stream;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
@@ -24,7 +24,7 @@ impl Tunnels {
     /// Returns the usage of a pod; `None` if it doesn't run, or its provider doesn't tell.
     pub async fn pod_usage(&self, place: PodPlace, workload: &str) -> Option<PodUsage> {
         let call = PodCall { action: PodAction::Usage, upgrade: None };
-        read(self.call_pod_at(place, workload, call).await.ok()?.1).await
+        read(self.call_pod_at(place, workload, call.into()).await.ok()?.1).await
     }
 
     /// Carries out a call to a pod, and returns the answer and the stream of its data.
@@ -35,7 +35,7 @@ impl Tunnels {
         &self,
         place: PodPlace,
         workload: &str,
-        call: PodCall,
+        call: PodRequest,
     ) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
         match place {
             PodPlace::Here(allocation) => {

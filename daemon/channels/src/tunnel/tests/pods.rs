@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rear_proto::pod::{ContainerReport, PodAction, PodCall, PodReport, Upgrade};
+use rear_proto::pod::{ContainerReport, PodAction, PodCall, PodReport, PodRequest, Upgrade};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     sync::watch,
@@ -14,9 +14,9 @@ fn report(restarts: u32) -> PodReport {
     PodReport { is_ready: true, containers: vec![ContainerReport { restarts, ..ContainerReport::default() }] }
 }
 
-fn exec() -> PodCall {
+fn exec() -> PodRequest {
     let upgrade = Some(Upgrade { method: "POST".to_owned(), headers: Vec::new() });
-    PodCall { action: PodAction::PortForward { ports: vec![80] }, upgrade }
+    PodCall { action: PodAction::PortForward { ports: vec![80] }, upgrade }.into()
 }
 
 #[tokio::test]
