@@ -62,6 +62,8 @@ kinds! {
     Draining = "draining", stops_work: false;
     /// A contract has reached its limit of connections.
     Connections = "connections", stops_work: false;
+    /// The setting `expose` opens a port that a compose file restricts to this machine.
+    Ports = "ports", stops_work: false;
     /// No supernode of the domain is connected.
     Supernodes = "supernodes", stops_work: true;
     /// No supernode of a partner is connected.

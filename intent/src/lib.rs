@@ -10,6 +10,7 @@
 //! | `parse.rs`, `yaml.rs` | intent files; reading YAML within limits |
 //! | `forms.rs`, `selector.rs` | the message that a provider gets; the offers that suit a replica |
 //! | `ports.rs`, `services.rs`, `aliases.rs`, `networks.rs`, `uses.rs` | how workloads reach each other, and services of other nodes |
+//! | `service_names.rs` | finds the workload and the container of a compose file's service |
 //! | `tasks.rs`, `out.rs` | jobs with tasks; the files that they return |
 //! | `schedule.rs`, `calendar.rs`, `order.rs` | when workloads start |
 //! | `data.rs`, `gpus.rs` | rules for files; conditions on GPUs |
@@ -38,6 +39,7 @@ mod ports;
 mod resubmission;
 mod schedule;
 pub mod selector;
+mod service_names;
 mod services;
 mod tasks;
 mod uses;
@@ -68,9 +70,10 @@ pub use order::Condition;
 pub use out::{Out, OutKind};
 pub use parse::{ParseError, Parsed, parse, parse_many};
 pub use policy::Policy;
-pub use ports::{ALL_PORTS, Port, Protocol, UDP};
+pub use ports::{ALL_PORTS, Port, PortSource, Protocol, UDP};
 pub use resubmission::{NO_HOSTS, PERMITTED_HOSTS};
 pub use schedule::{Overlap, Run, Schedule};
+pub use service_names::{ServicePlace, label};
 pub use services::{Service, ServicePort};
 pub use tasks::{INDEX_VARIABLE, MAX_RETRIES, MAX_SLOTS, Priority, Tasks, Worker};
 pub use uses::UsedService;
@@ -176,6 +179,9 @@ pub struct Component {
     /// Further names under which the workloads of the intent reach all its ports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<String>,
+    /// How a compose file publishes its ports, by the name of the port.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub port_sources: BTreeMap<String, PortSource>,
 }
 
 /// A program with its resources and settings.
@@ -406,6 +412,7 @@ impl Component {
             shared: BTreeMap::new(),
             after: BTreeMap::new(),
             aliases: Vec::new(),
+            port_sources: BTreeMap::new(),
         }
     }
 

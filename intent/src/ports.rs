@@ -29,6 +29,15 @@ pub struct Port {
     pub optional: bool,
 }
 
+/// The entry of a compose file that publishes a port.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PortSource {
+    pub service: String,
+    /// Whether it names a loopback address, as in `127.0.0.1:5432:5432`.
+    pub loopback_only: bool,
+}
+
 /// The transport protocol of a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

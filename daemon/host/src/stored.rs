@@ -30,6 +30,8 @@ impl Prefix {
     pub const LIQO: Self = Self("executor/liqo/");
     /// The book of sales to FLUIDOS, under the id of this node.
     pub const FLUIDOS: Self = Self("executor/fluidos/");
+    /// The ports that the user has opened to other machines, by intent.
+    pub const OPEN_PORTS: Self = Self("executor/open-ports/");
     /// The digest of each imported file of an earlier version, by name.
     pub const IMPORTED: Self = Self("executor/imported/");
 

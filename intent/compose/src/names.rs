@@ -1,14 +1,6 @@
 //! Valid names for workloads and volumes.
 
-/// Leaves room for a number within the 63 bytes of a label.
-const MAX_STEM: usize = 58;
-
-/// Returns a name in small letters, digits and inner hyphens; empty if the text has no letter or digit.
-pub(crate) fn label(text: &str) -> String {
-    let letter = |it: char| if it.is_ascii_alphanumeric() { it.to_ascii_lowercase() } else { '-' };
-    let name: String = text.chars().map(letter).skip_while(|it| *it == '-').take(MAX_STEM).collect();
-    name.trim_end_matches('-').to_owned()
-}
+pub(crate) use intent::label;
 
 /// Returns the label of a text, with a number if it is taken.
 pub(crate) fn unused(text: &str, is_taken: impl Fn(&str) -> bool) -> String {

@@ -14,6 +14,7 @@ pub(crate) struct Published<'a> {
     pub(crate) protocol: Protocol,
     /// Its number on the user's machine; `None` for any.
     pub(crate) local: Option<u16>,
+    pub(crate) loopback_only: bool,
 }
 
 /// An entry of `ports`, in either form.
@@ -61,14 +62,18 @@ fn read_entry<'a>(field: &Field<'a>) -> Option<Vec<Published<'a>>> {
         Some(_) => return field.ok(Err("the two ranges differ in length: make them equal")),
         None => None,
     };
-    if !address.starts_with("127.") && !matches!(address, "[::1]" | "::1") {
-        field.cx.note("ports", "published ports can only be reached from this machine");
+    let loopback_only = address.starts_with("127.") || matches!(address, "[::1]" | "::1");
+    if !loopback_only {
+        field.cx.note(
+            "ports",
+            "by default, published ports can only be reached from this machine: see 'tombolo port open'",
+        );
     }
     if protocol == Protocol::Udp {
         field.note("UDP works only at providers that support the runtime udp; at others, the port stays closed");
     }
     let mut locals = locals.into_iter().flatten();
-    let port = |target| Published { field: field.clone(), target, protocol, local: locals.next() };
+    let port = |target| Published { field: field.clone(), target, protocol, local: locals.next(), loopback_only };
     Some(targets.take(MAX_PORTS + 1).map(port).collect())
 }
 

@@ -1,6 +1,6 @@
 //! Builds the workload of the services that share a pod.
 
-use intent::{Component, DataRules, Image, NO_HOSTS, Port, Workload};
+use intent::{Component, DataRules, Image, NO_HOSTS, Port, PortSource, Workload};
 use kernel::{Quantity, Resources};
 use manifests::shared::{Contents, with_volumes};
 use rear_proto::{
@@ -137,6 +137,8 @@ fn add_ports(service: &Service<'_>, component: &mut Component) {
         let (port, protocol) = (published.target, published.protocol);
         let name = format!("port-{port}{}", if protocol.is_tcp() { "" } else { "-udp" });
         component.local.extend(published.local.map(|local| (name.clone(), local)));
+        let source = PortSource { service: service.container.name.clone(), loopback_only: published.loopback_only };
+        component.port_sources.insert(name.clone(), source);
         component.workload.ports.push(Port { name, port, protocol, optional: !protocol.is_tcp() });
     }
 }

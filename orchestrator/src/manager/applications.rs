@@ -81,6 +81,10 @@ impl Manager {
                 workload.data = DataRules::default();
             }
         }
+        for (new, stored) in intent.workloads.iter_mut().zip(&state.intent().workloads) {
+            // These only describe the ports, and earlier versions have stored none.
+            new.port_sources.clone_from(&stored.port_sources);
+        }
         *state.intent() == intent
     }
 

@@ -99,6 +99,11 @@ impl Manager {
         self.intents.get(id).map(|state| &*state.intent().name)
     }
 
+    /// Returns the current version of an intent that is not deleted.
+    pub fn definition(&self, id: &IntentId) -> Option<&Intent> {
+        self.known_intent(id).map(IntentState::intent)
+    }
+
     /// Returns the needs of an intent's replicas.
     pub fn needs(&self, id: &IntentId) -> Vec<crate::Need> {
         self.intents.get(id).into_iter().flat_map(|state| state.set.needs()).collect()
