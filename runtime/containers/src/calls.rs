@@ -40,7 +40,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first and the longest pause before the engine is asked again for an exit code.
 const EXIT_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
 
-type Answer = Result<(PodAnswer, Box<dyn Stream>), CallError>;
+pub(super) type Answer = Result<(PodAnswer, Box<dyn Stream>), CallError>;
 
 impl Workload {
     /// Carries out a call. `clock` returns the time in milliseconds.
@@ -55,7 +55,7 @@ impl Workload {
             PodAction::Exec { container, command, streams } => {
                 let (engine, name) = (Arc::clone(&self.engine), self.container(&container)?);
                 upgraded(upgrade, Purpose::Command, move |stream, accepted| {
-                    let run = async move |console| engine.exec(&name, command, streams, console).await;
+                    let run = async move |console| engine.exec(&name, command, None, streams, console).await;
                     serve_command(stream, accepted, streams, run)
                 })
             }
@@ -108,7 +108,11 @@ impl Workload {
 }
 
 /// Upgrades the client's connection, and serves it.
-fn upgraded<F>(upgrade: Option<Upgrade>, purpose: Purpose, serve: impl FnOnce(DuplexStream, Accepted) -> F) -> Answer
+pub(super) fn upgraded<F>(
+    upgrade: Option<Upgrade>,
+    purpose: Purpose,
+    serve: impl FnOnce(DuplexStream, Accepted) -> F,
+) -> Answer
 where
     F: Future<Output = ()> + Send + 'static,
 {
@@ -124,7 +128,14 @@ where
 
 impl Engine {
     /// Runs a command in a container for a client; returns its exit code.
-    async fn exec(&self, name: &str, command: Vec<String>, wanted: Streams, console: Console) -> Result<i64, String> {
+    pub(super) async fn exec(
+        &self,
+        name: &str,
+        command: Vec<String>,
+        user: Option<String>,
+        wanted: Streams,
+        console: Console,
+    ) -> Result<i64, String> {
         let options = CreateExecOptions {
             attach_stdin: Some(wanted.stdin),
             attach_stdout: Some(true),
@@ -132,6 +143,7 @@ impl Engine {
             tty: Some(wanted.tty),
             detach_keys: Some(DETACH_KEYS.to_owned()),
             cmd: Some(command),
+            user,
             ..CreateExecOptions::default()
         };
         let refused = |error: Error| {
@@ -140,23 +152,17 @@ impl Engine {
         };
         let id = match self.docker.create_exec(name, options).await {
             Ok(created) => created.id,
-            Err(_) if !self.runs(name).await => return Err("the container isn't running".to_owned()),
+            Err(_) if !self.runs(name).await => {
+                return Err("the container isn't running: `tombolo exec --new` starts a separate one".to_owned());
+            }
             Err(error) => return Err(refused(error)),
         };
         let started = self.start_command(&id, wanted.tty).await.map_err(refused)?;
-        let mut sizes = console.sizes.clone();
-        let resizing = async {
-            while sizes.changed().await.is_ok() {
-                let Some(Size { width, height }) = *sizes.borrow_and_update() else { continue };
-                let size = ResizeExecOptionsBuilder::default().w(width.into()).h(height.into()).build();
-                let _ = self.docker.resize_exec(&id, size).await;
-            }
-            std::future::pending().await
+        let resize = |Size { width, height }| {
+            let size = ResizeExecOptionsBuilder::default().w(width.into()).h(height.into()).build();
+            self.docker.resize_exec(&id, size)
         };
-        tokio::select! {
-            () = copy(started, wanted, console) => {}
-            () = resizing => {}
-        }
+        copy(started, wanted, console, resize).await;
         let id = id.as_str();
         let inspect = move || async move {
             let state = self.docker.inspect_exec(id).await?;
@@ -170,7 +176,12 @@ impl Engine {
 
     async fn start_command(&self, id: &str, has_terminal: bool) -> Result<AttachContainerResults, Error> {
         if has_terminal {
-            return start_terminal(&super::find_engine().map_err(io::Error::other)?, id).await;
+            return start_terminal(
+                &super::find_engine().map_err(io::Error::other)?,
+                &format!("/exec/{id}/start"),
+                r#"{"Detach":false,"Tty":true}"#,
+            )
+            .await;
         }
         let options = StartExecOptions { detach: false, tty: false, output_capacity: Some(BUFFER) };
         match self.docker.start_exec(id, Some(options)).await? {
@@ -181,24 +192,39 @@ impl Engine {
 
     /// Connects a client with the program of a container until that ends.
     async fn attach(&self, name: &str, wanted: Streams, console: Console) -> Result<i64, String> {
+        let attached = self.attach_pipes(name, wanted).await.map_err(|error| public_message(&error))?;
+        copy(attached, wanted, console, std::future::ready).await;
+        Ok(0)
+    }
+
+    /// Connects to a container without a terminal.
+    pub(super) async fn attach_pipes(&self, name: &str, wanted: Streams) -> Result<AttachContainerResults, Error> {
         let options = AttachContainerOptionsBuilder::default().stream(true).stdin(wanted.stdin);
         let options = options.stdout(wanted.stdout).stderr(wanted.stderr).detach_keys(DETACH_KEYS).build();
-        let attached = self.docker.attach_container(name, Some(options)).await;
-        copy(attached.map_err(|error| public_message(&error))?, wanted, console).await;
-        Ok(0)
+        self.docker.attach_container(name, Some(options)).await
     }
 }
 
-/// Starts a command with a terminal, whose output has no frames. The engine's own client still takes output that begins with
+/// Connects to the terminal of a container.
+pub(super) async fn attach_terminal(
+    name: &str,
+    Streams { stdin, .. }: Streams,
+) -> Result<AttachContainerResults, Error> {
+    let keys = DETACH_KEYS.replace('^', "%5E");
+    let path = format!("/containers/{name}/attach?stream=true&stdin={stdin}&stdout=true&stderr=true&detachKeys={keys}");
+    start_terminal(&super::find_engine().map_err(io::Error::other)?, &path, "").await
+}
+
+/// Opens the stream of a terminal, whose output has no frames. The engine's own client still takes output that begins with
 /// a byte below 3 for the header of a frame, and would collect up to 4 GiB for it.
-async fn start_terminal(socket: &Path, id: &str) -> Result<AttachContainerResults, Error> {
+async fn start_terminal(socket: &Path, path: &str, body: &'static str) -> Result<AttachContainerResults, Error> {
     let stream = TokioIo::new(UnixStream::connect(socket).await?);
     let (mut sender, connection) = http1::handshake(stream).await.map_err(io::Error::other)?;
     tokio::spawn(connection.with_upgrades());
-    let request = Request::post(format!("/exec/{id}/start")).header("host", "localhost");
+    let request = Request::post(path).header("host", "localhost");
     let request = request.header("content-type", "application/json");
     let request = request.header("connection", "Upgrade").header("upgrade", "tcp");
-    let request = request.body(Full::new(Bytes::from_static(br#"{"Detach":false,"Tty":true}"#)));
+    let request = request.body(Full::new(Bytes::from(body)));
     let response = sender.send_request(request.map_err(io::Error::other)?).await.map_err(io::Error::other)?;
     if response.status() != StatusCode::SWITCHING_PROTOCOLS {
         let status_code = response.status().as_u16();
@@ -237,12 +263,20 @@ where
 }
 
 /// Copies between a program and its client until the output ends.
-async fn copy(
+pub(super) async fn copy<F: Future>(
     AttachContainerResults { mut output, mut input }: AttachContainerResults,
     wanted: Streams,
     console: Console,
+    resize: impl Fn(Size) -> F,
 ) {
-    let Console { input: mut typed, output: shown, errors, .. } = console;
+    let Console { input: mut typed, output: shown, errors, mut sizes } = console;
+    let resizing = async {
+        while sizes.changed().await.is_ok() {
+            let Some(size) = *sizes.borrow_and_update() else { continue };
+            resize(size).await;
+        }
+        std::future::pending().await
+    };
     let typing = async {
         while let Some(bytes) = typed.recv().await {
             if input.write_all(&bytes).await.is_err() || input.flush().await.is_err() {
@@ -271,6 +305,7 @@ async fn copy(
     tokio::select! {
         () = showing => {}
         () = typing => {}
+        () = resizing => {}
     }
 }
 
@@ -302,7 +337,8 @@ mod tests {
             client.read_to_end(&mut typed).await.unwrap();
             typed
         });
-        let AttachContainerResults { mut output, mut input } = start_terminal(&socket, "4711").await.unwrap();
+        let AttachContainerResults { mut output, mut input } =
+            start_terminal(&socket, "/exec/4711/start", "{}").await.unwrap();
         assert_eq!(output.next().await.unwrap().unwrap().into_bytes(), OUTPUT);
         input.write_all(b"exit").await.unwrap();
         input.shutdown().await.unwrap();

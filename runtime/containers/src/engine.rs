@@ -175,6 +175,11 @@ impl Engine {
         format!("{}-{number}", self.name(id))
     }
 
+    /// Returns the name of a pod's one-off container.
+    pub(super) fn one_off(&self, id: &str) -> String {
+        format!("{}-once", self.name(id))
+    }
+
     /// Returns the folder that the node shares with a pod.
     pub(super) fn pod_folder(&self, id: &str) -> PathBuf {
         self.folder.join(self.name(id))

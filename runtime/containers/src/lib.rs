@@ -29,6 +29,7 @@
 //! | `sockets.rs`, `program.rs` | requests to that program; the files that it needs |
 //! | `pod_folder.rs` | the folder that the node shares with that program |
 //! | `calls.rs` | commands, connections and logs for the pod's owner |
+//! | `requests.rs`, `one_off.rs`, `current.rs` | commands with options, and restarts; one-off containers; the runs that these use |
 //! | `files.rs`, `uploads.rs` | copies files from and into containers; checks the owner's archives |
 //! | `disk.rs`, `disk/` | the engine's disk, and the limits of pods on it |
 //! | `usage.rs`, `cgroups.rs` | the processor time and memory that a pod uses |
@@ -41,6 +42,7 @@ mod calls;
 mod cgroups;
 mod copying;
 mod credentials;
+mod current;
 mod devices;
 mod digests;
 mod disk;
@@ -61,6 +63,7 @@ mod member;
 mod more_ports;
 mod names;
 mod namespace;
+mod one_off;
 mod output;
 mod own_image;
 mod packet_queue;
@@ -76,6 +79,7 @@ mod pulled;
 mod recent_pulls;
 mod registry;
 mod removal;
+mod requests;
 mod responses;
 mod reuse;
 mod rules;
@@ -115,11 +119,12 @@ use driver::{CallError, ConnectError, Driver, Event, StartError, Status, Stream,
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rear_proto::gpu::Device;
-use rear_proto::pod::{PodAnswer, PodCall};
+use rear_proto::pod::{PodAnswer, PodCall, PodRequest};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use self::current::CurrentRuns;
 use self::devices::Claims;
 use self::engine::{Admission, Engine};
 use self::gpu_watch::GpuWatch;
@@ -200,6 +205,7 @@ pub struct Containers {
     /// The longest time that any pod gets to stop.
     longest_grace: Duration,
     workloads: Arc<Registry<Workload>>,
+    current: Arc<CurrentRuns>,
     reports: Reports,
     tasks: TaskTracker,
 }
@@ -253,6 +259,7 @@ impl Containers {
             claims: Arc::default(),
             longest_grace: Duration::MAX,
             workloads: Arc::default(),
+            current: Arc::default(),
             reports: Reports { events, closing: CancellationToken::new() },
             tasks: TaskTracker::new(),
         }
@@ -431,6 +438,7 @@ impl Driver for Containers {
             serve_args: self.config.serve_args.clone(),
             network: Arc::clone(&self.config.network),
             library: Arc::clone(&self.library),
+            current: Arc::clone(&self.current),
             backoff: Backoff {
                 first: self.config.backoff,
                 longest: self.config.backoff_longest,
@@ -546,6 +554,13 @@ impl Driver for Containers {
     async fn call(&self, id: &str, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
         let workload = self.workloads.get(id).ok_or(CallError::Unavailable)?;
         workload.call(call, self.config.clock.as_ref()).await
+    }
+
+    async fn request(&self, id: &str, request: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+        match request {
+            PodRequest::Call(call) => self.call(id, call).await,
+            request => requests::answer(self.current.get(id), request),
+        }
     }
 
     /// Leaves the containers running: the node's next run continues them.

@@ -8,6 +8,7 @@ use driver::spec::Limits;
 use driver::{Cause, Reason};
 use rear_proto::pod::Container;
 use rear_proto::tasks::SALVAGE_VARIABLE;
+use tokio::sync::watch;
 
 use super::digests::Digests;
 use super::errors::{is_refused_for_good, public_message};
@@ -33,6 +34,8 @@ pub(super) struct Member {
     pub(super) is_adopted: AtomicBool,
     /// Whether the engine has created it for its next start.
     pub(super) is_created: AtomicBool,
+    /// Whether its owner has asked for a restart since its last start.
+    pub(super) wants_restart: watch::Sender<bool>,
 }
 
 /// Why a container is started.
@@ -91,12 +94,16 @@ impl Member {
         engine.start(&self.name, !self.gpus.is_empty()).await.map_err(refused)
     }
 
+    pub(super) async fn until_restart(&self) {
+        drop(self.wants_restart.subscribe().wait_for(|is_wanted| *is_wanted).await);
+    }
+
     /// Returns whether the container has kept its files so far, and the driver has not removed it.
     fn has_had_files(&self, workload: &Workload) -> bool {
         workload.keeps_files() && workload.folder.join(&self.name).exists()
     }
 
-    fn plan<'a>(&'a self, workload: &'a Workload) -> Result<ContainerPlan<'a>, String> {
+    pub(super) fn plan<'a>(&'a self, workload: &'a Workload) -> Result<ContainerPlan<'a>, String> {
         let variables = Variables::of(&workload.spec, &self.container)?;
         let expand = |texts: &[String]| texts.iter().map(|text| variables.expand(text)).collect::<Result<_, _>>();
         Ok(ContainerPlan {

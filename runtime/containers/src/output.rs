@@ -8,6 +8,7 @@ use bollard::query_parameters::LogsOptionsBuilder;
 use driver::logs::{Lines, LogStream};
 use futures::StreamExt as _;
 use jiff::Timestamp;
+use rear_proto::workload::LogLine;
 use tokio_util::sync::CancellationToken;
 
 use super::workload::Workload;
@@ -18,6 +19,12 @@ const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 impl Workload {
+    /// Returns the start of a container's lines in the log. Only the services of a compose file resume.
+    pub(super) fn log_prefix(&self, container: &str) -> String {
+        let is_shared = self.data.options().resumes && self.spec.pod.all_containers().count() > 1;
+        if is_shared { format!("{container}{}", LogLine::SERVICE_SEPARATOR) } else { String::new() }
+    }
+
     /// Returns the time of the last line of a container that has stopped.
     pub(super) async fn end_of_output(&self, name: &str) -> Option<Timestamp> {
         let options = LogsOptionsBuilder::default().stdout(true).stderr(true).timestamps(true).tail("1").build();
@@ -26,8 +33,14 @@ impl Workload {
     }
 
     /// Copies the output of a container, from `after` a time, until it has `ended`. Engines may close the stream early, or never.
-    pub(super) async fn copy_output(&self, name: &str, after: Option<Timestamp>, ended: &CancellationToken) {
-        let lines = |stream| Lines::new(Arc::clone(&self.logs), stream);
+    pub(super) async fn copy_output(
+        &self,
+        name: &str,
+        prefix: &str,
+        after: Option<Timestamp>,
+        ended: &CancellationToken,
+    ) {
+        let lines = |stream| Lines::with_prefix(Arc::clone(&self.logs), stream, prefix);
         let (mut stdout, mut stderr) = (lines(LogStream::Stdout), lines(LogStream::Stderr));
         let mut late = std::pin::pin!(async {
             ended.cancelled().await;

@@ -24,7 +24,7 @@ pub(super) struct Parts {
     pub(super) keeps_files: bool,
     /// The container that holds its network namespace.
     pub(super) namespace: Option<String>,
-    /// Short-lived containers with which the driver reads volumes and images.
+    /// Short-lived containers with which the driver reads volumes and images, and a one-off container.
     pub(super) readers: BTreeSet<String>,
     /// Those of all these containers that may be running.
     pub(super) running: BTreeSet<String>,

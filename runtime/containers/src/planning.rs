@@ -11,6 +11,7 @@ use driver::{Cause, Reason};
 use jiff::Timestamp;
 use rear_proto::library::Reference;
 use rear_proto::pod::{Container, Value};
+use tokio::sync::watch;
 
 use super::copying::{Noting, without_digest};
 use super::devices::{self, Claim};
@@ -109,6 +110,7 @@ impl Planner<'_> {
                 },
                 is_adopted: AtomicBool::new(is_there),
                 is_created: AtomicBool::new(false),
+                wants_restart: watch::Sender::new(false),
                 limits: limits(spec, container),
                 name,
                 digests,

@@ -118,6 +118,15 @@ impl Engine {
         plan: ContainerPlan<'_>,
         volumes: &[String],
     ) -> Result<(), Error> {
+        self.create(name, self.container_settings(name, plan, volumes).await?).await
+    }
+
+    pub(super) async fn container_settings(
+        &self,
+        name: &str,
+        plan: ContainerPlan<'_>,
+        volumes: &[String],
+    ) -> Result<ContainerCreateBody, Error> {
         let ContainerPlan {
             spec,
             container,
@@ -214,7 +223,7 @@ impl Engine {
             security_opt: (!has_sudo).then(|| vec![NO_NEW_PRIVILEGES.to_owned()]),
             ..isolated(capabilities)
         };
-        let body = ContainerCreateBody {
+        Ok(ContainerCreateBody {
             image: Some(self.saved_image(name).await?.unwrap_or_else(|| image.id.clone())),
             entrypoint: Some(command).filter(|command| !command.is_empty()),
             cmd: Some(args).filter(|args| !args.is_empty()),
@@ -226,8 +235,7 @@ impl Engine {
             stop_timeout: Some(i64::try_from(grace.as_secs()).unwrap_or(i64::MAX)),
             host_config: Some(host),
             ..ContainerCreateBody::default()
-        };
-        self.create(name, body).await
+        })
     }
 
     async fn mount(&self, mount: &PlannedMount, volume: &str) -> Result<Mount, Error> {

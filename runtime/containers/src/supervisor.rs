@@ -49,7 +49,9 @@ impl Supervisor<'_> {
         let result = loop {
             let since = now();
             let was_reported = std::mem::take(&mut is_reported);
+            self.member.wants_restart.send_replace(false);
             let next = match self.run_once(started, Purpose::Run).await {
+                _ if *self.member.wants_restart.borrow() => continue,
                 // The failure is the task's, and the customer learns of it from the task's result.
                 Ended::Failure(reason) if self.salvage_task(&reason, started).await => continue,
                 Ended::Failure(reason) if self.resumes_after(&reason).await => {
@@ -62,10 +64,10 @@ impl Supervisor<'_> {
                 Ok(_) if was_reported => self.report(State::Starting),
                 Ok((reason, after)) => {
                     let reason = self.named(reason);
-                    self.workload.logs.note(reason.text());
+                    self.note(reason.text());
                     pod_folder::mark(&self.workload.folder, &self.report_marker()).await;
                     self.report(State::BackingOff { reason, after });
-                    tokio::time::sleep(after).await;
+                    let _ = tokio::time::timeout(after, self.member.until_restart()).await;
                     self.report(State::Starting);
                 }
                 Err(Status::Failed { mut reason }) => {
@@ -98,6 +100,10 @@ impl Supervisor<'_> {
         let Workload { data, engine, .. } = &**self.workload;
         // No container can start while the engine or the namespace is down.
         data.options().resumes && (reason.cause == Some(Cause::Lost) || !engine.runs(&self.workload.namespace()).await)
+    }
+
+    fn note(&self, text: &str) {
+        self.workload.logs.note(&(self.workload.log_prefix(&self.member.container.name) + text));
     }
 
     fn report(&self, state: State) {
@@ -134,6 +140,7 @@ impl Supervisor<'_> {
             let probed = tokio::select! {
                 exit = &mut exit => Ok(exit),
                 reason = self.probe(started) => Err(reason),
+                () = self.member.until_restart() => Err("its owner has restarted it".to_owned()),
             };
             let result = match probed {
                 Ok(Ok(Exit::Ended { at, .. }))
@@ -151,7 +158,8 @@ impl Supervisor<'_> {
             ended.cancel();
             result
         };
-        let ((), result) = tokio::join!(self.workload.copy_output(name, earlier_output, &ended), running);
+        let prefix = self.workload.log_prefix(&self.member.container.name);
+        let ((), result) = tokio::join!(self.workload.copy_output(name, &prefix, earlier_output, &ended), running);
         result
     }
 
@@ -197,7 +205,7 @@ impl Supervisor<'_> {
                     self.report(State::Unready);
                     let report = |result: Result<(), String>| {
                         if let Err(reason) = &result {
-                            self.workload.logs.note(self.named(format!("not ready: {reason}").into()).text());
+                            self.note(self.named(format!("not ready: {reason}").into()).text());
                         }
                         self.report(if result.is_ok() { State::Ready } else { State::Unready });
                         true

@@ -16,7 +16,8 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all, select_all};
 use tokio_util::sync::CancellationToken;
 
-use super::board::{Board, status};
+use super::board::{Board, State, status};
+use super::current::CurrentRuns;
 use super::disk::Excess;
 use super::errors::lost;
 use super::member::Member;
@@ -40,6 +41,7 @@ pub(super) struct PodTask {
     pub(super) network: Arc<dyn Network>,
     pub(super) library: Arc<dyn Library>,
     pub(super) backoff: Backoff,
+    pub(super) current: Arc<CurrentRuns>,
 }
 
 impl PodTask {
@@ -219,6 +221,8 @@ impl PodTask {
         let Workload { engine, creations, .. } = &*self.workload;
         let (planned, volumes) = (self.workload.planned(), self.workload.volume_names(|_| true));
         if is_adopted {
+            // Its client was connected to the node's earlier run.
+            engine.remove_one_off(&self.workload.spec.id).await;
             self.report_volumes().await;
             return Ok((volumes, engine.started_at(&self.workload.namespace()).await.map_err(lost)?));
         }
@@ -286,6 +290,7 @@ impl PodTask {
 
     async fn run_containers(&self, members: &Members, volumes: &Arc<Vec<String>>) -> Status {
         let Workload { spec, lifecycle, .. } = &*self.workload;
+        let _published = self.current.publish(&self.workload, members, volumes);
         // An init container that fails may try again, even if the others restart for ever.
         let init_restart = if spec.restart == Restart::Never { Restart::Never } else { Restart::OnFailure };
         let mut sidecars = Vec::new();
@@ -318,13 +323,24 @@ impl PodTask {
         let board = Board::new(members.containers.len());
         let containers = members.containers.iter().enumerate().map(|(number, member)| {
             let supervisor = self.supervisor(member, volumes, Some((&board, number)), spec.restart);
-            async move { supervisor.run(&CancellationToken::new()).await }
+            let board = &board;
+            async move {
+                // A container that has ended can start again while others run.
+                loop {
+                    let _ = supervisor.run(&CancellationToken::new()).await;
+                    member.until_restart().await;
+                    board.set(number, State::Starting);
+                }
+            }
         });
         let reporting = async {
             let (mut states, mut last) = (board.follow(), Status::Starting);
             loop {
                 let status = status(&states.borrow_and_update());
-                if status != last && !status.has_ended() {
+                if status.has_ended() {
+                    return;
+                }
+                if status != last {
                     lifecycle.report(status.clone()).await;
                     last = status;
                 }

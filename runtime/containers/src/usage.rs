@@ -12,7 +12,7 @@ use super::{cgroups, devices};
 
 impl Engine {
     /// Returns the usage of a container; `None` if it doesn't run.
-    async fn usage(&self, name: &str) -> Option<ContainerUsage> {
+    pub(super) async fn usage(&self, name: &str) -> Option<ContainerUsage> {
         let options = StatsOptionsBuilder::default().stream(false).one_shot(true).build();
         let stats = std::pin::pin!(self.docker.stats(name, Some(options))).try_next().await;
         if let Some(usage) = stats.ok().flatten().and_then(of) {

@@ -153,12 +153,19 @@ pub struct Lines {
     logs: Arc<Logs>,
     stream: LogStream,
     partial: Vec<u8>,
+    /// The bytes at the start of `partial` that begin every line.
+    prefix: usize,
 }
 
 impl Lines {
     /// Starts with an empty line.
     pub fn new(logs: Arc<Logs>, stream: LogStream) -> Self {
-        Self { logs, stream, partial: Vec::new() }
+        Self::with_prefix(logs, stream, "")
+    }
+
+    /// Starts every line with a short text.
+    pub fn with_prefix(logs: Arc<Logs>, stream: LogStream, prefix: &str) -> Self {
+        Self { logs, stream, partial: prefix.into(), prefix: prefix.len() }
     }
 
     /// Appends output, which may end anywhere in a line.
@@ -188,13 +195,13 @@ impl Lines {
     fn flush(&mut self) {
         let text = self.partial.strip_suffix(b"\r").unwrap_or(&self.partial);
         self.logs.push(self.stream, text);
-        self.partial.clear();
+        self.partial.truncate(self.prefix);
     }
 }
 
 impl Drop for Lines {
     fn drop(&mut self) {
-        if !self.partial.is_empty() {
+        if self.partial.len() > self.prefix {
             self.flush();
         }
     }
@@ -233,6 +240,14 @@ mod tests {
         out.write(b"\n");
         out.write(&[0xff, b'y', b'\n']);
         assert_eq!(texts(&logs), ["x".repeat(MAX_LINE), "x".repeat(MAX_LINE), "\u{fffd}y".into()]);
+    }
+
+    #[test]
+    fn each_part_of_a_long_line_has_the_prefix() {
+        let logs = Arc::new(Logs::new(1 << 20, None));
+        Lines::with_prefix(Arc::clone(&logs), LogStream::Stdout, "db:")
+            .write(format!("{}\n\n", "x".repeat(MAX_LINE)).as_bytes());
+        assert_eq!(texts(&logs), [&format!("db:{}", "x".repeat(MAX_LINE - 3)), "db:xxx", "db:"]);
     }
 
     #[test]

@@ -16,6 +16,8 @@ use crate::negotiation::{Accepted, Purpose};
 
 /// How long a client may take to open its streams.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time between two checks that a client is still there: people soon repeat an interrupted command.
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// Pieces of input that wait for the program.
 const QUEUE: usize = 16;
 /// The first versions with a terminal size, and with a status as JSON.
@@ -50,6 +52,14 @@ pub struct Console {
 pub struct Output(Option<(u32, mpsc::Sender<Piece>)>);
 
 impl Output {
+    /// Completes when the client has left. It sends empty messages, since unread input hides the end of the connection.
+    pub async fn until_gone(&self) {
+        let Some((stream, to)) = &self.0 else { return std::future::pending().await };
+        while tokio::time::timeout(PROBE_INTERVAL, to.closed()).await.is_err() {
+            let _ = to.try_send(Piece::Data(*stream, Bytes::new()));
+        }
+    }
+
     /// Sends bytes, and waits while the client is slow. Returns whether the client is still there.
     pub async fn write(&self, mut bytes: Bytes) -> bool {
         let Some((stream, to)) = &self.0 else { return true };
