@@ -81,8 +81,8 @@ impl Workload {
 
     /// Returns the name of a container in the engine.
     fn container(&self, name: &str) -> Result<String, CallError> {
-        let number = self.spec.pod.all_containers().position(|container| container.name == name);
-        number.map(|number| self.engine.container(&self.spec.id, number)).ok_or(CallError::Invalid)
+        let found = self.spec.pod.all_containers().find(|container| container.name == name);
+        found.map(|container| self.name_of(container)).ok_or(CallError::Invalid)
     }
 
     /// Returns the output of one container since its last start. The driver's own copy has the rest, for the whole pod.

@@ -79,6 +79,13 @@ pub(super) fn usage(id: &str) -> Option<ContainerUsage> {
     read(Path::new(ROOT), id)
 }
 
+/// Returns a function that counts the processes of a container that were killed for lack of memory.
+pub(super) fn kill_counter(id: &str) -> Option<impl Fn() -> Option<u64> + use<>> {
+    let (hierarchy, file) = if are_unified() { ("", "memory.events") } else { ("memory", "memory.oom_control") };
+    let file = find(&Path::new(ROOT).join(hierarchy), id)?.join(file);
+    Some(move || number(&file, "oom_kill "))
+}
+
 fn is_root(root: &Path) -> bool {
     // Version 2 gives a type to all other groups, and version 1 an agent to the root alone.
     let has = |file: &str| root.join(file).exists();

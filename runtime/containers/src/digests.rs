@@ -12,14 +12,15 @@ use sha2::{Digest as _, Sha256};
 use super::engine::label;
 use super::labels::{DEFINITION, SETTINGS, SPEC};
 use super::variables::Variables;
+use super::volumes::written_files;
 
 /// Digests of the settings that an engine fixes when it creates a container, except for the id of its image.
 #[derive(Debug)]
 pub(super) struct Digests {
     /// All of them. A container starts again only if they are the same.
     pub(super) settings: String,
-    /// Without those that this machine chooses: GPUs, the OCI runtime and its own paths. A container keeps its files while this is
-    /// the same.
+    /// Without those that this machine chooses (GPUs, the OCI runtime and its own paths), and those that depend on the pod's other
+    /// containers. A container keeps its files while this is the same.
     pub(super) definition: String,
 }
 
@@ -33,9 +34,14 @@ pub(super) fn digests(
     libraries: &Folders,
     folder: &Path,
 ) -> Result<Digests, String> {
+    let mut alone = spec.clone();
+    alone.pod.grace_seconds = None;
+    alone.pod.groups.clear();
+    let mut own = container.clone();
+    own.mounts.iter_mut().for_each(|mount| mount.volume.clear());
     Ok(Digests {
         settings: digest(spec, container, gpus, spec.oci_runtime.as_deref(), libraries, folder)?,
-        definition: digest(spec, container, &[], None, &Folders::default(), Path::new(""))?,
+        definition: digest(&alone, &own, &[], None, &Folders::default(), Path::new(""))?,
     })
 }
 
@@ -53,6 +59,7 @@ fn digest(
     let sources = mounted.map(|volume| match volume.source {
         VolumeSource::Empty { memory: true, size } => json!(memory_of(spec, size)),
         VolumeSource::Empty { memory: false, .. } | VolumeSource::Kept { .. } => json!("disk"),
+        VolumeSource::Files { .. } if written_files(pod).contains(&*volume.name) => json!("file"),
         VolumeSource::Files { .. } => json!("files"),
         VolumeSource::Library { .. } => {
             json!(libraries.get(&volume.name).and_then(|path| Some(path.canonicalize().ok()?.display().to_string())))
@@ -110,12 +117,13 @@ mod tests {
     }
 
     #[test]
-    fn choices_of_the_provider_leave_the_definition_unchanged() {
+    fn choices_of_the_provider_and_of_other_containers_leave_the_definition_unchanged() {
         let before = digests_after(|_| {}, &[], "/pod");
         for after in [
             digests_after(|spec| spec.oci_runtime = Some("runsc".to_owned()), &[], "/pod"),
             digests_after(|_| {}, &["nvidia.com/gpu=1".to_owned()], "/pod"),
             digests_after(|_| {}, &[], "/moved"),
+            digests_after(|spec| spec.pod.grace_seconds = Some(7), &[], "/pod"),
         ] {
             assert_ne!(after.settings, before.settings);
             assert_eq!(after.definition, before.definition);

@@ -170,7 +170,7 @@ impl Engine {
         format!("{NAME_PREFIX}{}", &digest[..24])
     }
 
-    /// Returns the name of a pod's container by its number; init containers come first.
+    /// Returns the name of a pod's container by its [number](super::numbering).
     pub(super) fn container(&self, id: &str, number: usize) -> String {
         format!("{}-{number}", self.name(id))
     }
@@ -293,7 +293,10 @@ impl Engine {
     /// Returns the bytes that a container has written to its own layer.
     pub(super) async fn disk_use(&self, name: &str) -> Result<u64, Error> {
         let options = InspectContainerOptionsBuilder::default().size(true).build();
-        let written = read(self.docker.inspect_container(name, Some(options)).await)?.size_rw;
+        let written = match read(self.docker.inspect_container(name, Some(options)).await) {
+            Err(error) if is_missing(&error) => None,
+            found => found?.size_rw,
+        };
         let saved = self.saved(name).map_or(0, |saved| saved.bytes);
         Ok(written.and_then(|bytes| u64::try_from(bytes).ok()).unwrap_or_default().saturating_add(saved))
     }

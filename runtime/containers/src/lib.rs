@@ -8,7 +8,8 @@
 //! | `workload.rs` | the state of a pod |
 //! | `task.rs`, `supervisor.rs` | the task of one pod, and of one of its containers |
 //! | `planning.rs`, `digests.rs`, `reuse.rs` | the containers that a pod needs; those of its last run that can start again |
-//! | `saved_files.rs` | keeps the files of a container that Podman must replace |
+//! | `saved_files.rs`, `numbering.rs` | keeps the files of a container that is replaced or absent; the numbers of containers |
+//! | `seeds.rs`, `merge.rs` | the submitted files of writable volumes; merges their changes with those of containers |
 //! | `interruptions.rs`, `output.rs` | stops by somebody else; the output of a container |
 //! | `parts.rs`, `labels.rs`, `removal.rs` | the containers and volumes of pods in the engine; their labels; their removal |
 //! | `setup.rs`, `member.rs` | the start of a pod's namespace, and of one of its containers |
@@ -32,7 +33,7 @@
 //! | `requests.rs`, `one_off.rs`, `current.rs` | commands with options, and restarts; one-off containers; the runs that these use |
 //! | `files.rs`, `uploads.rs` | copies files from and into containers; checks the owner's archives |
 //! | `disk.rs`, `disk/` | the engine's disk, and the limits of pods on it |
-//! | `usage.rs`, `cgroups.rs` | the processor time and memory that a pod uses |
+//! | `usage.rs`, `cgroups.rs`, `memory_kills.rs` | the processor time and memory that a pod uses; kills for lack of memory |
 //! | `own_image.rs` | images that consist of this program |
 //! | `leftovers.rs` | removes the containers and volumes of earlier runs, or of deleted nodes |
 
@@ -60,9 +61,12 @@ mod labels;
 mod leftovers;
 mod library_images;
 mod member;
+mod memory_kills;
+mod merge;
 mod more_ports;
 mod names;
 mod namespace;
+mod numbering;
 mod one_off;
 mod output;
 mod own_image;
@@ -128,6 +132,7 @@ use self::current::CurrentRuns;
 use self::devices::Claims;
 use self::engine::{Admission, Engine};
 use self::gpu_watch::GpuWatch;
+use self::numbering::Numbering;
 use self::program::Program;
 use self::task::{CLOSING_TIMEOUT, PodTask};
 use self::workload::Workload;
@@ -417,6 +422,7 @@ impl Driver for Containers {
             program: Arc::clone(&self.program),
             grace: pod.grace().min(self.longest_grace),
             copying: self.copy_turn(&pod),
+            numbering: Numbering::read(&self.engine.pod_folder(&id), &pod.pod),
             spec: Arc::new(pod),
             claims: Arc::clone(&self.claims),
             gpus: self.gpus.clone(),

@@ -9,7 +9,7 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::io::{self, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, chown};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, chown};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,6 +19,7 @@ use std::{fs, thread};
 use driver::dns::{self, MAX_QUERY};
 use driver::pod::POD_ADDRESS;
 use parking_lot::Mutex;
+use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::WaitOptions;
 
 use super::packet_queue;
@@ -145,7 +146,9 @@ impl Namespace {
             Command::Prepare(volumes) => volumes.into_iter().try_for_each(prepare).map(|()| (0, None)),
             Command::Seed(seed) => {
                 let root = folder_of(seed.volume);
-                seed.fill(&root).map(|()| (0, None))
+                let conflicts = fs::File::from(memfd_create("conflicts", MemfdFlags::CLOEXEC)?);
+                conflicts.write_all_at(&serde_json::to_vec(&seed.merge(&root)?)?, 0)?;
+                Ok((0, Some(conflicts.into())))
             }
             Command::Measure(volumes) => Ok((measure(volumes.into_iter().map(folder_of).collect()), None)),
             Command::HoldHandshakes(own) => Ok((0, Some(packet_queue::start(&self.refusals(own))?))),

@@ -22,7 +22,7 @@ use super::labels::SPEC;
 use super::member::Member;
 use super::parts::Parts;
 use super::pod_folder::{self, DIGEST, STARTED_AT};
-use super::volumes::Volumes;
+use super::volumes::{Volumes, file_key, written_files};
 use super::workload::Workload;
 use super::{digests, platforms};
 
@@ -79,12 +79,20 @@ impl Planner<'_> {
         let (mut members, mut volumes) = (Vec::new(), Volumes::default());
         let Claim { devices, is_new } = claims.take(engine, spec).await?;
         let parts = self.workload.parts().await.map_err(lost)?;
-        let earlier = if is_new { Earlier::Absent } else { self.earlier(&parts).await.map_err(lost)? };
+        // Kubernetes mounts all such files read-only, and so did earlier versions.
+        let mut written = written_files(&spec.pod);
+        written.retain(|_| self.workload.keeps_files() || data.options().resumes);
+        let is_outdated = written.iter().any(|name| {
+            let name = engine.volume_by_key(&spec.id, &file_key(name));
+            !parts.persistent.contains(&name) && !parts.scratch.contains(&name)
+        });
+        let earlier = if is_new || is_outdated { Earlier::Absent } else { self.earlier(&parts).await.map_err(lost)? };
         let is_adopted = matches!(earlier, Earlier::Running(_));
         let keeps_images = self.workload.keeps_files() && !data.options().renews_images;
         let folders = library::folders(&spec.id, library::references(&spec.pod), &self.noting_library()).await?;
         for (number, container) in spec.pod.all_containers().enumerate() {
-            let (name, gpus) = (engine.container(&spec.id, number), devices::of_container(spec, &devices, number));
+            let name = self.workload.name_of(container);
+            let gpus = devices::of_container(spec, &devices, number);
             let digests = digests::digests(spec, container, &gpus, &folders, folder).map_err(Ended::Final)?;
             let found = engine.find(&name).await.map_err(lost)?;
             let found = found.filter(|it| is_adopted || keeps_images && digests::has_definition(it, spec, &digests));
@@ -97,7 +105,7 @@ impl Planner<'_> {
                 .or(found.image.as_deref())
                 .or(is_adopted.then_some(&container.image));
             let image = self.image(container, &secrets, present).await?;
-            let mounts = volumes.mounts(spec, container, &image, &folders).map_err(Ended::Final)?;
+            let mounts = volumes.mounts(spec, container, &image, &folders, &written).map_err(Ended::Final)?;
             // A container that keeps its files may not have started in this namespace yet.
             let started_at = found.state.and_then(|state| time(state.started_at.as_deref()));
             let is_there =
@@ -119,6 +127,7 @@ impl Planner<'_> {
                 mounts,
             }));
         }
+        volumes.separate(engine, &spec.id, &parts).map_err(Ended::Final)?;
         let _ = self.workload.volumes.set(volumes);
         let containers = members.split_off(spec.pod.init_containers.len());
         let was_stopped = earlier == Earlier::Stopped && !parts.members.is_empty();

@@ -2,7 +2,8 @@
 //!
 //! A container refers to the id of the container that holds its namespace, so that one starts again too. If it can't, as when its
 //! mounts have changed, its successor gets that id as its name: Docker then finds it. With Podman, the containers are replaced, and
-//! [take their files along](super::saved_files). So does any container whose settings only this machine has changed.
+//! [take their files along](super::saved_files). So does any container whose settings only this machine has changed, and one
+//! that has left the pod: it may come back.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,7 +14,7 @@ use bollard::models::{ContainerCreateBody, ContainerInspectResponse};
 
 use super::digests::{has_definition, is_unchanged};
 use super::engine::label;
-use super::labels::GPUS;
+use super::labels::{DEFINITION, GPUS};
 use super::member::Member;
 use super::parts::Parts;
 use super::workload::Workload;
@@ -28,8 +29,11 @@ impl Workload {
     ) -> Result<bool, Error> {
         let Self { spec, engine, logs, .. } = self;
         let is_docker = engine.profile().is_docker;
-        let namespace = match &parts.namespace {
-            Some(name) => engine.find(name).await?.filter(|found| has_settings(found, wanted, is_docker)),
+        let mut unused = Parts { in_memory: self.unused_memory(&parts, members).await?, ..Parts::default() };
+        // The program of an earlier version can't update files.
+        let is_replaceable = is_docker || self.planned().iter().any(|volume| volume.seed.is_some());
+        let namespace = match parts.namespace.as_ref().filter(|_| unused.in_memory.is_empty()) {
+            Some(name) => engine.find(name).await?.filter(|found| has_settings(found, wanted, is_replaceable)),
             None => None,
         };
         // The names by which containers reach the next namespace.
@@ -39,10 +43,9 @@ impl Workload {
         for name in &parts.members {
             if let Some(member) = members.iter().find(|member| member.name == *name && self.keeps_files()) {
                 let Some(found) = engine.find(name).await? else {
-                    if !engine
-                        .saved(name)
-                        .is_some_and(|it| it.digest == member.digests.definition && it.image == member.image.id)
-                    {
+                    if !engine.saved(name).is_some_and(|it| {
+                        it.digest == member.digests.definition && is_same(&it.image, &member.image.id)
+                    }) {
                         engine.discard(&spec.id, name).await?;
                     }
                     continue;
@@ -67,6 +70,8 @@ impl Workload {
                 logs.note(&format!(
                     "container '{name}' has a new image or new settings, so only the files in its volumes are kept"
                 ));
+            } else if self.keeps_files() && self.set_aside(name).await? {
+                continue;
             }
             engine.discard(&spec.id, name).await?;
         }
@@ -75,16 +80,44 @@ impl Workload {
             engine.remove(name).await?;
         }
         self.namespace.send_replace(joinable.pop().filter(|_| keeps_any).unwrap_or_else(|| engine.namespace(&spec.id)));
-        if !keeps_any {
-            engine.remove_scratch(&mut parts).await?;
-        }
+        engine.remove_scratch(if keeps_any { &mut unused } else { &mut parts }).await?;
         Ok(stays)
+    }
+
+    /// Returns the volumes in memory that no unchanged container mounts. Their successors may differ in size, or be on the disk.
+    async fn unused_memory(&self, parts: &Parts, members: &[&Arc<Member>]) -> Result<BTreeSet<String>, Error> {
+        let mut unused = parts.in_memory.clone();
+        for member in members {
+            if !unused.is_empty()
+                && let Some(found) = self.engine.find(&member.name).await?
+                && is_unchanged(&found, &self.spec, &member.digests.settings, &member.gpus)
+            {
+                let own = self.volume_names(|it| it.paths.iter().any(|(name, _)| *name == member.container.name));
+                unused.retain(|name| !own.contains(name));
+            }
+        }
+        Ok(unused)
+    }
+
+    /// Saves the files of a container that has left the pod. Returns whether there are any to keep.
+    async fn set_aside(&self, name: &str) -> Result<bool, Error> {
+        let saved = self.engine.saved(name);
+        let Some(found) = self.engine.find(name).await? else { return Ok(saved.is_some()) };
+        let image = saved.map(|saved| saved.image).or_else(|| found.image.clone());
+        let Some((definition, image)) = label(&found, DEFINITION).zip(image) else { return Ok(false) };
+        let _ = tokio::fs::remove_file(self.folder.join(name)).await;
+        self.engine.save_files(name, definition, &image).await?;
+        Ok(true)
     }
 
     fn has_image(&self, found: &ContainerInspectResponse, member: &Member) -> bool {
         let image = self.engine.saved(&member.name).map(|saved| saved.image).or_else(|| found.image.clone());
-        image.is_some_and(|image| image.trim_start_matches("sha256:") == member.image.id.trim_start_matches("sha256:"))
+        image.is_some_and(|image| is_same(&image, &member.image.id))
     }
+}
+
+fn is_same(image: &str, other: &str) -> bool {
+    image.trim_start_matches("sha256:") == other.trim_start_matches("sha256:")
 }
 
 /// Returns the namespace that a container joins.

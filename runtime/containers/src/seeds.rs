@@ -1,56 +1,91 @@
-//! Kept volumes that start with files of the pod. The engine itself copies those of images.
+//! Brings the submitted files of a pod into its writable volumes before it starts. The engine itself copies those of images.
 
-use std::fs::{self, File, Permissions};
-use std::io;
-use std::os::unix::fs::{PermissionsExt as _, chown};
-use std::path::Path;
+use std::path::PathBuf;
 
 use bollard::errors::Error;
 use bollard::models::{ContainerCreateBody, HostConfig};
 use bollard::query_parameters::CreateContainerOptionsBuilder;
-use durable::atomic::sync_parent;
-use serde::{Deserialize, Serialize};
+use driver::lifecycle::Ended;
+use driver::{Cause, Reason};
 
 use super::engine::Engine;
+use super::errors::lost;
+use super::merge::{Seed, record_of};
+use super::sockets;
 use super::uploads::Owner;
+use super::volumes::{PlannedSeed, PlannedVolume};
+use super::workload::Workload;
 
-/// Any user can add files to the folders: many images start as root, and then change their user.
-const FOLDER_MODE: u32 = 0o777;
-/// A file that exists while a volume gets its first files, and so before any container has used it.
-const UNFINISHED: &str = ".tombolo-unfinished";
+/// The file in the pod's folder that keeps the warnings about conflicts across restarts of the node, one in each line.
+const CONFLICTS: &str = "conflicts";
+/// The most files that a warning names. The log names all of them.
+const MAX_NAMED: usize = 5;
 
-/// The first files of a volume, before the ids of their owner are known.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct PlannedSeed {
-    /// Number of the volume.
-    pub(super) volume: usize,
-    /// The owner, as `USER[:GROUP]`; empty for root.
-    pub(super) user: String,
-    /// The id of the image that knows this user.
-    pub(super) image: String,
-    /// Paths, contents and permissions.
-    pub(super) files: Vec<(String, Vec<u8>, u32)>,
+impl Workload {
+    /// Updates the files in all volumes, and reports the conflicts.
+    pub(super) async fn seed_volumes(&self) -> Result<(), Ended> {
+        let mut warnings = Vec::new();
+        for (number, volume) in self.planned().iter().enumerate() {
+            let Some(planned) = &volume.seed else { continue };
+            let earlier = tokio::fs::read(self.earlier_record(volume)).await.unwrap_or_default();
+            let seed = Seed {
+                volume: number,
+                owner: self.engine.owner_of(&self.spec.id, planned).await.map_err(lost)?,
+                files: planned.files.clone(),
+                earlier: serde_json::from_slice(&earlier).unwrap_or_default(),
+            };
+            let conflicts = sockets::seed(&self.folder, seed).await.map_err(|error| {
+                let text = format!("cannot copy the submitted files into volume '{}': {error}", volume.key);
+                Ended::Failure(Reason::new(Cause::NotStarted, text))
+            })?;
+            let _ = tokio::fs::remove_file(self.earlier_record(volume)).await;
+            let texts: Vec<_> = conflicts.chunks(MAX_NAMED).filter_map(|files| describe(volume, files)).collect();
+            texts.iter().for_each(|text| self.logs.note(text));
+            let more = if texts.len() > 1 { " (the log names more files)" } else { "" };
+            warnings.extend(texts.first().map(|text| format!("{text}{more}")));
+        }
+        let _ = tokio::fs::write(self.folder.join(CONFLICTS), warnings.join("\n")).await;
+        self.data.note_conflicts(warnings);
+        Ok(())
+    }
+
+    /// Takes over the volumes of a running pod. If version 0.3 has filled them, only its specification tells what was submitted.
+    pub(super) async fn adopt_seeds(&self) {
+        for volume in self.planned() {
+            let Some(planned) = &volume.seed else { continue };
+            let record = serde_json::to_vec(&record_of(&planned.files)).unwrap_or_default();
+            let _ = tokio::fs::write(self.earlier_record(volume), record).await;
+        }
+        let warnings = tokio::fs::read_to_string(self.folder.join(CONFLICTS)).await.unwrap_or_default();
+        self.data.note_conflicts(warnings.lines().map(str::to_owned).collect());
+    }
+
+    fn earlier_record(&self, volume: &PlannedVolume) -> PathBuf {
+        self.folder.join(format!("{}.submitted", self.engine.volume(&self.spec.id, volume)))
+    }
 }
 
-/// The first files of a volume, for the program in the namespace.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Seed {
-    pub(super) volume: usize,
-    owner: Owner,
-    files: Vec<(String, Vec<u8>, u32)>,
+fn describe(volume: &PlannedVolume, files: &[String]) -> Option<String> {
+    let (container, path) = volume.paths.first()?;
+    let (files, remedy) = if volume.is_single_file() {
+        (path.clone(), "mount it with ':ro', or run `tombolo stop`, `tombolo volume delete` and `tombolo start`")
+    } else {
+        let paths: Vec<_> = files.iter().map(|file| format!("{path}/{}", file.escape_debug())).collect();
+        (paths.join(", "), "make the same change with `tombolo cp` or `tombolo exec`, and run `tombolo restart`")
+    };
+    Some(format!("conflict: '{container}' keeps its own version of {files}; to use yours, {remedy}"))
 }
 
 impl Engine {
     /// Finds the ids of the files' owner.
-    pub(super) async fn resolve_seed(&self, id: &str, seed: PlannedSeed) -> Result<Seed, Error> {
-        let PlannedSeed { volume, user, image, files } = seed;
+    async fn owner_of(&self, id: &str, PlannedSeed { user, image, .. }: &PlannedSeed) -> Result<Owner, Error> {
         if user.is_empty() {
-            return Ok(Seed { volume, owner: Owner::default(), files });
+            return Ok(Owner::default());
         }
         // Engines read files only from containers. This one never starts, and its labels get it removed with the pod.
         let name = format!("{}-users", self.name(id));
         let body = ContainerCreateBody {
-            image: Some(image),
+            image: Some(image.clone()),
             entrypoint: Some(vec!["/".to_owned()]),
             labels: Some(self.labels(id, "")),
             host_config: Some(HostConfig { network_mode: Some("none".to_owned()), ..HostConfig::default() }),
@@ -58,100 +93,8 @@ impl Engine {
         };
         self.remove(&name).await?;
         self.docker.create_container(Some(CreateContainerOptionsBuilder::default().name(&name).build()), body).await?;
-        let owner = self.owner(&name, &user).await;
+        let owner = self.owner(&name, user).await;
         self.remove(&name).await?;
-        Ok(Seed { volume, owner, files })
-    }
-}
-
-impl Seed {
-    /// Writes the files if the folder is empty, so it has no links of containers either. An attempt that has failed or was
-    /// interrupted is repeated from the start.
-    pub(super) fn fill(self, root: &Path) -> io::Result<()> {
-        let mark = root.join(UNFINISHED);
-        if mark.symlink_metadata().is_ok() {
-            undo(root)?;
-        }
-        if fs::read_dir(root)?.next().is_some() {
-            return Ok(());
-        }
-        File::create_new(&mark)?;
-        sync_parent(&mark)?;
-        if let Err(error) = self.write(root) {
-            return undo(root).and(Err(error));
-        }
-        fs::remove_file(&mark)?;
-        sync_parent(&mark)
-    }
-
-    fn write(self, root: &Path) -> io::Result<()> {
-        let Owner(user, group) = self.owner;
-        let hand_over = |path: &Path, mode: u32| {
-            chown(path, Some(user), Some(group))?;
-            fs::set_permissions(path, Permissions::from_mode(mode & 0o777))
-        };
-        hand_over(root, FOLDER_MODE)?;
-        for (path, content, mode) in self.files {
-            let path = root.join(path);
-            let folders: Vec<_> = path.ancestors().skip(1).take_while(|folder| *folder != root).collect();
-            for folder in folders.into_iter().rev().filter(|folder| !folder.exists()) {
-                fs::create_dir(folder)?;
-                hand_over(folder, FOLDER_MODE)?;
-            }
-            fs::write(&path, content)?;
-            File::open(&path)?.sync_all()?;
-            hand_over(&path, mode)?;
-        }
-        Ok(())
-    }
-}
-
-/// Empties a volume that has only a part of its first files. The mark goes last.
-fn undo(root: &Path) -> io::Result<()> {
-    let mut paths = fs::read_dir(root)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
-    paths.sort_by_key(|path| path.ends_with(UNFINISHED));
-    paths.iter().try_for_each(|path| fs::remove_file(path).or_else(|_| fs::remove_dir_all(path)))
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-
-    use std::os::unix::fs::MetadataExt as _;
-
-    use super::*;
-
-    fn fill(root: &Path, paths: &[&str]) -> io::Result<()> {
-        let own = fs::metadata(root).unwrap();
-        let files = paths.iter().map(|path| ((*path).to_owned(), b"first".to_vec(), 0o4640)).collect();
-        Seed { volume: 0, owner: Owner(own.uid(), own.gid()), files }.fill(root)
-    }
-
-    #[test]
-    fn only_an_empty_volume_gets_the_files() {
-        let root = tempfile::tempdir().unwrap();
-        let file = root.path().join("etc/app/settings");
-        fill(root.path(), &["etc/app/settings"]).unwrap();
-        assert_eq!(fs::metadata(&file).unwrap().mode() & 0o7777, 0o640);
-        fs::write(&file, "changed").unwrap();
-        fill(root.path(), &["etc/app/settings", "other"]).unwrap();
-        assert_eq!(fs::read_to_string(&file).unwrap(), "changed");
-        assert!(!root.path().join("other").exists());
-    }
-
-    #[test]
-    fn interrupted_attempt_is_repeated() {
-        let root = tempfile::tempdir().unwrap();
-        [UNFINISHED, "a"].iter().for_each(|name| fs::write(root.path().join(name), "").unwrap());
-        fill(root.path(), &["a", "b"]).unwrap();
-        let contents = fs::read_dir(root.path()).unwrap().map(|it| fs::read_to_string(it.unwrap().path()).unwrap());
-        assert_eq!(contents.collect::<Vec<_>>(), ["first"; 2]);
-    }
-
-    #[test]
-    fn failure_leaves_the_volume_empty_for_the_next_attempt() {
-        let root = tempfile::tempdir().unwrap();
-        fill(root.path(), &["a/b", "file", "file/below"]).unwrap_err();
-        assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0);
+        Ok(owner)
     }
 }

@@ -241,7 +241,7 @@ impl Engine {
     async fn mount(&self, mount: &PlannedMount, volume: &str) -> Result<Mount, Error> {
         if let Some(file) = &mount.file {
             let folder = self.folder_of(volume).await?;
-            return Ok(bound(&format!("{folder}/{file}"), mount.path.clone(), true));
+            return Ok(bound(&format!("{folder}/{file}"), mount.path.clone(), mount.read_only));
         }
         let options = MountVolumeOptions { no_copy: Some(!mount.copies_image), ..MountVolumeOptions::default() };
         Ok(Mount {

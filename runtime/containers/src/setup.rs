@@ -18,7 +18,6 @@ use super::errors::lost;
 use super::member::Member;
 use super::names;
 use super::pod_folder::{self, DIGEST, STARTED_AT};
-use super::seeds::PlannedSeed;
 use super::sockets::{self, Command, Preparation};
 use super::workload::Workload;
 
@@ -34,7 +33,6 @@ pub(super) struct Setup {
     /// The settings of its container; `None` if that of the last run starts again.
     pub(super) settings: Option<ContainerCreateBody>,
     pub(super) preparations: Vec<Preparation>,
-    pub(super) seeds: Vec<PlannedSeed>,
     /// The containers that the engine creates while the namespace starts.
     pub(super) early: Vec<Arc<Member>>,
 }
@@ -56,13 +54,7 @@ impl Setup {
         let early = join_all(self.early.iter().map(|member| member.create_early(&self.workload)));
         let started_at = tokio::join!(engine.start(&namespace, false), early).0.map_err(lost)?;
         send_first(engine, &namespace, folder, Command::Prepare(self.preparations)).await.map_err(broken)?;
-        for seed in self.seeds {
-            let seed = engine.resolve_seed(&spec.id, seed).await.map_err(lost)?;
-            sockets::send(folder, Command::Seed(seed)).await.map_err(|error| {
-                tracing::warn!(id = spec.id, %error, "cannot copy the initial files into a volume");
-                Ended::Failure(Reason::new(Cause::NotStarted, "this node cannot write the initial files of a volume"))
-            })?;
-        }
+        self.workload.seed_volumes().await?;
         if spec.pod.share_processes {
             sockets::send(folder, Command::Reap).await.map_err(broken)?;
         }

@@ -22,7 +22,7 @@ use rustix::net::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::seeds::Seed;
+use super::merge::Seed;
 
 /// Buffer for data that a pod has not read. Linux would let it grow to 4 MiB, so that one pod which doesn't read could use up the
 /// machine's memory for TCP. Loopback needs no more.
@@ -74,7 +74,7 @@ pub(super) enum Command {
     PublishMore(Published, MorePublished),
     /// Close the sockets for all other ports of names.
     Retain(Listed),
-    /// Give an empty volume its first files.
+    /// Merge files into a volume, and pass a file with the conflicts. Only a program of the same version gets this.
     Seed(Seed),
     /// Pass a socket on which the daemon decides about new connections to names. The address is that of [`MorePublished`].
     HoldHandshakes(Option<Ipv4Addr>),
@@ -230,6 +230,12 @@ pub(super) async fn dial_udp(folder: &Path, port: u16) -> io::Result<tokio::net:
 /// Returns a socket that gets the pod's datagrams to a port of a name.
 pub(super) async fn listen_udp(folder: &Path, address: Ipv4Addr, port: u16) -> io::Result<tokio::net::UdpSocket> {
     udp_socket(passed(folder, Command::ListenUdp(address, port)).await?)
+}
+
+/// Merges files into a volume, and returns the paths of the conflicts.
+pub(super) async fn seed(folder: &Path, seed: Seed) -> io::Result<Vec<String>> {
+    let conflicts = File::from(passed(folder, Command::Seed(seed)).await?);
+    Ok(serde_json::from_reader(io::BufReader::new(conflicts))?)
 }
 
 fn udp_socket(socket: OwnedFd) -> io::Result<tokio::net::UdpSocket> {

@@ -141,7 +141,11 @@ impl Supervisor<'_> {
                 exit = &mut exit => Ok(exit),
                 reason = self.probe(started) => Err(reason),
                 () = self.member.until_restart() => Err("its owner has restarted it".to_owned()),
+                Some(never) = self.workload.watch_memory(self.member) => match never {},
             };
+            if matches!(probed, Ok(Ok(Exit::Ended { out_of_memory: true, .. }))) {
+                self.workload.report_memory_kill(self.member);
+            }
             let result = match probed {
                 Ok(Ok(Exit::Ended { at, .. }))
                     if self.workload.was_stopped(name, time(started_at.as_deref()).zip(at), is_unseen).await =>

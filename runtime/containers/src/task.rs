@@ -221,6 +221,7 @@ impl PodTask {
         let Workload { engine, creations, .. } = &*self.workload;
         let (planned, volumes) = (self.workload.planned(), self.workload.volume_names(|_| true));
         if is_adopted {
+            self.workload.adopt_seeds().await;
             // Its client was connected to the node's earlier run.
             engine.remove_one_off(&self.workload.spec.id).await;
             self.report_volumes().await;
@@ -234,7 +235,6 @@ impl PodTask {
             workload: Arc::clone(&self.workload),
             settings,
             preparations: planned.iter().filter_map(|volume| volume.preparation.clone()).collect(),
-            seeds: planned.iter().filter_map(|volume| volume.seed.clone()).collect(),
             early: if can_be_early { members.first().to_vec() } else { Vec::new() },
         };
         let started = creations.spawn(setup.run()).await;
@@ -251,8 +251,8 @@ impl PodTask {
             data.check(&declared, &of_images, &existing)?;
             if existing.iter().any(|name| !declared.contains(name) && !of_images.contains(name)) {
                 logs.note(
-                    "a volume from an earlier version of this workload is kept, but no longer mounted: to reach \
-                     its files, submit that version again and use `tombolo cp`",
+                    "a volume from an earlier version of this workload is kept, but no longer mounted: it counts towards \
+                     the disk limit until you remove it with `tombolo volume delete`",
                 );
             }
         }
@@ -365,7 +365,7 @@ impl PodTask {
     /// Ends a run for a limit on the disk. The containers get no time to stop, in which they could write on.
     async fn evict(&self, members: &Members, excess: Excess) -> Result<Status, Ended> {
         let Workload { spec, engine, folder, data, .. } = &*self.workload;
-        let reason = excess.reason(self.workload.keeps_files());
+        let reason = excess.reason(&self.workload);
         let runs_again =
             if excess == Excess::Floor { data.resumes(spec.restart) } else { spec.restart != Restart::Never };
         if runs_again {
@@ -374,6 +374,9 @@ impl PodTask {
         join_all(members.init.iter().chain(&members.containers).map(|it| engine.stop(&it.name, Duration::ZERO))).await;
         if !runs_again {
             return Ok(Status::Failed { reason });
+        }
+        if excess != Excess::Floor && !spec.pod.has_worker() {
+            data.note_kill(format!("it was killed: {}", reason.text()));
         }
         // Scratch space must be free during the pause before the next run.
         self.workload.settle_account().await;
@@ -416,8 +419,8 @@ impl PodTask {
         loop {
             let own = self.workload.grace;
             let grace = order.borrow_and_update().map_or(own, |ordered| ordered.min(own));
-            let containers = spec.pod.all_containers().enumerate().map(|(number, container)| {
-                let name = engine.container(&spec.id, number);
+            let containers = spec.pod.all_containers().map(|container| {
+                let name = self.workload.name_of(container);
                 async move { super::supervisor::stop(engine, &name, container, grace).await }
             });
             tokio::select! {

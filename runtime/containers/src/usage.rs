@@ -34,7 +34,7 @@ impl Workload {
         let mut usage = PodUsage::default();
         let of_pod = self.claims.of(&self.spec.id).await;
         for (number, container) in self.spec.pod.all_containers().enumerate() {
-            let found = self.engine.usage(&self.engine.container(&self.spec.id, number)).await;
+            let found = self.engine.usage(&self.name_of(container)).await;
             let own = devices::of_container(&self.spec, &of_pod, number);
             let gpus = self.gpus.borrow().iter().filter(|gpu| gpu.is_among(&own)).map(UsedGpu::from).collect();
             usage.containers.extend(found.map(|found| ContainerUsage { name: container.name.clone(), gpus, ..found }));

@@ -17,13 +17,17 @@ use sha2::{Digest as _, Sha256};
 use super::engine::Engine;
 use super::images::Image;
 use super::labels::KEPT;
-use super::seeds::PlannedSeed;
+use super::merge::Files;
+use super::parts::Parts;
 use super::sockets::Preparation;
 
 /// Size limit of the memory for all files of ConfigMaps and Secrets.
 const FILES_BYTES: u64 = 16 << 20;
 /// Permissions that memory volumes start with.
 const MEMORY_MODE: &str = "1777";
+
+/// The name that a single mounted file of a compose project has in its volume.
+const SINGLE_FILE: &str = "file";
 
 /// The volumes of a pod; their numbers are their places in the list.
 #[derive(Debug, Default)]
@@ -37,10 +41,20 @@ pub(super) struct PlannedVolume {
     pub(super) place: Storage,
     /// Work to do before containers start; `None` if the first container's image fills it.
     pub(super) preparation: Option<Preparation>,
-    /// The files that it gets while it is empty.
+    /// The submitted files that containers may change.
     pub(super) seed: Option<PlannedSeed>,
     /// The names of the containers that mount it, with the paths.
     pub(super) paths: Vec<(String, String)>,
+}
+
+/// The submitted files of a writable volume, before the ids of their owner are known.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct PlannedSeed {
+    /// The owner, as `USER[:GROUP]`; empty for root.
+    pub(super) user: String,
+    /// The id of the image that knows this user.
+    pub(super) image: String,
+    pub(super) files: Files,
 }
 
 /// Where a volume stores its data.
@@ -92,13 +106,18 @@ impl PlannedVolume {
         }
     }
 
+    /// Returns whether it holds one writable file.
+    pub(super) fn is_single_file(&self) -> bool {
+        self.place == Storage::Disk && self.seed.is_some()
+    }
+
     pub(super) const fn is_on_disk(&self) -> bool {
         matches!(self.place, Storage::Disk | Storage::Kept)
     }
 }
 
 impl Volumes {
-    /// Plans the mounts of one container, and the volumes that they need.
+    /// Plans the mounts of one container, and the volumes that they need. `written_files` names the volumes of writable files.
     ///
     /// # Errors
     /// A sentence for the customer, if the pod's values can't be read.
@@ -108,6 +127,7 @@ impl Volumes {
         container: &Container,
         image: &Image,
         folders: &Folders,
+        written_files: &BTreeSet<&str>,
     ) -> Result<Vec<PlannedMount>, String> {
         let mut mounts = Vec::new();
         for mount in &container.mounts {
@@ -127,10 +147,12 @@ impl Volumes {
                 continue;
             }
             let files = matches!(volume.source, VolumeSource::Files { .. });
+            let is_written_file = written_files.contains(&*volume.name);
             // The engine would follow links that containers put into a volume. So a folder of a volume gets a volume of
-            // its own, and only volumes with fixed files have mounts of a single one.
+            // its own, and only volumes to which containers can't add files have mounts of a single one.
             let key = match &mount.sub_path {
                 Some(path) if !files => format!("{}/{path}", volume.name),
+                _ if is_written_file => file_key(&volume.name),
                 _ => volume.name.clone(),
             };
             let number = match self.0.iter().position(|known| known.key == key) {
@@ -140,7 +162,7 @@ impl Volumes {
             mounts.push(PlannedMount {
                 source: Source::Volume(number),
                 path: mount.path.clone(),
-                read_only: mount.read_only || files,
+                read_only: mount.read_only || files && !is_written_file,
                 file: mount.sub_path.clone().filter(|_| files),
                 copies_image: spec.pod.seed(&volume.name) == Some(&SeedSource::Image),
             });
@@ -168,6 +190,25 @@ impl Volumes {
         Ok(mounts)
     }
 
+    /// Gives another key to each volume in memory that would have the name of a persistent one, which is then left unmounted.
+    ///
+    /// # Errors
+    /// A sentence for the customer, if two volumes have the same name in the engine.
+    pub(super) fn separate(&mut self, engine: &Engine, id: &str, parts: &Parts) -> Result<(), String> {
+        let mut names = BTreeSet::new();
+        for volume in &mut self.0 {
+            let other = format!("{}.memory", volume.key);
+            let is_taken = parts.persistent.contains(&engine.volume(id, volume));
+            if !volume.is_on_disk() && (is_taken || parts.in_memory.contains(&engine.volume_by_key(id, &other))) {
+                volume.key = other;
+            }
+            if !names.insert(engine.volume(id, volume)) {
+                return Err(format!("the name of volume '{}' collides with another one: rename it", volume.key));
+            }
+        }
+        Ok(())
+    }
+
     /// Adds a volume for the first container that mounts it.
     fn add(
         &mut self,
@@ -176,7 +217,12 @@ impl Volumes {
         volume: &Volume,
         (container, image): (&Container, &Image),
     ) -> Result<usize, String> {
+        let seed = |files| {
+            let user = user(container).unwrap_or_else(|| image.user.clone());
+            self.read(spec, files).map(|files| Some(PlannedSeed { user, image: image.id.clone(), files }))
+        };
         let (place, files) = match &volume.source {
+            VolumeSource::Files { .. } if key == file_key(&volume.name) => (Storage::Disk, Vec::new()),
             VolumeSource::Empty { memory: false, .. } => (Storage::Disk, Vec::new()),
             VolumeSource::Empty { memory: true, size } => {
                 let bytes = memory_of(spec, *size) / folders(&spec.pod, &volume.name);
@@ -188,22 +234,19 @@ impl Volumes {
         };
         let number = self.0.len();
         let preparation = Some(Preparation { volume: number, group: spec.pod.fs_group, files });
-        let (preparation, seed) = match spec.pod.seed(&volume.name) {
-            None => (preparation, None),
+        let (preparation, seed) = match (spec.pod.seed(&volume.name), &volume.source) {
+            (None, VolumeSource::Files { files }) if place == Storage::Disk => (None, seed(files)?),
+            (None, _) => (preparation, None),
             // It keeps the owner and the permissions of the image's folder.
-            Some(SeedSource::Image) => (None, None),
-            Some(SeedSource::Files(files)) => {
-                let user = user(container).unwrap_or_else(|| image.user.clone());
-                let files = self.read(spec, files)?;
-                (preparation, Some(PlannedSeed { volume: number, user, image: image.id.clone(), files }))
-            }
+            (Some(SeedSource::Image), _) => (None, None),
+            (Some(SeedSource::Files(files)), _) => (preparation, seed(files)?),
         };
         self.0.push(PlannedVolume { key, place, preparation, seed, paths: Vec::new() });
         Ok(number)
     }
 
     /// Returns the paths, contents and permissions of files, within the limit for all volumes.
-    fn read(&self, spec: &PodSpec, files: &[File]) -> Result<Vec<(String, Vec<u8>, u32)>, String> {
+    fn read(&self, spec: &PodSpec, files: &[File]) -> Result<Files, String> {
         let prepared = self.0.iter().flat_map(|volume| &volume.preparation).flat_map(|it| &it.files);
         let seeds = self.0.iter().flat_map(|volume| &volume.seed).flat_map(|it| &it.files);
         let mut bytes: usize = prepared.chain(seeds).map(|(_, content, _)| content.len()).sum();
@@ -218,6 +261,22 @@ impl Volumes {
         }
         Ok(read)
     }
+}
+
+/// Returns the names of the volumes that consist of one file, which containers mount on its own and want to write.
+pub(super) fn written_files(pod: &Pod) -> BTreeSet<&str> {
+    let is_written = |volume: &&Volume| {
+        let mounts = || pod.all_containers().flat_map(|it| &it.mounts).filter(|mount| mount.volume == volume.name);
+        matches!(&volume.source, VolumeSource::Files { files } if files.iter().map(|it| &it.path).eq([SINGLE_FILE]))
+            && mounts().all(|mount| mount.sub_path.as_deref() == Some(SINGLE_FILE))
+            && mounts().any(|mount| !mount.read_only)
+    };
+    pod.volumes.iter().filter(is_written).map(|volume| &*volume.name).collect()
+}
+
+/// Returns the key of such a volume, which no folder can have.
+pub(super) fn file_key(volume: &str) -> String {
+    format!("{volume}.file")
 }
 
 /// Returns the number of a volume's folders that containers mount, of which each becomes a volume of the engine.
@@ -237,7 +296,11 @@ fn remapped_root(engine: &SystemInfo) -> Option<(u32, u32)> {
 impl Engine {
     /// Returns the name of a pod's volume.
     pub(super) fn volume(&self, id: &str, volume: &PlannedVolume) -> String {
-        format!("{}-{}", self.name(id), &hex::encode(Sha256::digest(&volume.key))[..12])
+        self.volume_by_key(id, &volume.key)
+    }
+
+    pub(super) fn volume_by_key(&self, id: &str, key: &str) -> String {
+        format!("{}-{}", self.name(id), &hex::encode(Sha256::digest(key))[..12])
     }
 
     /// Creates a volume of a pod, unless it exists.
@@ -255,7 +318,11 @@ impl Engine {
             labels: Some(labels),
             ..VolumeCreateRequest::default()
         };
-        self.recorded(self.docker.create_volume(request).await).map(drop)
+        let created = self.recorded(self.docker.create_volume(request).await)?;
+        if created.options.contains_key("type") == volume.is_on_disk() {
+            return Err(Error::DockerStreamError { error: "a volume of another kind has the same name".to_owned() });
+        }
+        Ok(())
     }
 }
 

@@ -12,11 +12,13 @@ use driver::logs::{Clock, Logs};
 use driver::pod::PodSpec;
 use driver::pod_data::PodData;
 use rear_proto::gpu::Device;
+use rear_proto::pod::Container;
 use tokio::sync::{Mutex, watch};
 use tokio_util::task::TaskTracker;
 
 use super::devices::Claims;
 use super::engine::Engine;
+use super::numbering::Numbering;
 use super::parts::Parts;
 use super::pod_folder::{self, KEEPS_FILES};
 use super::program::Program;
@@ -45,6 +47,7 @@ pub(super) struct Workload {
     pub(super) clock: Option<Clock>,
     /// The name of the container that holds its namespace.
     pub(super) namespace: watch::Sender<String>,
+    pub(super) numbering: Numbering,
     /// Its volumes, once its images are known.
     pub(super) volumes: OnceLock<Volumes>,
     /// The bytes in its persistent volumes when it last started or ended.
@@ -73,7 +76,22 @@ impl Workload {
     pub(super) async fn store_lifetimes(&self) {
         if self.keeps_files() {
             pod_folder::mark(&self.folder, KEEPS_FILES).await;
+            let numbering = self.numbering.clone();
+            let folder = self.folder.clone();
+            if let Ok(Err(error)) = tokio::task::spawn_blocking(move || numbering.store(&folder)).await {
+                tracing::warn!(id = self.spec.id, %error, "cannot write a file of a pod");
+            }
         }
+    }
+
+    /// Returns the name of one of its containers in the engine.
+    pub(super) fn name_of(&self, container: &Container) -> String {
+        self.engine.container(&self.spec.id, self.numbering.of(&container.name))
+    }
+
+    /// Returns the names of all containers that may have files, including those that have left the pod.
+    pub(super) fn container_names(&self) -> impl Iterator<Item = String> {
+        (0..self.numbering.count()).map(|number| self.engine.container(&self.spec.id, number))
     }
 
     pub(super) fn namespace(&self) -> String {

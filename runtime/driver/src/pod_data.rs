@@ -1,14 +1,19 @@
 //! What a driver knows about the data of one pod: its options, the volumes that must exist, and the latest report.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::clock::now;
 use crate::data::{DataOptions, DataReport, PodOptions};
 use crate::lifecycle::{Ended, Lifecycle};
 use crate::spec::Restart;
 use crate::{Cause, Reason};
+
+/// How long the report warns of a kill, so that the owner also learns of one in the night.
+const KILL_WARNING: Duration = Duration::from_hours(24);
 
 /// The data of one pod, shared between its driver and its task.
 pub struct PodData {
@@ -16,12 +21,21 @@ pub struct PodData {
     /// All persistent volumes that the pod has had.
     known: Mutex<BTreeSet<String>>,
     report: Mutex<Option<DataReport>>,
+    conflicts: Mutex<Vec<String>>,
+    /// The warning about the latest kill, with its time.
+    kill: Mutex<Option<(String, Instant)>>,
 }
 
 impl PodData {
     /// Creates the state of a pod whose volumes the driver has yet to look at.
     pub fn new(options: PodOptions) -> Self {
-        Self { options: watch::Sender::new(options.data), known: Mutex::new(options.volumes), report: Mutex::default() }
+        Self {
+            options: watch::Sender::new(options.data),
+            known: Mutex::new(options.volumes),
+            report: Mutex::default(),
+            conflicts: Mutex::default(),
+            kill: Mutex::default(),
+        }
     }
 
     /// Returns the current options.
@@ -51,7 +65,20 @@ impl PodData {
 
     /// Returns the latest report.
     pub fn report(&self) -> Option<DataReport> {
-        self.report.lock().clone()
+        let mut report = self.report.lock().clone()?;
+        let kill = self.kill.lock().clone().filter(|(_, at)| now() - *at < KILL_WARNING);
+        report.warnings = kill.map(|(text, _)| text).into_iter().chain(self.conflicts.lock().clone()).collect();
+        Some(report)
+    }
+
+    /// Replaces the warnings about submitted files that have not arrived.
+    pub fn note_conflicts(&self, warnings: Vec<String>) {
+        *self.conflicts.lock() = warnings;
+    }
+
+    /// Notes that a process was killed for exceeding a limit.
+    pub fn note_kill(&self, warning: String) {
+        *self.kill.lock() = Some((warning, now()));
     }
 
     /// Checks that no expected volume is missing, among those that the pod declares and those of its images.

@@ -12,7 +12,6 @@ use kernel::Quantity;
 use super::accounts::{Excess, NOTABLE};
 use super::floor::Level;
 use super::overrun::Overrun;
-use crate::errors::is_missing;
 use crate::sockets::{self, Command};
 use crate::volumes::PlannedVolume;
 use crate::workload::Workload;
@@ -24,19 +23,14 @@ const LEAST_PAUSE: Duration = Duration::from_secs(1);
 const REST: u32 = 4;
 /// The bytes of kept volumes that can't be measured: beyond every limit, but other writes must still raise the sum.
 const UNMEASURABLE: u64 = 1 << 62;
-/// What the owner of a pod with Docker's lifetimes can do about its limit.
-const REMEDY: &str = "raise the limit with `x-tombolo: { disk: 10Gi }` or `submit --image … --disk`, up to what the \
-     provider allows; `tombolo cp` copies the files";
 
 impl Excess {
     /// Returns the reason for the pod's owner.
-    pub(crate) fn reason(self, keeps_files: bool) -> Reason {
+    pub(crate) fn reason(self, workload: &Workload) -> Reason {
         let (cause, text) = match self {
-            Self::Own(bytes) if keeps_files => {
-                (Cause::DiskLimit, format!("exceeded the limit of {} on the disk: {REMEDY}", Quantity::bytes(bytes)))
-            }
             Self::Own(bytes) => {
-                (Cause::DiskLimit, format!("exceeded the limit of {} on the disk", Quantity::bytes(bytes)))
+                let limit = Quantity::bytes(bytes);
+                (Cause::DiskLimit, format!("exceeded the limit of {limit} on the disk: {}", workload.disk_remedy()))
             }
             Self::Contract(bytes) => {
                 let storage = Quantity::bytes(bytes);
@@ -67,18 +61,32 @@ impl Workload {
             let mut accounts = disk.accounts();
             accounts.stopped(id, kept.unwrap_or_default());
             let limit = Quantity::bytes(accounts.limit(id));
-            let text = format!("its files keep growing beyond the limit of {limit} on the disk: {REMEDY}");
+            let text =
+                format!("its files keep growing beyond the limit of {limit} on the disk: {}", self.disk_remedy());
             return Err(Ended::Failure(Reason::new(Cause::DiskLimit, text)));
         }
         self.is_frozen.store(!is_writable, Ordering::Relaxed);
         if !is_writable {
-            self.logs.note(
-                "its persistent volumes are read-only, because they kept growing beyond their limit: copy the \
-                 files with `tombolo cp`, or run `tombolo delete` and `tombolo intents restore`, and then remove \
-                 some files",
-            );
+            let remedy = self.disk_remedy();
+            let text =
+                format!("its persistent volumes are read-only, because they kept growing beyond their limit: {remedy}");
+            self.logs.note(&text);
+            self.data.note_kill(text);
         }
         Ok(())
+    }
+
+    /// Returns what the pod's owner can do about its limit.
+    fn disk_remedy(&self) -> &'static str {
+        if self.spec.pod.keeps_data() && !self.spec.pod.has_worker() {
+            "enlarge a volume with `tombolo volume resize`"
+        } else if self.data.options().resumes {
+            "raise `disk` under `x-tombolo`, up to what the provider allows"
+        } else if self.keeps_files() {
+            "raise `--disk`, up to what the provider allows"
+        } else {
+            "request more storage"
+        }
     }
 
     /// Notes that the pod's containers have stopped, so that only its data counts.
@@ -107,8 +115,7 @@ impl Workload {
                 self.kept_bytes.send_replace(Some(bytes.min(UNMEASURABLE)));
             }
         }
-        let kept = if self.keeps_files() { self.spec.pod.all_containers().count() } else { 0 };
-        let containers = (0..kept).map(|number| self.engine.container(&self.spec.id, number)).collect();
+        let containers = self.container_names().filter(|_| self.keeps_files()).collect();
         let in_containers = self.engine.measure_containers(&containers).await;
         let bytes = in_containers.saturating_add(self.kept_bytes.borrow().unwrap_or_default());
         self.report_size(bytes);
@@ -132,7 +139,8 @@ impl Workload {
         let mut volumes = self.volume_numbers(PlannedVolume::is_on_disk);
         volumes.retain(|number| !frozen.contains(number));
         // A part that can't be measured keeps its last size.
-        let (mut layers, mut in_volumes) = (vec![0; self.spec.pod.all_containers().count()], 0);
+        let mut layers = vec![0; self.numbering.count()];
+        let mut in_volumes = 0;
         let mut overrun = None;
         loop {
             tokio::time::sleep(pause).await;
@@ -143,12 +151,8 @@ impl Workload {
             drop(tokio::time::timeout(longest, due).await);
             before = *readings.borrow();
             let began = now();
-            for (number, layer) in layers.iter_mut().enumerate() {
-                *layer = match self.engine.disk_use(&self.engine.container(id, number)).await {
-                    Ok(bytes) => bytes,
-                    Err(error) if is_missing(&error) => 0,
-                    Err(_) => *layer,
-                };
+            for (name, layer) in self.container_names().zip(&mut layers) {
+                *layer = self.engine.disk_use(&name).await.unwrap_or(*layer);
             }
             if !volumes.is_empty() {
                 in_volumes = sockets::send(&self.folder, Command::Measure(volumes.clone())).await.unwrap_or(in_volumes);
@@ -169,7 +173,7 @@ impl Workload {
 
     /// Tells the pod's worker to end its task because of the disk limit. Returns whether there is a worker.
     async fn end_task(&self) -> bool {
-        let Some(number) = self.spec.pod.all_containers().position(|container| container.worker) else { return false };
-        self.engine.signal(&self.engine.container(&self.spec.id, number), "SIGXFSZ").await.is_ok()
+        let Some(worker) = self.spec.pod.all_containers().find(|container| container.worker) else { return false };
+        self.engine.signal(&self.name_of(worker), "SIGXFSZ").await.is_ok()
     }
 }
