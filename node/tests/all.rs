@@ -46,6 +46,7 @@ mod logs;
 mod maintenance;
 mod manual;
 mod metrics;
+mod mounts;
 mod networks;
 mod node_loss;
 mod overload;

@@ -1,0 +1,88 @@
+//! Changes to the mounts and services of a compose application, with a real engine. Without one, these tests only say so.
+
+use std::fs;
+
+use crate::{
+    containers::{self, IMAGE, SETTINGS, container_offer, leftovers},
+    engine_disk::{ask_until, until_it_says},
+    support::{Pair, submit},
+};
+
+struct App(Pair);
+
+impl App {
+    async fn new() -> Option<Self> {
+        containers::create_image().then_some(())?;
+        let app = Self(Pair::new(&container_offer("2", 8), SETTINGS).await);
+        fs::create_dir(app.0.sandbox.path().join("conf")).unwrap();
+        Some(app)
+    }
+
+    fn write(&self, files: &[&str], text: &str) {
+        files.iter().for_each(|file| fs::write(self.0.sandbox.path().join(file), text).unwrap());
+    }
+
+    /// Submits services, given by their names and mounts.
+    async fn submit(&self, services: &[(&str, &str)]) -> String {
+        let keys = format!(
+            "image: '{IMAGE}', command: [sh], stdin_open: true, restart: always, stop_grace_period: 1s, mem_limit: 64m"
+        );
+        let services: Vec<_> =
+            services.iter().map(|(name, mounts)| format!("{name}: {{ {keys}, volumes: [{mounts}] }}")).collect();
+        let text = format!("name: app\nx-tombolo: {{ size: 64Mi }}\nservices: {{ {} }}", services.join(", "));
+        self.write(&["compose.yaml"], &text);
+        submit(&self.0.consumer, &self.0.sandbox.path().join("compose.yaml")).await
+    }
+
+    async fn until_prints(&self, service: &str, script: &str, expected: &str) {
+        let args = ["exec", "app", "--workload", service, "-n", "--", "sh", "-c", script];
+        ask_until(|| async { self.0.consumer.expect(&args).await.ok().filter(|it| it.trim() == expected) }).await;
+    }
+
+    async fn delete(self) {
+        self.0.consumer.expect(&["delete", "app", "--delete-data", "--wait"]).await.unwrap();
+        ask_until(|| async { leftovers(self.0.provider.id()).is_empty().then_some(()) }).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn edits_arrive_and_changes_of_containers_outlast_any_change_of_the_mounts() {
+    let Some(app) = App::new().await else { return };
+    let first = [("db", "'./conf:/conf', './a.ini:/a.ini'")];
+    app.write(&["conf/a", "conf/b", "a.ini"], "1");
+    app.submit(&first).await;
+    app.until_prints("db", "echo -n x >/conf/b && echo -n y >/a.ini", "").await;
+    app.write(&["conf/a", "conf/b"], "2");
+    let id = app.submit(&first).await;
+    app.until_prints("db", "cat /conf/* /a.ini", "2xy").await;
+    until_it_says(&app.0.consumer, &id, "/conf/b").await;
+    app.submit(&[("db", "")]).await;
+    app.until_prints("db", "[ ! -e /conf ]", "").await;
+    app.submit(&[("db", "'./conf:/moved:ro', './a.ini:/b.ini'")]).await;
+    app.until_prints("db", "cat /moved/* /b.ini", "2xy").await;
+    app.delete().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn containers_keep_their_files_when_they_or_others_join_or_leave() {
+    let Some(app) = App::new().await else { return };
+    let [a, b] = ["a", "b"].map(|name| (name, "'./conf:/conf'"));
+    app.submit(&[a]).await;
+    app.until_prints("a", "echo a >/own", "").await;
+    app.submit(&[b, a]).await;
+    app.until_prints("b", "echo b >/own; echo >/dev/shm/running", "").await;
+    app.submit(&[b]).await;
+    app.until_prints("b", "[ ! -e /dev/shm/running ] && cat /own", "b").await;
+    app.submit(&[a, b]).await;
+    app.until_prints("a", "cat /own", "a").await;
+    app.delete().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn process_that_is_killed_for_lack_of_memory_is_reported() {
+    let Some(app) = App::new().await else { return };
+    let id = app.submit(&[("db", "")]).await;
+    app.until_prints("db", "busybox dd if=/dev/zero of=/dev/null bs=200M count=1; echo $?", "137").await;
+    until_it_says(&app.0.consumer, &id, "mem_limit").await;
+    app.delete().await;
+}
