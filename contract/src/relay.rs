@@ -23,7 +23,7 @@ use rear_proto::{
     Code, Endorsement, Order, Purchase, Refusal, RenewalRequest, Signed, Signer, Trace, away,
     extensions::{
         Extended as _,
-        order::{RETURNS, SHARE},
+        order::{PROBE, RETURNS, SHARE},
     },
     local::Caller,
     membership::{Credentials, Role},
@@ -113,6 +113,9 @@ pub(crate) fn order(front: &Order, me: NodeId, next_hop: &NextHop) -> Order {
             Some(front.renewal()).filter(|renewal| *renewal != front.term),
         ),
     };
+    if front.has(PROBE) {
+        order.mark(PROBE);
+    }
     if front.returns() {
         order.set(RETURNS, &());
     }

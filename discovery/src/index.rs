@@ -24,6 +24,7 @@ use rear_proto::{
     local::DomainSecret,
     operator::{Nodes, ZoneId},
     price::{Price, Rate},
+    stub::Stub,
     wire::codec,
 };
 
@@ -124,6 +125,10 @@ impl Offer {
         self.reception.is_some_and(|reception| reception.expires > time)
     }
 
+    pub(crate) fn is_stub(&self) -> bool {
+        Stub::of(&self.flavour).is_some()
+    }
+
     /// Returns whether this is its origin, or its id for any viewer.
     pub(crate) fn is_named(&self, name: FlavourId) -> bool {
         [Some(self.flavour.origin), Some(self.flavour.id), self.aliases.inward, self.aliases.outward]
@@ -214,7 +219,8 @@ impl Index {
     ) -> (usize, impl Iterator<Item = &'a Offer>) {
         let parts = scopes.into_iter().flat_map(|scope| self.indexes(scope));
         let (counts, slots): (Vec<_>, Vec<_>) = parts.map(|part| part.narrowed(selector)).unzip();
-        (counts.into_iter().sum(), slots.into_iter().flatten().filter_map(|slot| self.offers.get(&slot)))
+        let offers = slots.into_iter().flatten().filter_map(|slot| self.offers.get(&slot));
+        (counts.into_iter().sum(), offers.filter(|offer| !offer.is_stub()))
     }
 
     /// Adds or updates an own offer; an older epoch changes nothing.

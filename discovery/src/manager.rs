@@ -157,7 +157,7 @@ impl Manager {
     pub fn candidates(&self, now: Time) -> impl Iterator<Item = CandidateView<'_>> {
         self.index.all(OfferScope::Others).filter_map(move |offer| {
             let Reception { seen, via, expires } = offer.reception?;
-            (expires > now).then(|| CandidateView {
+            (expires > now && !offer.is_stub()).then(|| CandidateView {
                 flavour: &offer.flavour,
                 seen_via: via,
                 age: now.since(seen),

@@ -29,6 +29,7 @@ use rear_proto::{
     local::NodeIdentity,
     membership::Role,
     operator::ZoneId,
+    stub::Stub,
 };
 
 use crate::{
@@ -74,6 +75,9 @@ pub(crate) enum ZoneChange {
 /// Property of a partner's offer that names its zone.
 pub(crate) const ZONE: &str = "zone";
 
+/// Long enough to place an order, and soon gone after a new loan.
+const STUB_LIFETIME: Span = Span::secs(15);
+
 impl VisibilityState {
     pub(crate) fn new(me: &NodeIdentity) -> Self {
         Self {
@@ -85,6 +89,12 @@ impl VisibilityState {
             partners: Arc::default(),
             zones: Arc::default(),
         }
+    }
+
+    /// Returns this node as partners know it.
+    fn outer_party(&self) -> Party {
+        let addresses = if self.outer_addresses.is_empty() { &self.own_party.addresses } else { &self.outer_addresses };
+        Party { node: self.own_party.node, addresses: addresses.clone() }
     }
 
     pub(crate) const fn own_domain(&self) -> DomainKey {
@@ -300,14 +310,11 @@ impl ViewerFilter<'_> {
                 changed
             }
             (Viewer::Partner(viewer), scope) => {
-                if offer.flavour.domain.key == viewer {
+                if offer.flavour.domain.key == viewer || offer.is_stub() {
                     return None;
                 }
                 let mut changed = copy();
-                changed.provider = own_party.clone();
-                if !self.state.outer_addresses.is_empty() {
-                    changed.provider.addresses.clone_from(&self.state.outer_addresses);
-                }
+                changed.provider = self.state.outer_party();
                 if self.is_exposed(scope, &offer.flavour) {
                     changed.id = offer.aliases.outward?;
                 } else {
@@ -330,6 +337,17 @@ impl ViewerFilter<'_> {
             }
         };
         Some(VisibleOffer { offer, left, changed: Some(changed) })
+    }
+
+    /// Returns the stub for a partner that may have data in an offer of this domain, and knows its origin from that time.
+    pub(crate) fn stub(&self, scope: OfferScope, offer: &Offer) -> Option<Flavour> {
+        let may_have_data = matches!(self.viewer, Viewer::Partner(_))
+            && scope != OfferScope::Foreign
+            && !offer.flavour.properties.is_domain_only();
+        let reason = Stub::of(&offer.flavour).unwrap_or(Stub::NotShared);
+        let domain = self.state.own_domain.clone();
+        (may_have_data && (scope == OfferScope::Own || offer.outlasts(self.now)))
+            .then(|| reason.flavour(offer.flavour.origin, self.state.outer_party(), domain, STUB_LIFETIME))
     }
 
     /// Returns the zone through which the viewer sees an offer, with the offer's id there. Of several zones, prefers

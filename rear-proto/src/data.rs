@@ -1,6 +1,6 @@
 //! The persistent data of workloads: how long it lives, what a driver reports about it, and why it may be deleted.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -75,6 +75,20 @@ pub struct DataReport {
     pub is_missing: bool,
     /// The bytes in its volumes and containers, as last measured.
     pub bytes: u64,
+    /// The persistent volumes that exist, by their keys in the pod.
+    pub usage: BTreeMap<String, VolumeUsage>,
+    /// Problems that the owner should know of, although the pod runs.
+    pub warnings: Vec<String>,
+}
+
+/// How full a persistent volume is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct VolumeUsage {
+    /// The bytes in it, as last measured.
+    pub bytes: u64,
+    /// The most bytes that it may hold; `None` if it has no limit of its own.
+    pub size: Option<u64>,
 }
 
 /// What a provider tells the owner about the persistent volumes of a workload.

@@ -11,7 +11,7 @@
 //! | the extensions of all messages | `extensions/list.rs` |
 //! | encoding, and limits on everything that other nodes send | `wire.rs`, `limits.rs` |
 //! | signatures | `signed.rs` |
-//! | offers | `flavour.rs`, `partition.rs`, `price.rs`, `selector.rs`, `published.rs`, `capacity.rs` |
+//! | offers | `flavour.rs`, `partition.rs`, `price.rs`, `selector.rs`, `published.rs`, `capacity.rs`, `stub.rs` |
 //! | GPUs | `gpu.rs`, `gpu/filter.rs`, `gpu/price.rs`, `gpu/mig.rs` |
 //! | contracts | `contract.rs`, `unused.rs`, `away.rs`, `account.rs` |
 //! | workloads | `workload.rs`, `pod.rs`, `tasks.rs`, `data.rs`, `cause.rs` |
@@ -56,6 +56,7 @@ mod schema;
 pub mod selector;
 pub mod signed;
 pub mod story;
+pub mod stub;
 pub mod tasks;
 pub mod tunnel;
 pub mod unused;

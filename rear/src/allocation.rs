@@ -167,6 +167,18 @@ impl Allocation {
         matches!(self.role, Role::Node { price, .. } if price.amount.0 == 0) && !self.resources.is_zero()
     }
 
+    /// Returns whether it is sold without any capacity, only to let an owner read or delete its data.
+    pub(crate) fn is_data_only(&self) -> bool {
+        matches!(self.role, Role::Node { .. })
+            && self.resources.is_zero()
+            && matches!(self.status, Status::Inactive | Status::Active)
+    }
+
+    /// Returns the rest of the time after which its data is deleted, in spite of such a sale.
+    pub(crate) fn access_left(&self) -> Option<Span> {
+        self.kept.filter(|kept| kept.expiry == Expiry::Deletion && self.is_data_only()).map(|kept| kept.left)
+    }
+
     /// Returns whether its data belongs to this node's own intents.
     pub const fn is_local(&self) -> bool {
         matches!(self.role, Role::Local { .. })

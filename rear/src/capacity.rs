@@ -69,8 +69,8 @@ pub(crate) struct Capacity {
 /// The party that takes capacity.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Consumer<'a> {
-    /// Another node: needs a valid partition and a price within its ceiling.
-    Remote { buyer: NodeId, ceiling: Rate, name: AllocationId, customer: &'a Customer },
+    /// Another node: needs a price within its ceiling and, unless it only probes, a valid partition.
+    Remote { buyer: NodeId, ceiling: Rate, is_probe: bool, name: AllocationId, customer: &'a Customer },
     /// This node: any amount that fits, without a price.
     Local { origin: Key },
 }

@@ -11,6 +11,7 @@ mod faults;
 mod forward;
 mod gpus;
 mod operator_orders;
+mod probe;
 mod provide;
 mod recovery;
 mod release;
@@ -263,6 +264,9 @@ impl Manager {
             ToRear::Acquire { request, selector, mode, term, away, data, ceiling, origin, trace } => {
                 self.acquire(cx, request, Search::new(selector, mode, term, away, data, ceiling), origin, trace);
             }
+            ToRear::Probe { request, on, selector, term, ceiling } => {
+                self.probe(cx, request, on, selector, term, ceiling);
+            }
             ToRear::Use { request, contract, trace } => self.use_contract(cx, request, contract, trace),
             ToRear::Adopt { request, on: Placement::Local(allocation), origin } => {
                 self.adopt_local(cx, request, allocation, origin);
@@ -278,8 +282,8 @@ impl Manager {
             ToRear::Found { request, candidates } => self.found(cx, request, candidates),
             ToRear::Discovered { request, partial: _, silent } => self.discovered(cx, request, silent),
 
-            ToRear::Reserve { allocation, buyer, flavour, partition, ceiling, name, customer, trace } => {
-                let consumer = Consumer::Remote { buyer, ceiling, name, customer: &customer };
+            ToRear::Reserve { allocation, buyer, flavour, partition, ceiling, is_probe, name, customer, trace } => {
+                let consumer = Consumer::Remote { buyer, ceiling, is_probe, name, customer: &customer };
                 self.reserve(cx, allocation, flavour, partition, consumer, trace);
             }
             ToRear::Bind { allocation, contract } => self.bind(cx, allocation, contract),

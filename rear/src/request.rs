@@ -18,7 +18,7 @@ use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, Quanti
 use manager_messages::{DataPlace, OfferQuery, RemoteData};
 use rear_proto::{
     Code, Epoch, Mode, Refusal, Selector, Trace, flavour::Party, local::Candidate, price::Rate, selector::Filter,
-    story::Action,
+    story::Action, stub::Stub,
 };
 
 use crate::{
@@ -112,6 +112,10 @@ pub(crate) struct Search {
     /// The storage for it, which its provider grants even if it has none left for others.
     pub(crate) storage: Quantity,
     pub(crate) ceiling: Option<Rate>,
+    /// Set if it only tests whether the place with that data could grow.
+    pub(crate) probe: Option<Probe>,
+    /// Set if only a stub is left of the offer with that data.
+    pub(crate) stub: Option<Stub>,
     /// Candidates to try, best first.
     pub(crate) queue: VecDeque<Attempt>,
     /// Candidates with a setback, which are tried when no discovery finds another.
@@ -136,6 +140,15 @@ pub(crate) struct Search {
 }
 
 kernel::rebase!(Search: outdated, queue, postponed, current);
+
+/// The amounts by which a probe is judged.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Probe {
+    /// The partition of the present contract.
+    pub(crate) present: Resources,
+    /// The capacity that its offer shows as free.
+    pub(crate) available: Resources,
+}
 
 /// A candidate to try.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -282,6 +295,8 @@ impl Search {
             data,
             storage,
             ceiling,
+            probe: None,
+            stub: None,
             queue: VecDeque::new(),
             postponed: VecDeque::new(),
             tried: BTreeSet::new(),
@@ -294,6 +309,11 @@ impl Search {
             current: None,
             refusals: Vec::new(),
         }
+    }
+
+    /// Returns whether it only wants to reach its data, and will run nothing.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.data.is_some() && self.storage.is_zero() && self.selector.need().is_zero()
     }
 
     /// Returns the query for its candidates.
@@ -346,12 +366,17 @@ impl Search {
             return self.queue.push_front(Attempt { is_plain: true, ..attempt });
         }
         // An order that runs nothing needs no room, and the offer may have shown more than is left.
-        let is_idle = self.data.is_some() && self.storage.is_zero() && self.selector.need().is_zero();
-        if is_idle && !attempt.partition.is_zero() && matches!(refusal.code(), Code::Unavailable | Code::QuotaExceeded)
+        if self.is_idle()
+            && !attempt.partition.is_zero()
+            && matches!(refusal.code(), Code::Unavailable | Code::QuotaExceeded)
         {
             return self.queue.push_front(Attempt { partition: Resources::default(), ..attempt });
         }
-        let refusal = explained(refusal, &self.selector.need(), &attempt.partition);
+        let refusal = if attempt.partition.is_zero() && refusal.code() == Code::BelowMinimum {
+            Refusal::new(refusal.code(), "the provider no longer has the data, or needs an upgrade to serve it")
+        } else {
+            explained(refusal, &self.selector.need(), &attempt.partition)
+        };
         let responded = !attempt.silent && !concerns_path(refusal.code());
         // A known offer may be outdated, above all at a relay, whose other side changes. If a discovery reports it
         // again, it is worth another attempt.
@@ -387,6 +412,14 @@ impl Search {
 
     /// Summarises the refusals: the most informative code, the number of attempts, and the last reasons.
     pub(crate) fn refusal(&self) -> Refusal {
+        if let Some(stub) = self.stub.filter(|_| !self.is_idle()) {
+            let (code, problem) = if stub == Stub::NotShared {
+                (Code::NotShared, "the loan has ended: the provider no longer shares its machine with you")
+            } else {
+                (Code::Unavailable, "the provider is being drained, or has withdrawn its offer")
+            };
+            return Refusal::new(code, format!("{problem}; `tombolo volume export` fetches the data that it keeps"));
+        }
         let silent = match self.silent {
             0 => String::new(),
             1 => "; one endpoint did not respond".to_owned(),

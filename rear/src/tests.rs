@@ -195,6 +195,7 @@ pub(super) fn candidate(number: u8) -> Candidate {
 
 pub(super) fn reserve(number: u8, part: Resources, ceiling: &str) -> Input {
     Input::Manager(ToRear::Reserve {
+        is_probe: false,
         allocation: allocation(number),
         buyer: node(7),
         flavour: offer("edge").flavour(&ME),

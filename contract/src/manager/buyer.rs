@@ -3,8 +3,12 @@
 use kernel::{Key, NodeId, OutgoingRequestId, RequestId, Span, Time};
 use manager_messages::{OrderPlan, PeerOutcome, ToDiscovery, ToRear};
 use rear_proto::{
-    Code, Endorsement, Extensions, Order, Purchase, Refusal, Response, Signed, Trace, away, local::PathNews,
-    message::EndReason, story::Action, tunnel,
+    Code, Endorsement, Extensions, Order, Purchase, Refusal, Response, Signed, Trace, away,
+    extensions::{Extended as _, order::PROBE},
+    local::PathNews,
+    message::EndReason,
+    story::Action,
+    tunnel,
 };
 
 use super::Manager;
@@ -33,7 +37,7 @@ impl Manager {
         if let Err(refusal) = self.may_buy(now, &plan) {
             return cx.emit(Effect::Rear(ToRear::Refused { request, key, refusal }));
         }
-        let order = Order {
+        let mut order = Order {
             key,
             buyer: self.me,
             seller: plan.seller.node,
@@ -52,6 +56,9 @@ impl Manager {
                 Some(plan.renewal).filter(|renewal| *renewal != plan.term),
             )),
         };
+        if plan.is_probe {
+            order.mark(PROBE);
+        }
         let own_order = OwnOrder {
             request: Some(request),
             trace,

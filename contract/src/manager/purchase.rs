@@ -4,6 +4,7 @@ use kernel::{ContractId, Digest, NodeId, Ticket};
 use rear_proto::{
     Code, Refusal, Response, Trace,
     contract::PurchasedHold,
+    extensions::{Extended as _, order::PROBE},
     message::{EndReason, PurchaseRequest},
 };
 
@@ -55,6 +56,10 @@ impl Manager {
                 }
                 let reserved = hold.reserved.claimed().ok_or_else(not_held)?;
                 let order = reserved.order.claimed().ok_or_else(not_held)?;
+                if order.has(PROBE) {
+                    let text = format!("reservation {} only tests for room, and cannot be purchased", name.key);
+                    return Err(Refusal::new(Code::Closed, text));
+                }
                 let held = PurchasedHold { reserved: hold.reserved.clone(), purchase: request.purchase.clone() };
                 let draft = ContractDraft {
                     signed: reserved.order.clone(),

@@ -7,7 +7,7 @@ use kernel::{
 use manager_messages::{Customer, Share, ToDiscovery, ToFederation, ToRear};
 use rear_proto::{
     Code, Contract, Endorsement, Mode, Order, Party, Refusal, Reserved, Response, Signed, Trace, away,
-    extensions::{Extended as _, reserve::AGE},
+    extensions::{Extended as _, order::PROBE, reserve::AGE},
     local::{Caller, Side},
     membership::Role,
     message::{EndReason, Reserve},
@@ -104,6 +104,7 @@ impl Manager {
         let Some(order) = pending.order.claimed() else { return };
         let away = Some(self.away_for(order)).filter(|away| *away > Span::ZERO);
         let (partition, ceiling) = (order.partition, order.ceiling);
+        let is_probe = order.mode == Mode::Hold && order.has(PROBE);
         let (allocation, data) = (self.data_names.allocation(order, away), data_name(order));
         let customer = Box::new(match share.or_else(|| relay::share_of(order, &pending.caller)) {
             Some(share) => Customer::Partner(share),
@@ -123,6 +124,7 @@ impl Manager {
             flavour,
             partition,
             ceiling,
+            is_probe,
             name: data,
             customer,
             trace,

@@ -79,6 +79,7 @@ pub(super) fn party(node: NodeId) -> Party {
 
 pub(super) fn order_plan(seller: NodeId, key: u8, mode: Mode) -> OrderPlan {
     OrderPlan {
+        is_probe: false,
         key: Key([key; 16]),
         seller: party(seller),
         flavour: FlavourId([6; 16]),

@@ -48,6 +48,7 @@ impl Manager {
                     let route = Err(Refusal::new(Code::Unavailable, text));
                     return cx.emit(Effect::Resolved { allocation, quota_order, route });
                 }
+                None if returns && partition.is_zero() => self.route_to_data(cx.now, flavour, domain),
                 found => found.map(|found| found.route),
             },
             Caller::Partner { .. } | Caller::Visitor { .. } | Caller::Stranger => None,
@@ -85,12 +86,24 @@ impl Manager {
         let route = |offer: &Offer| filter.zone_for_order(self.index.scope_of(offer), offer, id);
         let offer =
             self.best_offer(now, viewer, self.index.by_outward_id(id).filter(|offer| route(offer).is_some()))?;
-        let next_hop = match self.index.scope_of(offer) {
+        Some(Found { route: self.route_from_abroad(offer), zone: route(offer)?, most: filter.most_of(offer) })
+    }
+
+    /// Returns the route behind a stub. An empty order takes no quota, and its provider checks the key to the data.
+    fn route_to_data(&self, now: Time, origin: FlavourId, partner: DomainKey) -> Option<OrderRoute> {
+        let filter = self.viewer_filter(now, Viewer::Partner(partner));
+        let offers = [OfferScope::Own, OfferScope::Domain].into_iter().flat_map(|scope| self.index.all(scope));
+        let named = offers
+            .filter(|offer| offer.flavour.origin == origin && filter.stub(self.index.scope_of(offer), offer).is_some());
+        self.best_offer(now, Viewer::Me, named).map(|offer| self.route_from_abroad(offer))
+    }
+
+    fn route_from_abroad(&self, offer: &Offer) -> OrderRoute {
+        match self.index.scope_of(offer) {
             OfferScope::Own => OrderRoute::Here(offer.flavour.id),
             OfferScope::Domain | OfferScope::Others => self.next_hop(offer, self.config.margin, false),
             OfferScope::Foreign => self.next_hop(offer, self.config.margin, true),
-        };
-        Some(Found { route: next_hop, zone: route(offer)?, most: filter.most_of(offer) })
+        }
     }
 
     /// Returns the best offer for an id among those that the viewer may see: own offers first, then reachable

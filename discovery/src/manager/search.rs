@@ -121,14 +121,17 @@ impl Manager {
         (shortlist(hits, most, |hit| self.index.seller_of(hit.visible.offer)), more)
     }
 
-    /// Returns the offers that the viewer knows by this origin or id, whether they match the selector or not.
+    /// Returns the offers that the viewer knows by this origin or id, whether they match the selector or not, or else their stubs.
     pub(super) fn named_offers(&self, now: Time, search: &Search<'_>, name: FlavourId) -> Vec<Arc<Flavour>> {
         let filter = self.viewer_filter(now, search.viewer).read_by(search.sender.map(|node| (node, &self.addresses)));
         let is_usable = |provider: &NodeId| search.sender != Some(*provider) && !self.endpoints.is_down(provider);
         let offers = search.scopes.iter().flat_map(|scope| self.index.all(*scope));
         offers
             .filter(|offer| offer.is_named(name) && is_usable(&offer.flavour.provider.node))
-            .filter_map(|offer| filter.visible_flavour(self.index.scope_of(offer), offer))
+            .filter_map(|offer| {
+                let scope = self.index.scope_of(offer);
+                filter.visible_flavour(scope, offer).or_else(|| filter.stub(scope, offer).map(Arc::new))
+            })
             .filter(|visible| visible.origin == name || visible.id == name)
             .take(search.most)
             .collect()

@@ -84,13 +84,14 @@ impl Manager {
     /// Returns the known offers of the domain's nodes, each once.
     pub fn offers_of_domain(&self) -> impl Iterator<Item = &Arc<Flavour>> {
         let offers = [OfferScope::Own, OfferScope::Domain].into_iter().flat_map(|scope| self.index.all(scope));
+        let offers = offers.filter(|offer| !offer.is_stub());
         offers.map(|offer| &offer.flavour).filter(|flavour| flavour.provider.node == flavour.owner)
     }
 
     /// Returns the number of the domain's nodes with offers in a zone, as far as known.
     pub fn nodes_in(&self, nodes: &Nodes) -> usize {
         let offers = [OfferScope::Own, OfferScope::Domain].into_iter().flat_map(|scope| self.index.all(scope));
-        let inside = offers.filter(|offer| nodes.contain(&offer.flavour));
+        let inside = offers.filter(|offer| !offer.is_stub() && nodes.contain(&offer.flavour));
         inside.map(|offer| offer.flavour.owner).collect::<BTreeSet<_>>().len()
     }
 }

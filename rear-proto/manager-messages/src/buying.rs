@@ -22,6 +22,8 @@ pub struct OrderPlan {
     pub partition: Resources,
     /// Whether to hold first, or to agree at once.
     pub mode: Mode,
+    /// Whether it is a hold that only tests whether a contract could grow by the partition.
+    pub is_probe: bool,
     /// The term of the contract.
     pub term: Span,
     /// The term of each renewal.

@@ -1,5 +1,7 @@
 //! Messages to the orchestrator from the other managers of its node.
 
+use std::collections::BTreeMap;
+
 use kernel::{AllocationId, ContractId, NodeId, RequestId, Span};
 use rear_proto::{
     data::VolumeState,
@@ -97,6 +99,20 @@ pub enum ToOrchestrator {
         request: RequestId,
         /// The state.
         state: VolumeState,
+    },
+    /// The use of a replica's persistent volumes has changed notably. Only providers with a container engine report it.
+    VolumeUse {
+        /// The replica's request.
+        request: RequestId,
+        /// The bytes in each volume, by its key.
+        used: BTreeMap<String, u64>,
+    },
+    /// The provider's warnings about a replica have changed.
+    Warnings {
+        /// The replica's request.
+        request: RequestId,
+        /// All present warnings, safe to print.
+        warnings: Vec<String>,
     },
     /// The terms on which a replica runs. Sent with each Deploy to its provider, so also after either node has restarted.
     Terms {

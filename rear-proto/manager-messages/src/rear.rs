@@ -56,6 +56,20 @@ pub enum ToRear {
         /// The story that this belongs to.
         trace: Trace,
     },
+    /// Test whether a place could be replaced by one that matches a selector, by holding the difference until `Release`. REAR
+    /// responds with `Held` or `Failed`, and leaves the place as it is.
+    Probe {
+        /// A new request.
+        request: RequestId,
+        /// The place, whose capacity counts as free.
+        on: Placement,
+        /// The selector for its replacement.
+        selector: Selector,
+        /// The term of the future contract.
+        term: Span,
+        /// The highest acceptable price of the replacement.
+        ceiling: Option<Rate>,
+    },
     /// Use a contract that the user made by hand for a request.
     Use {
         /// The request.
@@ -131,6 +145,8 @@ pub enum ToRear {
         partition: Resources,
         /// The highest acceptable price.
         ceiling: Rate,
+        /// Whether it is a hold that can't be purchased, and so may be any part of the flavour.
+        is_probe: bool,
         /// The name by which later orders find its data; derived from the buyer's channel key.
         name: AllocationId,
         /// The party behind the buyer.

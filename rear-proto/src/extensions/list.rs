@@ -124,7 +124,7 @@ extensions! {
         /// The id of the only flavour that the receiver should return (16 bytes). A malformed id matches no flavour.
         ONLY: FlavourId = 1, encoded();
         /// The origin or id of the offer where the sender's data is stored (16 bytes). The receiver returns this offer
-        /// first, even if it doesn't match the query.
+        /// first, even if it doesn't match the query. If the sender may no longer see the offer, it gets a stub instead.
         WITH_DATA: FlavourId = 2, encoded();
     }
     reserve: Reserve, "RESERVE" {
@@ -158,6 +158,9 @@ extensions! {
         /// Sent by a supernode to a member of its domain. Gives the partner that placed the order, the zone, the
         /// partner's storage limit in that zone in bytes, and whether the zone is lent to the partner.
         SHARE: (DomainKey, ZoneId, u64, bool) = 6, encoded();
+        /// An empty flag on a hold that only tests whether a contract could grow by this partition. The offer's minimum and steps
+        /// don't apply, and the hold can't be purchased.
+        PROBE: () = 7, FLAG;
     }
     hold: Reserved, "a hold" {
         /// How long the seller will let the contract survive without contact, in milliseconds (8 bytes).
@@ -200,6 +203,10 @@ extensions! {
         ALLOWANCE: u64 = 30, U64_BIG_ENDIAN;
         /// In Status: 0 if the workload's persistent volumes exist, 1 if an expected one is missing.
         VOLUMES: VolumeState = 31, encoded();
+        /// In Status: the key of each persistent volume with the bytes in it, as many as fit.
+        VOLUME_USE: Vec<(String, u64)> = 32, encoded();
+        /// In Status: warnings about the workload, as many as fit.
+        WARNINGS: Vec<String> = 33, encoded();
     }
     deployed: FabricResponseMessage, "`Deployed`" {
         /// The message's version, as in a request.
@@ -208,6 +215,10 @@ extensions! {
         CAUSE: Cause = 2, encoded();
         /// The state of the workload's persistent volumes, as in Status.
         VOLUMES: VolumeState = 3, encoded();
+        /// The bytes in each persistent volume, as in Status.
+        VOLUME_USE: Vec<(String, u64)> = 32, encoded();
+        /// Warnings about the workload, as in Status.
+        WARNINGS: Vec<String> = 33, encoded();
     }
     resource_offer: FabricResponseMessage, "`ResourceOffer`" {
         /// The message's version, as in a request.
@@ -234,6 +245,8 @@ extensions! {
         /// The longest time that the provider gives a workload to shut down, in milliseconds (8 bytes). Its presence
         /// also shows that the provider knows extensions 28 to 31 of requests.
         LONGEST_GRACE: Span = 8, MILLIS;
+        /// An empty flag, set if the provider knows streams to the volumes of a workload.
+        SERVES_VOLUMES: () = 9, FLAG;
     }
     opening: TunnelOpening, "a tunnel's `Opening`" {
         /// The sender's run number, 4 bytes. When it changes, the other end closes its streams to the earlier run.

@@ -5,7 +5,11 @@ use kernel::{
     planted::{self, Bug},
 };
 use manager_messages::{Customer, ToContract};
-use rear_proto::{Code, Epoch, Flavour, Refusal, Row, Table, Trace, partition, price::Rate, story::Action};
+use rear_proto::{
+    Code, Epoch, Flavour, Refusal, Row, Table, Trace, partition,
+    price::{Currency, Money, Period, Rate},
+    story::Action,
+};
 
 use super::{Capacity, Consumer};
 use crate::{
@@ -57,25 +61,16 @@ impl Capacity {
             Some(old) => return repeated_grant(old, flavour, &part, consumer),
             None => None,
         };
-        if kept.is_none() {
-            self.check_engine(&flavour, &part)?;
-        }
-        let offered = self
-            .unpaused(&flavour)
-            .ok_or_else(|| Refusal::new(Code::NotFound, format!("flavour {flavour} is not offered here")))?;
-        // An empty partition runs nothing, but lets an owner delete its data while all capacity is sold.
-        if matches!(consumer, Consumer::Remote { .. }) && !(kept.is_some() && part.is_zero()) {
-            partition::check(&offered, &part)?;
-        }
-        let price = price_for(&offered, &part, consumer)?;
-        let storage = self.storage_for(&offered, part.storage, consumer, kept.as_ref())?;
-        let available = Resources { storage, ..offered.available };
-        if let Err(shortage) = available.holds(&part)
-            && !planted::is(Bug::SkipHoldCheck)
-        {
-            return Err(Refusal::new(Code::Unavailable, format!("flavour {flavour}: {shortage}")));
-        }
-        self.displace(cx, flavour, &available, &part, consumer)?;
+        // An empty partition runs nothing, so it leads an owner to its data even if nothing is free or on offer.
+        let visited = kept.as_ref().filter(|_| part.is_zero());
+        let flavour = visited.and_then(|it| it.role.flavour()).unwrap_or(flavour);
+        let price = match (visited, consumer) {
+            (Some(_), Consumer::Remote { ceiling, .. }) => Rate { amount: Money(0), ..ceiling },
+            (Some(_), Consumer::Local { .. }) => {
+                Rate { amount: Money(0), currency: Currency::EUR, period: Period::Hour }
+            }
+            (None, _) => self.make_room(cx, flavour, &part, consumer, kept.as_ref())?,
+        };
         let epoch = self.next_epoch();
         let (role, status) = match consumer {
             Consumer::Remote { buyer, .. } => (Role::Node { flavour, buyer, price, granted: epoch }, Status::Inactive),
@@ -85,6 +80,8 @@ impl Capacity {
             Consumer::Remote { name, customer, .. } => (Some(name), Some(customer.clone())),
             Consumer::Local { .. } => (None, Some(Customer::Domain)),
         };
+        // After a loan, an order no longer names the terms under which the data counts.
+        let customer = visited.and_then(|it| it.custody.customer.clone()).or(customer);
         let before =
             kept.as_ref().map(|it| Custody { assured: it.custody.assured.max(part.storage), ..it.custody.clone() });
         let custody = Custody { name, customer, ..before.unwrap_or_default() };
@@ -111,6 +108,36 @@ impl Capacity {
             self.announce_gpus(cx, Some(flavour));
         }
         Ok(Grant { price, epoch, repeated: false })
+    }
+
+    /// Checks an order against its offer, displaces unused sales for it, and returns its price.
+    fn make_room(
+        &mut self,
+        cx: &mut Context<'_>,
+        flavour: FlavourId,
+        part: &Resources,
+        consumer: Consumer<'_>,
+        kept: Option<&Allocation>,
+    ) -> Result<Rate, Refusal> {
+        if kept.is_none() {
+            self.check_engine(&flavour, part)?;
+        }
+        let offered = self
+            .unpaused(&flavour)
+            .ok_or_else(|| Refusal::new(Code::NotFound, format!("flavour {flavour} is not offered here")))?;
+        if matches!(consumer, Consumer::Remote { is_probe, .. } if !is_probe || part.is_zero()) {
+            partition::check(&offered, part)?;
+        }
+        let price = price_for(&offered, part, consumer)?;
+        let storage = self.storage_for(&offered, part.storage, consumer, kept)?;
+        let available = Resources { storage, ..offered.available };
+        if let Err(shortage) = available.holds(part)
+            && !planted::is(Bug::SkipHoldCheck)
+        {
+            return Err(Refusal::new(Code::Unavailable, format!("flavour {flavour}: {shortage}")));
+        }
+        self.displace(cx, flavour, &available, part, consumer)?;
+        Ok(price)
     }
 
     /// Frees an allocation of any type; returns `None` if there is no such allocation.

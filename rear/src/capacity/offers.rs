@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kernel::{
-    FlavourId, NodeId, Quantity,
+    FlavourId, NodeId, Quantity, Span,
     planted::{self, Bug},
 };
 use manager_messages::ToDiscovery;
@@ -11,6 +11,7 @@ use rear_proto::{
     Epoch, Flavour, Refusal, Row, Table,
     flavour::{Domain, Party},
     gpu,
+    stub::Stub,
 };
 
 use super::{Capacity, OwnFlavour};
@@ -18,6 +19,9 @@ use crate::{
     messages::{Context, Effect},
     offer::Offer,
 };
+
+/// A stub never changes, so supernodes need to hear of it only rarely.
+const STUB_LIFETIME: Span = Span::secs(300);
 
 impl Capacity {
     /// Returns the current state of an own flavour, if it is offered.
@@ -122,7 +126,7 @@ impl Capacity {
         } else {
             own.withdrawn = true;
             cx.emit(Effect::Keep(Row::put(Table::Flavours, id.as_bytes(), &**own)));
-            cx.emit(Effect::Discovery(ToDiscovery::OwnGone(*id)));
+            self.changed(cx, *id);
         }
         true
     }
@@ -131,19 +135,13 @@ impl Capacity {
     pub(crate) fn forget(&mut self, cx: &mut Context<'_>, id: &FlavourId) {
         if self.own.remove(id).is_some() {
             cx.emit(Effect::Keep(Row::drop(Table::Flavours, id.as_bytes())));
-            cx.emit(Effect::Discovery(ToDiscovery::OwnGone(*id)));
+            self.changed(cx, *id);
         }
     }
 
     /// Offers nothing from now on, or everything again.
     pub(crate) fn drain(&mut self, cx: &mut Context<'_>, on: bool) {
-        if std::mem::replace(&mut self.draining, on) == on {
-            return;
-        }
-        if on {
-            let offered = self.own.iter().filter(|(_, own)| !own.withdrawn);
-            cx.emit_all(offered.map(|(id, _)| Effect::Discovery(ToDiscovery::OwnGone(*id))));
-        } else {
+        if std::mem::replace(&mut self.draining, on) != on {
             self.announce_all(cx);
         }
     }
@@ -203,15 +201,26 @@ impl Capacity {
         if let Some(own) = self.own.get_mut(&id) {
             own.epoch = epoch;
         }
-        if let Some(flavour) = self.flavour(&id) {
-            cx.emit(Effect::Discovery(ToDiscovery::OwnChanged(Box::new(flavour))));
-        } else if self.pause_of(&id).is_some() || self.own.get(&id).is_some_and(|own| own.offer.needs_devices()) {
-            cx.emit(Effect::Discovery(ToDiscovery::OwnGone(id)));
-        }
+        cx.emit(Effect::Discovery(match self.flavour(&id).or_else(|| self.stub(id, epoch)) {
+            Some(flavour) => ToDiscovery::OwnChanged(Box::new(flavour)),
+            None => ToDiscovery::OwnGone(id),
+        }));
+    }
+
+    /// Returns the stub for a flavour that is not offered, as long as other nodes have data in it.
+    fn stub(&self, id: FlavourId, epoch: Epoch) -> Option<Flavour> {
+        self.parts_of(&id).find(|it| (it.kept.is_some() || it.is_data_only()) && !it.is_local())?;
+        let provider = Party { node: self.me, addresses: self.addresses.clone() };
+        Some(Flavour {
+            id,
+            epoch,
+            ..Stub::Withdrawn.flavour(origin(&id), provider, self.domain.clone(), STUB_LIFETIME)
+        })
     }
 
     pub(super) fn announce_all(&mut self, cx: &mut Context<'_>) {
-        for id in self.own.keys().copied().collect::<Vec<_>>() {
+        let in_use = self.parts.iter().map(|(flavour, _)| flavour);
+        for id in self.own.keys().chain(in_use).copied().collect::<BTreeSet<_>>() {
             self.changed(cx, id);
         }
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use kernel::{AllocationId, DomainKey, FlavourId, NodeId, Quantity};
 use manager_messages::{Customer, Share, ToVfabric};
-use rear_proto::{Code, Flavour, Refusal};
+use rear_proto::{Code, Flavour, Refusal, operator::ZoneId};
 
 use super::{Capacity, Consumer};
 use crate::{
@@ -45,6 +45,13 @@ enum Keeper {
     Partner(DomainKey),
     Node(NodeId),
     Unknown,
+}
+
+/// The storage in use, added up only once for each offer and each share.
+#[derive(Default)]
+struct Sums<'a> {
+    of_offers: BTreeMap<FlavourId, Quantity>,
+    of_shares: BTreeMap<(DomainKey, &'a ZoneId), Quantity>,
 }
 
 impl Capacity {
@@ -203,31 +210,38 @@ impl Capacity {
         }
     }
 
+    pub(crate) fn storage_limit(&self, allocation: &Allocation) -> u64 {
+        allocation.resources.storage.to_units().saturating_add(self.free_for(allocation, &mut Sums::default()))
+    }
+
+    /// Returns the bytes that its offer and its share leave for an allocation, beyond its storage.
+    fn free_for<'a>(&self, allocation: &'a Allocation, sums: &mut Sums<'a>) -> u64 {
+        let offer = allocation.role.flavour().and_then(|flavour| {
+            let limit = self.offered_storage(&flavour)?;
+            Some((limit, *sums.of_offers.entry(flavour).or_insert_with(|| self.used(&flavour).storage)))
+        });
+        let share = allocation.share().map(|share| {
+            let used = sums.of_shares.entry((share.partner, &share.zone)).or_insert_with(|| self.used_by(share));
+            (Quantity::bytes(share.storage), *used)
+        });
+        let own = self.unreserved(allocation);
+        let free = offer.into_iter().chain(share).map(|(limit, used)| limit.saturating_sub(used.saturating_sub(own)));
+        free.min().map_or(u64::MAX, Quantity::to_units)
+    }
+
     /// Tells the Virtual Fabric the room of the writers that have asked, or whose room has changed.
     pub(crate) fn report_room(&mut self, cx: &mut Context<'_>) {
         if !std::mem::take(&mut self.is_room_stale) {
             return;
         }
-        let (mut of_offers, mut of_shares) = (BTreeMap::new(), BTreeMap::new());
+        let mut sums = Sums::default();
         for id in self.writers.keys().copied().collect::<Vec<_>>() {
             let Some(allocation) = self.allocations.get(&id) else { continue };
-            let offer = allocation.role.flavour().and_then(|flavour| {
-                Some((
-                    self.offered_storage(&flavour)?,
-                    *of_offers.entry(flavour).or_insert_with(|| self.used(&flavour).storage),
-                ))
-            });
-            let share = allocation.share().map(|share| {
-                let used = of_shares.entry((share.partner, &share.zone)).or_insert_with(|| self.used_by(share));
-                (Quantity::bytes(share.storage), *used)
-            });
-            let own = self.unreserved(allocation);
-            let free =
-                offer.into_iter().chain(share).map(|(limit, used)| limit.saturating_sub(used.saturating_sub(own)));
+            let free = self.free_for(allocation, &mut sums);
             let Some(writer) = self.writers.get_mut(&id) else { continue };
             // Bytes that were within the room stay so, whatever others have taken since.
             let permitted = writer.bytes.saturating_sub(allocation.resources.storage.to_units()).min(writer.room);
-            let room = free.min().map_or(u64::MAX, Quantity::to_units).max(permitted);
+            let room = free.max(permitted);
             if writer.has_asked || writer.room != room {
                 (writer.room, writer.has_asked) = (room, false);
                 cx.emit(Effect::Vfabric(ToVfabric::Room { allocation: id, bytes: room }));

@@ -22,7 +22,6 @@ use crate::{
     allocation::{Role, Status},
     capacity::Consumer,
     messages::{Context, Effect},
-    rank::Ranked,
     request::{Attempt, Request, Search, Stage},
     setbacks::Fault,
 };
@@ -92,14 +91,18 @@ impl Manager {
             .map(|flavour| (remaining_after(&flavour, &need), flavour.id))
             .collect();
         fitting.sort_unstable();
-        self.count += 1;
-        let parts: [&[u8]; 4] =
-            [self.me.as_bytes(), &self.starts.to_le_bytes(), origin.as_bytes(), &self.count.to_le_bytes()];
-        let id = AllocationId::derive("local", &parts);
+        let id = self.new_local_id(origin);
         fitting
             .into_iter()
             .any(|(_, flavour)| self.capacity.take(cx, id, flavour, need, Consumer::Local { origin }, trace).is_ok())
             .then_some(id)
+    }
+
+    pub(super) fn new_local_id(&mut self, origin: Key) -> AllocationId {
+        self.count += 1;
+        let parts: [&[u8]; 4] =
+            [self.me.as_bytes(), &self.starts.to_le_bytes(), origin.as_bytes(), &self.count.to_le_bytes()];
+        AllocationId::derive("local", &parts)
     }
 
     // -- other nodes ------------------------------------------------------------------------------------
@@ -133,17 +136,20 @@ impl Manager {
         if self.operator_orders.contains_key(&id) {
             return self.found_for_operator(cx, id, candidates);
         }
+        if let Some(search) = self.requests.get_mut(&id).and_then(|request| request.search.as_mut()) {
+            search.note_offers(&candidates);
+        }
         let finding = |request: &&Request| request.stage == Stage::Finding;
         let Some(request) = self.requests.get(&id).filter(finding) else { return };
         let (Some(search), origin) = (request.search.as_ref(), request.origin) else { return };
         let (candidates, mut detours) = self.split_detours(candidates);
         let ranked = match search.data {
             Some(_) => self.paths_to_data(search, candidates),
-            None => self.rank(&search.selector, candidates),
+            None => self.rank(&search.selector, candidates).into_iter().map(|it| (it.candidate, it.fit)).collect(),
         };
         let attempts: Vec<_> = ranked
             .into_iter()
-            .map(|Ranked { candidate, fit, .. }| {
+            .map(|(candidate, fit)| {
                 let is_of_domain = self.capacity.is_of_domain(&candidate.flavour);
                 let detours = detours.remove(&(candidate.flavour.owner, candidate.flavour.id)).unwrap_or_default();
                 Attempt { detours, ..Attempt::new(candidate, is_of_domain, fit.partition, fit.price) }
@@ -206,6 +212,9 @@ impl Manager {
         let Some(search) = &mut request.search else { return };
         let may_discover = search.rounds < self.config.rounds && (search.rounds == 0 || search.has_tried);
         if let Some(attempt) = search.next(may_discover, cx.now, &self.setbacks) {
+            if search.probe.is_some() && attempt.partition.is_zero() {
+                return self.pass_probe(cx, id);
+            }
             search.tried.insert((attempt.seller.node, attempt.flavour));
             search.has_tried = true;
             search.current = Some(attempt.clone());
@@ -226,10 +235,11 @@ impl Manager {
                 epoch: attempt.epoch,
                 partition: attempt.partition,
                 mode: search.mode,
+                is_probe: search.probe.is_some(),
                 term: search.term.plus(away).min(LONGEST_TERM).max(search.term),
                 renewal: search.term,
                 away,
-                channel: search.data.map(|data| data.channel),
+                channel: search.data.filter(|_| search.probe.is_none()).map(|data| data.channel),
                 renew: true,
                 activate_within: None,
                 ceiling,
@@ -242,7 +252,10 @@ impl Manager {
         } else if may_discover {
             search.rounds += 1;
             search.has_tried = false;
-            let (selector, ceiling, exclude) = (search.selector.clone(), search.ceiling, search.excluded());
+            // Earlier versions list a full offer only for a query without filters.
+            let selector = if search.probe.is_some() { Selector::default() } else { search.selector.clone() };
+            let ceiling = search.ceiling;
+            let exclude = search.excluded();
             // Earlier versions ignore `with_data`, so that offer may be their last one.
             let with_data = search.data.map(|data| data.origin);
             let k = if search.data.is_some() { MAX_LIST as usize } else { self.config.candidates };
@@ -336,6 +349,9 @@ impl Manager {
 
     /// Records why the current candidate failed, and tries the next one.
     pub(crate) fn next_after(&mut self, cx: &mut Context<'_>, id: RequestId, refusal: Refusal) {
+        if self.settle_probe(cx, id, &refusal) {
+            return;
+        }
         self.judge_failure(cx, id, &refusal);
         let Some(request) = self.requests.get_mut(&id) else { return };
         match &mut request.search {

@@ -6,7 +6,7 @@
 //!                                                │                     ▼
 //!                                                └─ a command ──► `delete_data` ──► Released ── Cleared ──► freed
 //! ```
-//! Only the time in which this node runs counts: it is subtracted in steps.
+//! Only the time in which this node runs counts: it is subtracted in steps. It goes on under a contract without capacity.
 
 use kernel::{
     AllocationId, Key, Span, Ticket, Time,
@@ -48,6 +48,12 @@ impl Manager {
         self.capacity.excesses()
     }
 
+    /// Returns the most bytes that an allocation may have: its storage, and whatever is free in its offer and its loan.
+    pub fn storage_limit(&self, id: &AllocationId) -> u64 {
+        let is_in_use = |it: &&Allocation| it.status == Status::Active && !it.is_data_only();
+        self.capacity.allocation(id).filter(is_in_use).map_or(0, |it| self.capacity.storage_limit(it))
+    }
+
     /// Returns whether the data of an allocation stays after its end.
     pub fn keeps_data(&self, id: &AllocationId) -> bool {
         self.capacity.allocation(id).is_none_or(|it| it.custody.kept_for > Span::ZERO || it.kept.is_some())
@@ -64,7 +70,7 @@ impl Manager {
         let terms = allocation.share().zip(self.shares.as_ref());
         let is_unshared = terms.is_some_and(|(share, all)| !all.iter().any(|other| other.is_same(share)));
         let is_mistaken = planted::is(Bug::DropAtEnd) || is_unshared && Mutation::DeleteAtLoanEnd.is_active();
-        if self.keeps_data(&id) && !is_mistaken {
+        if self.keeps_data(&id) && allocation.access_left() != Some(Span::ZERO) && !is_mistaken {
             self.clear(cx, id, keep);
         } else {
             self.delete_data(cx, id, Deletion::Expired);
@@ -82,7 +88,9 @@ impl Manager {
         let is_shared = |access: &Access| !matches!(access.account, AccountSource::Commands { .. });
         let access = |it: &Allocation| self.capacity.own(&it.role.flavour()?)?.offer.access.as_ref();
         let allocation = self.capacity.allocation(id).filter(|it| !access(it).is_some_and(is_shared));
-        allocation.map_or((Span::ZERO, false), |it| (it.custody.kept_for, it.custody.becomes_overdue))
+        allocation.map_or((Span::ZERO, false), |it| {
+            (it.access_left().unwrap_or(it.custody.kept_for), it.custody.becomes_overdue)
+        })
     }
 
     /// Keeps the data of an allocation whose workloads are gone, and frees the rest.
@@ -92,9 +100,11 @@ impl Manager {
         id: AllocationId,
         LeftData { bytes, is_wanted }: LeftData,
     ) {
-        let Some(Allocation { kept, custody, .. }) = self.capacity.allocation(&id) else { return };
+        let Some(Allocation { kept, custody, contract, resources, .. }) = self.capacity.allocation(&id) else { return };
         let expiry = if is_wanted && custody.becomes_overdue { Expiry::Overdue } else { Expiry::Deletion };
-        let kept = match *kept {
+        // The owner has come only to say that it no longer wants the data, which would otherwise stay for ever.
+        let is_given_up = contract.is_some() && resources.is_zero() && !is_wanted;
+        let kept = match kept.filter(|kept| !is_given_up || kept.expiry != Expiry::Overdue) {
             // Nobody has used it since, so its time goes on.
             Some(kept) => KeptData { bytes, expiry: kept.expiry.max(expiry), ..kept },
             None => KeptData { since: cx.now, left: custody.kept_for, bytes, expiry },
@@ -155,13 +165,17 @@ impl Manager {
     /// single step, too.
     pub(crate) fn count_custody(&mut self, cx: &mut Context<'_>) {
         let Some(step) = self.custody_step.take() else { return };
-        let timed: Vec<_> = self.kept().filter_map(|it| Some((it.id, it.kept.filter(KeptData::is_timed)?))).collect();
-        for (id, data) in timed {
+        let unused = self.living().filter(|it| it.status == Status::Kept || it.is_data_only());
+        let timed: Vec<_> =
+            unused.filter_map(|it| Some((it.id, it.status, it.kept.filter(KeptData::is_timed)?))).collect();
+        for (id, status, data) in timed {
             let left = data.left.minus(step.length.min(cx.now.since(data.since)));
-            if left == Span::ZERO && data.expiry == Expiry::Deletion {
+            let has_expired = left == Span::ZERO && data.expiry == Expiry::Deletion;
+            if has_expired && status == Status::Kept {
                 self.delete_data(cx, id, Deletion::Expired);
             } else {
                 self.capacity.update(cx, &id, |it| it.kept = Some(KeptData { left, ..data }));
+                cx.emit_all(has_expired.then_some(Effect::Contract(ToContract::Evict { allocation: id })));
                 self.plan_step(cx.now, &id);
             }
         }

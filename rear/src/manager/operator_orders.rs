@@ -89,6 +89,7 @@ impl Manager {
             epoch: attempt.epoch,
             partition: attempt.partition,
             mode: order.mode,
+            is_probe: false,
             term: order.term,
             renewal: order.term,
             // The operator has chosen how long the capacity is needed.

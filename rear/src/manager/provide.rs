@@ -15,7 +15,7 @@ use rear_proto::{Code, Refusal, Trace, story::Action};
 
 use super::Manager;
 use crate::{
-    allocation::{Allocation, Role, Status},
+    allocation::{Allocation, Expiry, Role, Status},
     capacity::{Consumer, report_step},
     messages::{CommandResponse, Context, Effect},
     offer::Offer,
@@ -152,8 +152,10 @@ impl Manager {
         let provided = self.capacity.allocation(&id).filter(|allocation| matches!(allocation.role, Role::Node { .. }));
         match provided.map(|allocation| allocation.status) {
             Some(Status::Inactive) => {
-                // The owner of kept data is back.
-                self.capacity.update(cx, &id, |it| it.kept = None);
+                // The owner of kept data is back. Without capacity, that doesn't stop the data's time.
+                self.capacity.update(cx, &id, |it| {
+                    it.kept = it.kept.filter(|kept| it.is_data_only() && kept.expiry != Expiry::Never);
+                });
                 self.capacity.set_status(&id, Status::Active);
                 report_step(cx, trace, Action::ProviderActivated);
             }

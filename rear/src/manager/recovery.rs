@@ -64,8 +64,7 @@ impl Manager {
         match (stored.status, stored.custody.deletion.filter(|_| !is_restored)) {
             (Status::Released, Some(reason)) => self.delete_data(cx, id, reason),
             (Status::Released, None) => self.release_allocation(cx, id, Keep::All),
-            (Status::Kept, _) => self.plan_step(cx.now, &id),
-            (Status::Inactive | Status::Active, _) => {}
+            (Status::Kept | Status::Inactive | Status::Active, _) => self.plan_step(cx.now, &id),
         }
     }
 

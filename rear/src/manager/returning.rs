@@ -3,31 +3,73 @@
 use std::collections::BTreeMap;
 
 use kernel::{Quantity, Resources};
-use rear_proto::{Flavour, local::Candidate, partition, selector::Match};
+use rear_proto::{
+    Code, Flavour, Refusal,
+    local::Candidate,
+    partition,
+    price::{Money, Rate},
+    selector::Match,
+    stub::Stub,
+};
 
 use super::Manager;
 use crate::{rank::Ranked, request::Search};
 
 impl Manager {
-    /// Ranks the paths to the offer with the data, each with the partition to order.
-    pub(super) fn paths_to_data(&self, search: &Search, mut candidates: Vec<Candidate>) -> Vec<Ranked> {
-        let need = Resources { storage: search.storage, ..search.selector.need() };
+    /// Ranks the paths to the offer with the data, each with the partition to order. Stubs come last.
+    pub(super) fn paths_to_data(&self, search: &Search, candidates: Vec<Candidate>) -> Vec<(Candidate, Match)> {
+        let (stubs, mut offers): (Vec<_>, Vec<_>) =
+            candidates.into_iter().partition(|it| Stub::of(&it.flavour).is_some());
         let mut fits = BTreeMap::new();
-        for Candidate { flavour, .. } in &mut candidates {
-            let fit = partition_for(flavour, &need)
-                .and_then(|it| Some(Match { price: flavour.price_of(&it)?, partition: it }));
-            fits.extend(fit.map(|fit| ((flavour.provider.node, flavour.id), fit)));
+        for Candidate { flavour, .. } in &mut offers {
+            fits.extend(search.fit(flavour).map(|fit| ((flavour.provider.node, flavour.id), fit)));
             flavour.available = flavour.base;
         }
-        let with_fit = |ranked: Ranked| {
-            let fit = fits.remove(&(ranked.candidate.flavour.provider.node, ranked.candidate.flavour.id))?;
-            Some(Ranked { fit, ..ranked })
+        let with_fit = |Ranked { candidate, .. }| {
+            let fit = fits.remove(&(candidate.flavour.provider.node, candidate.flavour.id))?;
+            Some((candidate, fit))
         };
-        self.rank(&search.selector, candidates).into_iter().filter_map(with_fit).collect()
+        let for_nothing = |stub: Candidate| {
+            let shown = &stub.flavour.price;
+            let currency = search.ceiling.map_or(shown.currency, |ceiling| ceiling.currency);
+            let price = Rate { amount: Money(0), currency, period: shown.period };
+            (stub, Match { price, partition: Resources::default() })
+        };
+        let stubs = stubs.into_iter().filter(|_| search.is_idle()).map(for_nothing);
+        self.rank(&search.selector, offers).into_iter().filter_map(with_fit).chain(stubs).collect()
     }
 }
 
-/// Returns the partition to order; `None` if the provider would refuse it. An order without a need only deletes the data.
+impl Search {
+    /// Notes the facts about the offer with the data that may explain a failure.
+    pub(super) fn note_offers(&mut self, candidates: &[Candidate]) {
+        self.stub = candidates.iter().find_map(|it| Stub::of(&it.flavour));
+        let latest = candidates.iter().filter(|it| Stub::of(&it.flavour).is_none()).max_by_key(|it| it.seen);
+        if let Some((probe, Candidate { flavour, .. })) = self.probe.as_mut().zip(latest) {
+            probe.available = flavour.available;
+            if let Err(shortage) = flavour.base.holds(&self.need()) {
+                let text = format!("the provider's whole offer is too small ({shortage})");
+                self.note_refusal(flavour.provider.node, Refusal::new(Code::TooLarge, text));
+            }
+        }
+    }
+
+    fn need(&self) -> Resources {
+        Resources { storage: self.storage, ..self.selector.need() }
+    }
+
+    /// Returns the order for an offer. A probe orders only the difference, but must be able to pay for the whole.
+    fn fit(&self, flavour: &Flavour) -> Option<Match> {
+        let whole = match self.probe {
+            Some(_) => partition::covering(flavour, &self.need()).ok()?,
+            None => partition_for(flavour, &self.need())?,
+        };
+        let partition = self.probe.map_or(whole, |probe| whole.saturating_sub(&probe.present));
+        Some(Match { price: flavour.price_of(&whole)?, partition })
+    }
+}
+
+/// Returns the partition to order; `None` if the provider would refuse it. An order without a need only reaches the data.
 fn partition_for(flavour: &Flavour, need: &Resources) -> Option<Resources> {
     let is_free = |part: &Resources| flavour.available.holds(&Resources { storage: Quantity::ZERO, ..*part }).is_ok();
     if need.is_zero() {

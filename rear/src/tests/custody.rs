@@ -30,6 +30,7 @@ pub(super) fn part(storage: &str) -> Resources {
 
 pub(super) fn order(n: &mut Node, id: AllocationId, customer: &Customer, partition: Resources) -> Vec<Effect> {
     n.handle(Input::Manager(ToRear::Reserve {
+        is_probe: false,
         allocation: id,
         buyer: node(7),
         flavour: n.edge(),

@@ -97,6 +97,7 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(order::RETURNS, (), 5, "");
     let share = (DomainKey([0xfe; 32]), "aaaaaaaa".parse().unwrap(), 7, true);
     pin!(order::SHARE, share, 6, &format!("{id}{id} 08 6161616161616161 07 01"));
+    pin!(order::PROBE, (), 7, "");
     pin!(list_flavours::WITH_DATA, FlavourId([0xfe; 16]), 2, &id);
     pin!(hold::AWAY, Span(0x0102), 1, "0201000000000000");
     pin!(hold::FIRM, Span(0x0102), 2, "0201000000000000");
@@ -112,6 +113,10 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(fabric_request::ALLOWANCE, 0x0102, 30, "0000000000000102");
     pin!(fabric_request::VOLUMES, VolumeState::Missing, 31, "01");
     pin!(deployed::VOLUMES, VolumeState::Present, 3, "00");
+    pin!(fabric_request::VOLUME_USE, vec![("a".to_owned(), 7)], 32, "01 0161 07");
+    pin!(fabric_request::WARNINGS, words(), 33, "02 0161 00");
+    pin!(deployed::VOLUME_USE, vec![("a".to_owned(), 7)], 32, "01 0161 07");
+    pin!(deployed::WARNINGS, words(), 33, "02 0161 00");
     pin!(deployed::VERSION, epoch, 1, "01000000 0200000000000000");
     pin!(deployed::CAUSE, Cause::Exited(3), 2, "02 06");
     pin!(resource_offer::VERSION, epoch, 1, "01000000 0200000000000000");
@@ -121,6 +126,7 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(resource_offer::DATA, (Span(0x0102), true), 5, "0201000000000000 01");
     pin!(resource_offer::LIQO, vec![0, b'a'], 6, "00 61");
     pin!(resource_offer::OVERDUE, (), 7, "");
+    pin!(resource_offer::SERVES_VOLUMES, (), 9, "");
     pin!(resource_offer::LONGEST_GRACE, Span::millis(0x0102), 8, "0201000000000000");
     pin!(opening::RUN, 0x0102, 1, "02010000");
     pin!(opening::KEEPS, (), 2, "");
