@@ -10,6 +10,7 @@ use daemon_host::{clock::Clock, host::AgentHandle};
 use daemon_http::{last_port, partners::address::Gateway};
 use daemon_library::Library;
 use daemon_metrics::traces;
+use daemon_volumes::{Backups, Providers};
 use futures::future::BoxFuture;
 use kernel::NodeId;
 use tokio::net::TcpListener;
@@ -81,6 +82,8 @@ impl Daemon {
                     net: node.net.clone(),
                     tunnels: node.tunnels.clone(),
                     jobs: node.jobs.clone(),
+                    backups: start_volumes(&node, data.volume_backups(), config.storage.floor_mib),
+                    public_ports: node.public_ports.clone(),
                     data: data.path().to_owned(),
                     repaired: Arc::clone(&repaired),
                     program: std::env::current_exe().unwrap_or_default(),
@@ -195,4 +198,13 @@ async fn serve_api(
     }
     node.tasks.spawn(api::serve(listener, state, node.stop()));
     Ok(())
+}
+
+/// Starts the background work on the volumes of this node's applications.
+fn start_volumes(node: &RunningNode, folder: PathBuf, floor_mib: u64) -> Arc<Backups> {
+    let providers = Providers { agent: node.agent_handle.clone(), tunnels: node.tunnels.clone() };
+    // At the floor itself, the node would refuse new contracts.
+    let backups = Backups::open(providers, folder, floor_mib.saturating_mul(2 * MIB));
+    node.spawn(Arc::clone(&backups).follow_schedules());
+    backups
 }

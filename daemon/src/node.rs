@@ -9,7 +9,7 @@ use anyhow::{anyhow, bail};
 use daemon_channels::{
     accounts::{AccountDriver, Accounts, SoldServices},
     bundles::{Bundles, Stored},
-    expose::{Expose, PortBinder},
+    expose::{Expose, PortBinder, PublicPorts},
     modules::Modules,
     net::Net,
     services::WorkloadNetwork,
@@ -111,6 +111,8 @@ pub struct RunningNode {
     pub(crate) cluster: Option<Provider>,
     /// Its sales to FLUIDOS.
     pub(crate) fluidos: StoredMap<NodeId, daemon_fluidos::Book>,
+    /// The ports that its user has opened to other machines.
+    pub(crate) public_ports: PublicPorts,
     /// Its library.
     pub library: Option<Library>,
     /// The addresses on which it accepts other nodes, each with its peer id.
@@ -150,6 +152,7 @@ impl RunningNode {
             let (agent_handle, inbox) = host::channel();
             let maps = StoredMaps { rows: &rows, signer: &signer, agent: &agent_handle };
             let sold_accounts = maps.open(Prefix::ACCOUNTS)?;
+            let public_ports = PublicPorts::new(config.expose, maps.open(Prefix::OPEN_PORTS)?, agent_handle.clone());
             let fluidos = maps.open(Prefix::FLUIDOS)?;
             let cluster = platform.cluster.map(|it| Provider::open(it, &config.runtime, &maps)).transpose()?;
             drop(rows);
@@ -201,8 +204,13 @@ impl RunningNode {
             );
             tunnels.join_networks(agent_handle.clone(), id);
             platform.network.0.connect(agent_handle.clone(), tunnels.clone(), Arc::clone(&driver));
-            let expose =
-                Expose::new(platform.port_binder, Arc::new(tunnels.clone()), agent_handle.clone(), tasks.clone());
+            let expose = Expose::new(
+                platform.port_binder,
+                public_ports.clone(),
+                Arc::new(tunnels.clone()),
+                agent_handle.clone(),
+                tasks.clone(),
+            );
 
             let jobs = Jobs::new(daemon_jobs::Parts {
                 folder: platform.results,
@@ -271,6 +279,7 @@ impl RunningNode {
             ));
             tasks.spawn(net.clone().listen(events, tunnels.clone(), library.clone(), stop.child_token()));
             tasks.spawn(stop.child_token().run_until_cancelled_owned(expose.clone().follow_addresses()));
+            tasks.spawn(stop.child_token().run_until_cancelled_owned(expose.clone().follow_public_ports()));
             if let Some(library) = library.clone() {
                 tunnels.offer_library(library.clone());
                 tasks.spawn(stop.child_token().run_until_cancelled_owned(library.clean_regularly()));
@@ -287,6 +296,7 @@ impl RunningNode {
                 jobs,
                 cluster,
                 fluidos,
+                public_ports,
                 library,
                 addresses,
                 tasks,

@@ -1,6 +1,6 @@
 //! Finds the workload and the container that run a service of a compose file. Every other workload is one service.
 
-use super::{Component, Image, Intent};
+use super::{Component, Image, Intent, Port};
 
 /// Leaves room for a number within the 63 bytes of a label.
 const MAX_STEM: usize = 58;
@@ -32,6 +32,16 @@ impl Component {
 }
 
 impl Intent {
+    /// Returns the ports of all workloads, each with the name of its service.
+    pub fn service_ports(&self) -> impl Iterator<Item = (&str, &Component, &Port)> {
+        self.workloads.iter().flat_map(|component| {
+            component.workload.ports.iter().map(move |port| {
+                let service = component.port_sources.get(&port.name).map_or(&component.workload.name, |it| &it.service);
+                (service.as_str(), component, port)
+            })
+        })
+    }
+
     /// Finds a service by its name, also as the compose file spells it. `NAME-2` is the second of several replicas.
     pub fn find_service(&self, name: &str) -> Option<ServicePlace> {
         let find = |name: &str| {

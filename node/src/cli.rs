@@ -39,6 +39,7 @@ mod node;
 mod options;
 mod partner;
 mod patient;
+mod port;
 mod port_address;
 #[cfg(test)]
 mod reference;
@@ -46,6 +47,7 @@ mod replica;
 mod response;
 mod restart;
 mod scale;
+mod services;
 mod setup;
 mod sim;
 mod submit;
@@ -54,6 +56,7 @@ mod system;
 mod tables;
 mod token;
 mod ui;
+mod volume;
 mod wait;
 mod zone;
 
@@ -289,6 +292,12 @@ enum Command {
     Exec(exec::ExecArgs),
     /// Copy files to or from a workload's container
     Cp(cp::CpArgs),
+    /// List, resize, export, import or back up volumes
+    #[command(alias = "volumes")]
+    Volume(volume::VolumeArgs),
+    /// List an intent's ports, or open one to other machines
+    #[command(subcommand)]
+    Port(port::PortCommand),
     /// Restart workloads on their current providers
     Restart(restart::RestartArgs),
     /// Change the number of replicas of an intent's workloads
@@ -473,6 +482,8 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Logs(args) => logs::logs(&global, &args).await,
         Command::Exec(args) => exec::exec(&global, args).await,
         Command::Cp(args) => cp::cp(&global, args).await,
+        Command::Port(command) => port::port(&global, command).await,
+        Command::Volume(args) => volume::volume(&global, args).await,
         Command::Scale(args) => scale::scale(&global, args).await,
         Command::Restart(args) => restart::restart(&global, args).await,
         Command::Wait(args) => wait::wait(&global, args).await,

@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use super::{
     access::{Route, Routes},
-    applications, doctor, events, explain, federations, gpus, inside, interconnect, jobs, library, local_images,
-    manifests, openapi, operators, overview, partners, reachability, routes, scale,
+    applications, backups, volumes, doctor, events, explain, federations, gpus, inside, interconnect, jobs, library, local_images,
+    manifests, openapi, operators, overview, partners, ports, reachability, routes, scale,
     schema::Scope,
     subscriptions,
     tokens::{self, sessions},
@@ -112,6 +112,9 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .get(Operate, "/v1/intents/{id}/files", inside::read, "A file or a folder of a container, as a tar archive")
         .post(Operate, "/v1/intents/{id}/files", inside::write, "Unpacks a tar archive into a folder of a container")
         .post(Operate, "/v1/intents/{id}/restart", inside::restart, "Restarts workloads on their current providers")
+        .get(Read, "/v1/intents/{id}/services", ports::with_services, "An intent's services and their published ports")
+        .post(Admin, "/v1/intents/{id}/ports/open", ports::open, "Opens a published port to other machines")
+        .post(Admin, "/v1/intents/{id}/ports/close", ports::close, "Closes a port to other machines again")
         .get(Read, "/v1/intents/{id}/scale", scale::read, "The number of replicas of each workload")
         .post(
             Operate,
@@ -120,6 +123,23 @@ pub(super) fn guarded(modules: usize) -> Routes {
             "Scales workloads, and returns the number of replicas of each",
         )
         .post(Operate, "/v1/applications", applications::apply, "Runs or changes an application")
+        .group("Volumes")
+        .list(Read, "/v1/volumes", volumes::list, "The volumes of all intents, including stopped and deleted ones")
+        .list(Read, "/v1/hosted/volumes", volumes::hosted, "The volumes that this node stores as a provider")
+        .put(Operate, "/v1/volumes/{id}/size", volumes::resize, "Resizes a volume, which restarts its workload")
+        .delete(Operate, "/v1/volumes/{id}", volumes::delete, "Deletes a volume that isn't in use, with its data")
+        .get(
+            Operate,
+            "/v1/volumes/{id}/stream",
+            volumes::stream,
+            "Upgrades the connection to the internal protocol of `tombolo volume export` and `import`",
+        )
+        .list(Read, "/v1/backups", backups::list, "The backups of each application's volumes")
+        .get(Read, "/v1/backups/{name}", backups::read, "The backups of one application")
+        .post(Operate, "/v1/backups/{name}", backups::start, "Starts a backup, and optionally sets a schedule")
+        .delete(Operate, "/v1/backups/{name}/schedule", backups::end_schedule, "Ends an application's backup schedule")
+        .get(Operate, "/v1/backups/{name}/{number}", backups::archive, "A volume from a backup, as a tar archive")
+        .delete(Operate, "/v1/backups/{name}/{number}", backups::delete, "Deletes a backup")
         .group("Jobs")
         .post(Operate, "/v1/inputs", jobs::input, "Makes uploaded files the input of a job")
         .get(Operate, "/v1/intents/{id}/results", jobs::results, "The result of each finished attempt to run a job's tasks")

@@ -19,11 +19,11 @@ use futures::StreamExt as _;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use kernel::IntentId;
-use orchestrator::messages::Control;
+use orchestrator::{intent::ServicePlace, messages::Control};
 use rear_proto::{
     Code, Refusal,
     local::Placement,
-    pod::{Pod, PodAction, PodAnswer, PodCall, Streams, Upgrade},
+    pod::{Pod, PodAction, PodAnswer, PodCall, PodCommand, PodRequest, Streams, Upgrade},
     workload::Image,
 };
 use runtime::{COPIED, Stream, command_client};
@@ -39,7 +39,8 @@ use super::{
     jobs,
     operation::{Input, Operation, Output},
     resolve,
-    schema::Submitted,
+    schema::{Restarted, Submitted},
+    services,
 };
 
 /// The most bytes of a provider's reason.
@@ -47,7 +48,7 @@ const MAX_REASON: u64 = 1024;
 /// The most bytes of a command, which must fit into the first message of a stream.
 const MAX_COMMAND: usize = 8 << 10;
 /// Bytes of an archive that are passed on at once.
-const PIECE: usize = 256 << 10;
+pub(super) const PIECE: usize = 256 << 10;
 
 /// A container of a running replica.
 struct Target {
@@ -63,9 +64,16 @@ impl Target {
     }
 
     /// Carries out a call, and returns the answer unless that is a refusal.
-    async fn call(&self, state: &State, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
+    async fn call(&self, state: &State, call: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
         let here = state.0.surroundings.as_ref().ok_or(Code::Unavailable)?;
-        let (answer, stream) = here.tunnels.call_pod_at(self.place, &self.workload, call.into()).await?;
+        let (answer, stream) = here.tunnels.call_pod_at(self.place, &self.workload, call).await.map_err(|refusal| {
+            // Earlier versions can't read a new call.
+            if refusal.code() == Code::Malformed {
+                Refusal::new(Code::UnsupportedVersion, refusal.text())
+            } else {
+                refusal
+            }
+        })?;
         let code = match answer.status {
             101 | 200 => return Ok((answer, stream)),
             404 => Code::NotFound,
@@ -77,10 +85,9 @@ impl Target {
     }
 
     async fn copy(&self, state: &State, action: PodAction) -> Result<Box<dyn Stream>, Refusal> {
-        match self.call(state, PodCall { action, upgrade: None }).await {
+        match self.call(state, PodCall { action, upgrade: None }.into()).await {
             Ok((_, stream)) => Ok(stream),
-            // Earlier versions can't read the call.
-            Err(refusal) if matches!(refusal.code(), Code::Malformed | Code::UnsupportedVersion) => Err(Refusal::new(
+            Err(refusal) if refusal.code() == Code::UnsupportedVersion => Err(Refusal::new(
                 Code::UnsupportedVersion,
                 "the provider is a Kubernetes cluster or runs an earlier version, so it can't copy files: \
                  use `tombolo exec` with `tar` or `cat`",
@@ -90,12 +97,13 @@ impl Target {
     }
 }
 
-/// Returns the named container, or else the first one, of the named replica, or else of the first one that runs.
+/// Returns the named container, or else the first one, of the named service or replica, or else of the first one that runs.
 fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option<String>) -> Result<Target, Refusal> {
     let missing = |text: String| Refusal::new(Code::NotFound, text);
     let mut replicas = managers.orchestrator.workloads(id);
-    if let Some(wanted) = wanted {
-        let first = managers.orchestrator.log_of(id, Some(wanted));
+    let place = wanted.map(|name| services::find(managers, id, name)).transpose()?;
+    if let Some(place) = &place {
+        let first = managers.orchestrator.log_of(id, Some(&place.workload));
         replicas.retain(|replica| first.as_ref().is_some_and(|first| first.replica == replica.name));
     }
     replicas.sort_by_key(|replica| replica.status != "Running");
@@ -121,7 +129,11 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
             return Err(Refusal::new(Code::Malformed, text));
         }
     };
-    let container = name.or_else(|| names.first().cloned()).unwrap_or_default();
+    let service = place.and_then(|place| place.container);
+    if let Some(service) = service.as_ref().filter(|service| name.is_none() && !names.contains(service)) {
+        return Err(services::stopped(service));
+    }
+    let container = name.or(service).or_else(|| names.first().cloned()).unwrap_or_default();
     if !names.contains(&container) {
         return Err(missing(format!(
             "workload '{workload}' has no container '{container}', only {}",
@@ -182,7 +194,7 @@ fn is_passed(header: &str) -> bool {
 }
 
 /// The response that upgrades a connection.
-pub(crate) struct Switching(HeaderMap);
+pub(crate) struct Switching(pub(super) HeaderMap);
 
 impl IntoResponse for Switching {
     fn into_response(self) -> Response {
@@ -205,7 +217,7 @@ impl Output for Switching {
 pub(crate) struct ExecQuery {
     /// The program and its arguments, as a JSON array.
     command: String,
-    /// The workload or the replica; by default the first that runs.
+    /// The service, workload or replica; by default the first that runs.
     workload: Option<String>,
     /// The container; by default the first.
     container: Option<String>,
@@ -215,24 +227,42 @@ pub(crate) struct ExecQuery {
     /// Whether the command gets a terminal.
     #[serde(default)]
     tty: bool,
+    /// `USER` or `USER:GROUP`, by name or number; by default that of the container.
+    user: Option<String>,
+    /// Whether to run the command in a one-off container with the same settings. It may then be empty.
+    #[serde(default)]
+    new: bool,
+    /// Replaces the entry point of a one-off container; an empty text removes it.
+    entrypoint: Option<String>,
 }
 
 pub(crate) async fn exec(
     state: State,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    UrlQuery(ExecQuery { command, workload, container, stdin, tty }): UrlQuery<ExecQuery>,
+    UrlQuery(ExecQuery { command, workload, container, stdin, tty, user, new, entrypoint }): UrlQuery<ExecQuery>,
     WebSocket(connection, upgrade): WebSocket,
 ) -> Result<Switching, Problem> {
-    if command.len() > MAX_COMMAND {
+    if command.len() + user.iter().chain(&entrypoint).map(String::len).sum::<usize>() > MAX_COMMAND {
         return Err(Problem::malformed("the command exceeds 8 KiB: send a script as the input of `sh`"));
     }
-    let command = serde_json::from_str::<Vec<String>>(&command).ok().filter(|words| !words.is_empty());
+    let command = serde_json::from_str::<Vec<String>>(&command)
+        .ok()
+        .filter(|words| !words.is_empty() || new && entrypoint.as_deref() != Some(""));
     let command = command.ok_or_else(|| Problem::malformed("'command' must be a JSON array of one or more strings"))?;
     let target = Target::find(&state, &id, workload, container).await?;
-    let streams = Streams { stdin, stdout: true, stderr: !tty, tty };
-    let action = PodAction::Exec { container: target.container.clone(), command, streams };
-    let (answer, pod) = target.call(&state, PodCall { action, upgrade: Some(upgrade) }).await?;
+    let mut request = PodCommand::default();
+    request.container.clone_from(&target.container);
+    request.command = command;
+    request.streams = Streams { stdin, stdout: true, stderr: !tty, tty };
+    request.upgrade = Some(upgrade);
+    request.user = user;
+    request.one_off = new;
+    request.entry_point = entrypoint;
+    let (answer, pod) = target.call(&state, request.into()).await.map_err(|refusal| {
+        let text = "the provider is a Kubernetes cluster or runs an earlier version: leave out --user and --new";
+        if refusal.code() == Code::UnsupportedVersion { Refusal::new(refusal.code(), text) } else { refusal }
+    })?;
     tokio::spawn(state.0.stop.clone().run_until_cancelled_owned(async move {
         if let Ok(client) = connection.await {
             tokio::select! {
@@ -252,7 +282,7 @@ pub(crate) async fn exec(
 pub(crate) struct FilesQuery {
     /// The absolute path in the container.
     path: String,
-    /// The workload or the replica; by default the first that runs.
+    /// The service, workload or replica; by default the first that runs.
     workload: Option<String>,
     /// The container; by default the first.
     container: Option<String>,
@@ -306,7 +336,7 @@ pub(crate) async fn write(
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RestartQuery {
-    /// The workload or the replica; by default all that run.
+    /// The service, workload or replica; by default all that run.
     workload: Option<String>,
 }
 
@@ -314,6 +344,39 @@ pub(crate) async fn restart(
     state: State,
     Path(id): Path<String>,
     UrlQuery(RestartQuery { workload }): UrlQuery<RestartQuery>,
-) -> Answer<Submitted> {
-    jobs::control(&state, &id, Control::Restart(workload)).await
+) -> Answer<Restarted> {
+    let intent = resolve::intent(&state, &id).await?;
+    let find = move |managers: &Managers, _| workload.map(|name| services::find(managers, &intent, &name)).transpose();
+    let place = state.0.agent.read(find).await??;
+    let mut note = None;
+    if let Some(ServicePlace { workload, container: Some(service) }) = place.clone() {
+        if restart_alone(&state, intent, workload, service.clone()).await? {
+            return Ok(axum::Json(Restarted { id: intent, note }));
+        }
+        note = Some(format!(
+            "the services that share a workload with {service} restart too: it has ended, or its provider can't restart one alone"
+        ));
+    }
+    let restarted = jobs::control(&state, &id, Control::Restart(place.map(|place| place.workload))).await?;
+    Ok(axum::Json(Restarted { id: restarted.id, note }))
+}
+
+/// Restarts one container in the replicas of a workload. Returns `false` if only their whole pods can restart.
+async fn restart_alone(state: &State, id: IntentId, workload: String, service: String) -> Result<bool, Problem> {
+    let find = move |managers: &Managers, _| {
+        let replicas = managers.orchestrator.workloads(&id).into_iter();
+        let named = replicas.filter(|it| it.name == workload || it.component == workload);
+        let targets = named.filter(|it| placement(managers, &id, it).is_some()).map(|replica| {
+            target(managers, &id, Some(&replica.name), Some(service.clone())).map_err(|_| services::stopped(&service))
+        });
+        targets.collect::<Result<Vec<_>, _>>()
+    };
+    let targets = state.0.agent.read(find).await??;
+    for target in &targets {
+        match target.call(state, PodRequest::Restart(target.container.clone())).await {
+            Err(refusal) if refusal.code() == Code::UnsupportedVersion => return Ok(false),
+            restarted => drop(restarted?),
+        }
+    }
+    Ok(!targets.is_empty())
 }

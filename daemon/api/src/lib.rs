@@ -8,7 +8,8 @@
 //! | tokens, logins and rights | `tokens.rs`, `tokens/sessions.rs`, `caller.rs`, `access.rs` |
 //! | reading and watching the agent's tables | `reader.rs`, `list.rs`, `resolve.rs`, `events.rs`, `watched.rs` |
 //! | submitting intents | `posted_intent.rs`, `documents.rs`, `applications.rs`, `manifests.rs`, `submission.rs` |
-//! | running workloads | `logs.rs`, `inside.rs`, `scale.rs`, `jobs.rs`, `explain.rs` |
+//! | running workloads | `services.rs`, `ports.rs`, `logs.rs`, `inside.rs`, `scale.rs`, `jobs.rs`, `explain.rs` |
+//! | data | `volumes.rs`, `backups.rs` |
 //! | other domains | `partners.rs`, `operators.rs`, `zones.rs`, `loans.rs`, `federations.rs`, `interconnect.rs` |
 //! | the library | `library.rs`, `local_images.rs` |
 //! | other handlers | `routes.rs`, `overview.rs` |
@@ -19,6 +20,7 @@ mod access;
 mod answer;
 mod applications;
 mod archives;
+mod backups;
 mod caller;
 mod calls;
 mod doctor;
@@ -45,6 +47,7 @@ mod operation;
 mod operators;
 mod overview;
 mod partners;
+mod ports;
 mod posted_intent;
 mod reachability;
 mod reader;
@@ -52,12 +55,14 @@ mod resolve;
 mod routes;
 mod runnable;
 mod scale;
+mod services;
 mod submission;
 mod subscriptions;
 mod survey;
 mod tokens;
 mod ui;
 mod usage;
+mod volumes;
 mod watched;
 mod zones;
 
@@ -102,6 +107,10 @@ pub struct Surroundings {
     pub tunnels: daemon_channels::tunnel::Tunnels,
     /// The results of its jobs.
     pub jobs: daemon_jobs::Jobs,
+    /// The ports that its user has opened to other machines.
+    pub public_ports: daemon_channels::expose::PublicPorts,
+    /// The backups of its applications' volumes.
+    pub backups: Arc<daemon_volumes::Backups>,
     /// Its data directory.
     pub data: PathBuf,
     /// The repairs of that directory.

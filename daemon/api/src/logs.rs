@@ -5,27 +5,54 @@ use daemon_http::problem::Problem;
 use daemon_views::tables as view;
 use kernel::{IntentId, Span};
 use orchestrator::{Phase, view::LogPlace};
-use rear_proto::{local::Placement, workload::LogLine};
+use rear_proto::{
+    local::Placement,
+    pod::Pod,
+    workload::{Image, LogLine},
+};
 
 use super::{
     State,
     answer::{Answer, unexpected},
-    schema::Logs,
+    schema::{self, Logs},
+    services,
 };
+
+/// The most chunks with only lines of other services that one call reads: several times the default size of a log.
+const MAX_SKIPPED_CHUNKS: usize = 32;
 
 /// The replica whose log is read.
 struct Which {
     replica: String,
     placement: Option<String>,
+    /// The services that write to its log.
+    services: Vec<String>,
     /// The stored lines, if the replica has ended.
     kept: Option<Vec<LogLine>>,
 }
 
-/// Returns lines of a replica's log, starting with number `from`. Waits a while if there are none yet.
-pub(crate) async fn read(
+/// Returns lines of a service or a replica, starting with number `from`. Waits a while if there are none yet.
+pub(crate) async fn read(state: &State, intent: IntentId, name: Option<String>, from: u64, wait: Span) -> Answer<Logs> {
+    let find = move |managers: &Managers, _| name.map(|name| services::find(managers, &intent, &name)).transpose();
+    let (workload, service) = state.0.agent.read(find).await??.map(|it| (it.workload, it.container)).unzip();
+    let service = service.flatten();
+    let mut log = read_chunk(state, intent, workload.clone(), service.as_deref(), from, wait).await?;
+    // Clients take a response without lines for the end of the log.
+    let mut earlier = 0;
+    for _ in 0..MAX_SKIPPED_CHUNKS {
+        let Some(skipped @ 1..) = log.skipped.filter(|_| log.lines.is_empty() && !log.ended) else { break };
+        earlier += skipped;
+        log = read_chunk(state, intent, workload.clone(), service.as_deref(), log.next, Span::ZERO).await?;
+    }
+    log.skipped = log.skipped.map(|skipped| skipped + earlier);
+    Ok(log)
+}
+
+async fn read_chunk(
     state: &State,
     intent: IntentId,
     workload: Option<String>,
+    service: Option<&str>,
     from: u64,
     wait: Span,
 ) -> Answer<Logs> {
@@ -53,14 +80,45 @@ pub(crate) async fn read(
                 ended: true,
                 workload: None,
                 placement: None,
+                skipped: None,
             }));
         }
         (Err(refusal), None) => return Err(Problem::from(refusal)),
     };
     let ended = kept.is_some_and(|kept| LogLine::read_from(kept, next).0.is_empty());
-    let lines = lines.iter().map(view::log_line).collect();
+    let names = which.as_ref().map_or(&[][..], |which| &which.services);
+    if let Some(service) = service.filter(|service| !names.iter().any(|name| name == service)) {
+        return Err(services::stopped(service).into());
+    }
+    let lines = lines.iter().map(|line| attributed(line, names));
+    let (lines, others): (Vec<_>, Vec<_>) =
+        lines.partition(|line| service.zip(line.service.as_deref()).is_none_or(|(wanted, own)| wanted == own));
+    let skipped = (service.is_some() && names.len() > 1).then_some(others.len() as u64);
     let placement = which.as_ref().and_then(|which| which.placement.clone());
-    Ok(axum::Json(Logs { lines, next, ended, placement, workload: which.map(|which| which.replica) }))
+    Ok(axum::Json(Logs { lines, next, ended, placement, skipped, workload: which.map(|which| which.replica) }))
+}
+
+/// Moves the name with which the provider starts a line of a shared log into its own field.
+fn attributed(line: &LogLine, services: &[String]) -> schema::LogLine {
+    match line.text.split_once(LogLine::SERVICE_SEPARATOR) {
+        Some((name, text)) if services.len() > 1 && services.iter().any(|known| known == name) => {
+            schema::LogLine { service: Some(name.to_owned()), text: text.to_owned(), ..view::log_line(line) }
+        }
+        Some(_) | None => view::log_line(line),
+    }
+}
+
+/// Returns the services of a replica, without the stopped ones.
+fn services_of(managers: &Managers, id: &IntentId, replica: &str, on: Option<Placement>) -> Option<Vec<String>> {
+    let view = managers.orchestrator.workloads(id).into_iter().find(|view| view.name == replica)?;
+    let mut names = managers.orchestrator.definition(id)?.component(&view.component)?.service_names();
+    if names.len() > 1
+        && let Some(Image::Pod(text)) = on.and_then(|on| managers.vfabric.image_at(on, replica))
+    {
+        let pod = Pod::from_json(text).ok()?;
+        names.retain(|name| pod.all_containers().any(|container| container.name == *name));
+    }
+    Some(names.into_iter().map(str::to_owned).collect())
 }
 
 fn which(managers: &Managers, intent: &IntentId, workload: Option<&str>) -> Option<Which> {
@@ -69,9 +127,10 @@ fn which(managers: &Managers, intent: &IntentId, workload: Option<&str>) -> Opti
         LogPlace::Live(request) => (managers.vfabric.placement_of(request), None),
         LogPlace::Kept(lines) => (None, Some(lines.to_vec())),
     };
+    let services = services_of(managers, intent, log.replica, placement).unwrap_or_default();
     let placement = placement.map(|placement| match placement {
         Placement::Local(allocation) => allocation.to_string(),
         Placement::Remote(contract) => contract.to_string(),
     });
-    Some(Which { replica: log.replica.to_owned(), placement, kept })
+    Some(Which { replica: log.replica.to_owned(), placement, services, kept })
 }

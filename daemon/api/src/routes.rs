@@ -41,12 +41,13 @@ pub(crate) const MAX_WAIT: Duration = Duration::from_secs(30);
 // -- tables ---------------------------------------------------------------------------------------------------
 
 pub(crate) async fn status(state: State) -> Result<Page<[schema::Status; 1]>, Problem> {
+    let backups = state.0.surroundings.as_ref().map(|it| it.backups.warnings()).unwrap_or_default();
     let host = view::Host {
         id: state.0.id,
         domain: state.0.domain,
         starts: state.0.starts,
         refused_requests: state.0.agent.overloaded(),
-        repaired: state.repaired().await,
+        warnings: state.repaired().await.into_iter().chain(backups).collect(),
     };
     let page = state.0.reader.table("status", move |managers, now| view::status(managers, now, &host)).await?;
     Ok(super::federations::added_to_status(&state, page).await)
@@ -245,7 +246,7 @@ pub(crate) async fn restore(state: State, Path(id): Path<String>) -> Answer<Subm
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct LogsQuery {
-    /// The replica; by default the first one.
+    /// The service or the replica; by default the first replica.
     workload: Option<String>,
     /// The number of the first line.
     #[serde(default)]

@@ -1,5 +1,8 @@
 //! `/v1/intents/{id}/scale`: the numbers of replicas of an intent's workloads.
 
+use std::collections::BTreeMap;
+
+use agent::Managers;
 use daemon_http::{
     body::{Json, Path},
     problem::Problem,
@@ -7,7 +10,7 @@ use daemon_http::{
 use kernel::IntentId;
 use orchestrator::messages::Control;
 
-use super::{State, answer::Answer, jobs, resolve, schema::ScaleBody};
+use super::{State, answer::Answer, jobs, resolve, schema::ScaleBody, services};
 
 pub(crate) async fn read(state: State, Path(id): Path<String>) -> Answer<ScaleBody> {
     counts(&state, resolve::intent(&state, &id).await?).await
@@ -20,8 +23,27 @@ pub(crate) async fn change(
 ) -> Answer<ScaleBody> {
     // An application that is submitted at the same time compares itself with the intent first.
     let _turn = state.0.applying.lock().await;
+    let intent = resolve::intent(&state, &id).await?;
+    let replicas = state.0.agent.read(move |managers, _| by_workload(managers, &intent, replicas)).await??;
     let changed = jobs::control(&state, &id, Control::Scale(replicas)).await?;
     counts(&state, changed.id).await
+}
+
+/// Replaces the names of services by those of their workloads.
+fn by_workload(
+    managers: &Managers,
+    id: &IntentId,
+    replicas: BTreeMap<String, u16>,
+) -> Result<BTreeMap<String, u16>, Problem> {
+    let mut resolved = BTreeMap::new();
+    for (name, number) in replicas {
+        if resolved.insert(services::find(managers, id, &name)?.workload, number).is_some_and(|other| other != number) {
+            return Err(Problem::malformed(format!(
+                "'{name}' shares its workload with another service: give both the same number of replicas"
+            )));
+        }
+    }
+    Ok(resolved)
 }
 
 async fn counts(state: &State, id: IntentId) -> Answer<ScaleBody> {

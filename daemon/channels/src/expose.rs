@@ -8,6 +8,7 @@
 //! | `opening.rs` | opens the local port |
 //! | `handover.rs` | passes an open port to its next owner |
 //! | `addresses.rs` | keeps one port open for all replicas of a workload |
+//! | `public.rs` | opens single ports to other machines |
 //! | `spread.rs` | chooses the replica for each of its connections |
 //! | `udp.rs` | UDP ports, whose senders count as connections |
 //! | `client.rs` | wraps the client's connection |
@@ -18,6 +19,7 @@ mod client;
 mod handover;
 mod navigation;
 mod opening;
+mod public;
 mod spread;
 mod udp;
 
@@ -40,6 +42,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use vfabric::messages::{Instance, Target};
 
 pub(crate) use self::client::Client;
+pub use self::public::PublicPorts;
 use self::{
     client::WorkloadError,
     handover::{Destination, OpenPort, OpenPorts, Owner, Replicas, ServedPort},
@@ -86,6 +89,11 @@ pub trait PortListener: Send + 'static {
     async fn accept_from(&mut self) -> io::Result<(Box<dyn Stream>, IpAddr)> {
         Ok((self.accept().await?, Ipv4Addr::LOCALHOST.into()))
     }
+
+    /// Returns another listener with the same port number, at another address. By default, there is none.
+    fn listen_beside(&self, _address: SocketAddr) -> io::Result<Box<dyn PortListener>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 /// The ports of this machine at one address.
@@ -118,6 +126,10 @@ impl PortListener for TcpListener {
         // Without this, small requests and responses would wait to be combined into larger packets.
         let _ = local.set_nodelay(true);
         Ok((Box::new(local), from.ip()))
+    }
+
+    fn listen_beside(&self, address: SocketAddr) -> io::Result<Box<dyn PortListener>> {
+        Ok(Box::new(Self::from_std(public::bind_beside(self, address)?)?))
     }
 }
 
@@ -161,12 +173,19 @@ pub struct Expose {
     tasks: TaskTracker,
     open: Arc<Mutex<BTreeMap<RequestId, Opened>>>,
     ports: OpenPorts,
+    public: PublicPorts,
 }
 
 impl Expose {
     /// Creates the executor, which opens its ports on `binder`.
-    pub fn new(binder: Arc<dyn PortBinder>, opener: Arc<dyn Opener>, agent: AgentHandle, tasks: TaskTracker) -> Self {
-        Self { binder, opener, agent, tasks, open: Arc::default(), ports: OpenPorts::default() }
+    pub fn new(
+        binder: Arc<dyn PortBinder>,
+        public: PublicPorts,
+        opener: Arc<dyn Opener>,
+        agent: AgentHandle,
+        tasks: TaskTracker,
+    ) -> Self {
+        Self { binder, opener, agent, tasks, open: Arc::default(), ports: OpenPorts::default(), public }
     }
 
     /// Makes a replica's port reachable at a port of this machine, and tells the agent the address. If it had another one, that
@@ -246,15 +265,32 @@ impl Expose {
         stop
     }
 
+    /// Opens a port to other machines, or closes it to them, as its user wants.
+    async fn update_public(&self, port: &mut OpenPort, owner: Owner, number: (Protocol, u16)) {
+        let wanted =
+            self.public.wanted(move |managers, id, of, name| owner.serves(&managers.orchestrator, id, of, name)).await;
+        port.public.take_if(|public| !public.listens_at(wanted));
+        if let Some(address) = wanted {
+            port.public
+                .get_or_insert_with(|| self.public.listen(&*port.listener, number, address, port.cut.child_token()));
+        }
+    }
+
     async fn serve(self, mut port: OpenPort, mut served: ServedPort, stop: CancellationToken, host: Option<String>) {
         let host = host.map(Arc::from);
         let protocol = port.destination.borrow().protocol;
         let warning = Arc::new(Once::new());
+        let mut changes = self.public.changes();
+        let mut retry = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
         loop {
+            let has_failed = port.public.as_ref().is_some_and(|public| public.listener.is_err());
             let accepting = async {
                 let from = match &port.waiting {
-                    Some((_, from)) => *from,
-                    None => port.waiting.insert(port.listener.accept_from().await?).1,
+                    Some((_, from, _)) => *from,
+                    None => {
+                        let accepted = port.accept().await?;
+                        port.waiting.insert(accepted).1
+                    }
                 };
                 let place = port.places.enter(from).await;
                 io::Result::Ok(port.waiting.take().zip(place))
@@ -272,10 +308,19 @@ impl Expose {
                     Err(_) => continue,
                 },
                 () = stop.cancelled() => return port.cut.cancel(),
+                Ok(()) = changes.changed() => {
+                    self.update_public(&mut port, served.owner.clone(), served.number).await;
+                    retry.set(tokio::time::sleep(public::RETRY_PAUSE));
+                    continue;
+                }
+                () = &mut retry, if has_failed => {
+                    changes.mark_changed();
+                    continue;
+                }
                 accepted = accepting => accepted,
             };
-            let (local, place) = match accepted {
-                Ok(Some(((local, _), place))) => (local, Arc::new(place)),
+            let (local, cut, place) = match accepted {
+                Ok(Some(((local, _, cut), place))) => (local, cut, Arc::new(place)),
                 Ok(None) => continue,
                 Err(error) => {
                     // Usually too many files are open, which lasts a while: an immediate retry would only keep a
@@ -285,8 +330,8 @@ impl Expose {
                     continue;
                 }
             };
-            let (opener, destinations, cut) =
-                (Arc::clone(&self.opener), port.destination.subscribe(), port.cut.clone());
+            let opener = Arc::clone(&self.opener);
+            let destinations = port.destination.subscribe();
             let (host, warning) = (host.clone(), Arc::clone(&warning));
             self.tasks.spawn(async move {
                 let local: Box<dyn Stream> = Box::new(Seated::new(local, Arc::clone(&place)));

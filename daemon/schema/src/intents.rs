@@ -239,7 +239,7 @@ pub struct Address {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ScaleBody {
-    /// The new numbers of replicas, by the names of workloads. The other workloads keep theirs.
+    /// The new numbers of replicas, by the names of services or workloads. The other workloads keep theirs.
     pub replicas: BTreeMap<String, u16>,
 }
 

@@ -15,6 +15,8 @@
 //! | `flavours.rs`, `discover.rs` | own and foreign offers, and search results |
 //! | `deals.rs`, `reservations.rs`, `contracts.rs`, `allocations.rs`, `routers.rs`, `ratings.rs` | agreements and their resources |
 //! | `intents.rs`, `explain.rs`, `logs.rs` | users' workloads, the reasons for their state, and their output |
+//! | `services.rs` | the services of an application, and their ports |
+//! | `volumes.rs` | volumes and their backups |
 //! | `jobs.rs` | tasks and their results |
 //! | `partners.rs`, `federator.rs`, `zones.rs`, `subscriptions.rs`, `federations.rs` | other domains |
 //! | `usage.rs`, `domain.rs` | the use of capacity over time; the capacity of the whole domain |
@@ -52,12 +54,14 @@ mod ratings;
 mod reservations;
 mod routers;
 mod rows;
+mod services;
 mod sessions;
 mod status;
 mod subscriptions;
 mod tokens;
 mod usage;
 pub mod volatile;
+mod volumes;
 mod zones;
 
 use std::borrow::Cow;
@@ -110,11 +114,13 @@ pub use ratings::Rating;
 pub use reservations::{Reservation, ReserveBody};
 pub use routers::Router;
 pub use rows::Row;
+pub use services::{IntentService, IntentServices, PortBody, PublishedPort, Restarted};
 pub use sessions::{ExchangeBody, ResumeBody, Session, SessionBody, SessionCode};
 pub use status::{Domain, DuplicateNode, FederationState, NamedIntent, PeerSupernode, Status, UnfinishedJob, Warning};
 pub use subscriptions::{Changes, SubscribeBody, Subscription, SubscriptionChanged};
 pub use tokens::{NewToken, Revoked, Scope, Token, TokenBody};
 pub use usage::{Capacity, Lending, NodePoint, ReplicaUsage, Usage, UsagePoint};
+pub use volumes::{ApplicationBackups, Backup, BackupBody, CopyProgress, HostedVolume, ResizeBody, VOLUME_PROTOCOL, Volume, VolumeMount};
 pub use zones::{
     FederationShareBody, Limits, OfferedZone, OwnZone, PartnerBody, ShareBody, Zone, ZoneBody, ZoneFederation,
     ZoneMembers, ZoneUser,

@@ -21,6 +21,10 @@ pub struct Logs {
     /// ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<String>,
+    /// The number of lines before `next` that were skipped because other services printed them; left out unless the requested
+    /// service shares its workload.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skipped: Option<u64>,
 }
 
 /// A line of a log.
@@ -32,4 +36,7 @@ pub struct LogLine {
     pub stream: EnumValue,
     /// The text, without the line break.
     pub text: String,
+    /// The service that printed it; left out unless several share the workload, and their provider tells them apart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
 }

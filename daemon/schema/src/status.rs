@@ -150,7 +150,7 @@ pub struct DuplicateNode {
 /// A problem that the operator should solve.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Warning {
-    /// `removed`, `duplicate-key`, `issuers`, `certificate`, `clock`, `replication`, `disk`, `draining`, `connections`,
+    /// `removed`, `duplicate-key`, `issuers`, `certificate`, `clock`, `replication`, `disk`, `draining`, `connections`, `ports`,
     /// `supernodes`, `partners`, `intents`, `schedules`, `silence`, `data`, `repaired`, `engine` or `gpus`.
     pub kind: EnumValue,
     /// The problem.

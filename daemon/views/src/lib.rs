@@ -2,7 +2,7 @@
 //!
 //! | subject | files |
 //! |---|---|
-//! | tables as JSON | `tables.rs`, `jobs.rs`, `federations.rs`, `gpus.rs`, `page.rs` |
+//! | tables as JSON | `tables.rs`, `jobs.rs`, `federations.rs`, `gpus.rs`, `volumes.rs`, `page.rs` |
 //! | events of intents | `events.rs` |
 //! | warnings | `warnings.rs`, `kept.rs` |
 //! | capacity | `capacity.rs`, `survey.rs` |
@@ -16,7 +16,9 @@ pub mod gpus;
 pub mod jobs;
 mod kept;
 pub mod page;
+pub mod ports;
 pub mod providers;
 pub mod survey;
 pub mod tables;
+pub mod volumes;
 pub mod warnings;

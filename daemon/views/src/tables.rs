@@ -37,8 +37,8 @@ pub struct Host {
     pub starts: u32,
     /// Number of requests refused because of overload.
     pub refused_requests: u64,
-    /// The warning about damaged and missing files.
-    pub repaired: Option<Warning>,
+    /// The warnings that don't come from the agent: damaged files and failed backups.
+    pub warnings: Vec<Warning>,
 }
 
 /// Returns the node's identity and state, as a table with one row.
@@ -52,7 +52,7 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         said_by: duplicate.by,
     });
     let mut warnings = warnings(managers, now, own.iter().flat_map(|own| own.warnings.clone()));
-    warnings.extend(host.repaired.clone());
+    warnings.extend(host.warnings.clone());
     let jobs = managers.orchestrator.unfinished_jobs();
     let job = |id| {
         let (name, standing) = (managers.orchestrator.name(&id)?.to_owned(), managers.orchestrator.standing(&id)?);
@@ -502,5 +502,5 @@ fn step(step: &StepView) -> schema::Step {
 /// Returns a line of a log.
 pub fn log_line(line: &LogLine) -> schema::LogLine {
     let stream = if line.stderr { "stderr" } else { "stdout" };
-    schema::LogLine { seq: line.seq, stream: stream.into(), text: line.text.clone() }
+    schema::LogLine { seq: line.seq, stream: stream.into(), text: line.text.clone(), service: None }
 }

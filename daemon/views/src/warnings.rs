@@ -41,7 +41,7 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
     let warnings = membership.chain((!managers.contract.has_disk_space()).then(disk));
     let warnings = warnings.chain(managers.rear.is_engine_full().then(engine)).chain(unusable_engine(managers));
     let warnings = warnings.chain(managers.rear.is_draining().then(drain)).chain(is_full.then(full));
-    let warnings = warnings.chain(crate::kept::warnings(managers, now));
+    let warnings = warnings.chain(crate::kept::warnings(managers, now)).chain(crate::volumes::warning(managers)).chain(crate::ports::warning(managers));
     let warnings =
         warnings.chain(supernode(managers, now)).chain(partners(managers, now)).chain(crate::gpus::warnings(managers));
     let of_intents = intents(managers, now).into_iter().chain(schedules(managers)).chain(silence(managers, now));
@@ -59,7 +59,7 @@ fn data_at_risk(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
         (
             DataRisk::Overdue,
             "is overdue, so its provider may delete it",
-            "run the application again; see `tombolo intents show` for details",
+            "run the application again, or save the data with `tombolo volume export`",
         ),
         (
             DataRisk::NotKept,

@@ -2,11 +2,11 @@
 
 use std::{env, ffi::OsStr, time::Duration};
 
-use clap::{Command, CommandFactory as _, FromArgMatches as _};
+use clap::{ArgMatches, Command, CommandFactory as _, FromArgMatches as _};
 use clap_complete::{ArgValueCompleter, CompleteEnv, CompletionCandidate, env::Shells};
 use serde_json::Value;
 
-use super::{Cli, Global, client::Client};
+use super::{Cli, Global, api_path::ApiPath, client::Client};
 
 /// The environment variable in which the scripts name their shell.
 const VARIABLE: &str = "TOMBOLO_COMPLETE";
@@ -52,11 +52,14 @@ pub(super) fn script(shell: clap_complete::Shell) -> anyhow::Result<Vec<u8>> {
 /// Completes with these fields of the objects in a list of the API.
 fn objects(path: &'static str, fields: &'static [&'static str]) -> ArgValueCompleter {
     ArgValueCompleter::new(move |start: &OsStr| {
-        let start = start.to_string_lossy();
-        let rows = rows(path).unwrap_or_default();
-        let texts = rows.iter().flat_map(|row| fields.iter().find_map(|field| row[field].as_str()));
-        texts.filter(|text| text.starts_with(&*start)).map(CompletionCandidate::new).collect()
+        candidates(&fetch(|_| Ok(path.into())).unwrap_or_default(), fields, start)
     })
+}
+
+fn candidates(list: &Value, fields: &[&str], start: &OsStr) -> Vec<CompletionCandidate> {
+    let rows = list.as_array().into_iter().flatten();
+    let texts = rows.flat_map(|row| fields.iter().find_map(|field| row[field].as_str()));
+    texts.filter(|text| text.starts_with(&*start.to_string_lossy())).map(CompletionCandidate::new).collect()
 }
 
 pub(crate) fn contracts() -> ArgValueCompleter {
@@ -91,21 +94,42 @@ pub(crate) fn reservations() -> ArgValueCompleter {
     objects("/v1/reservations", &["id"])
 }
 
+/// Completes the services of the intent that the command line names.
+pub(crate) fn services() -> ArgValueCompleter {
+    ArgValueCompleter::new(|start: &OsStr| {
+        let path = |mut matches: &ArgMatches| {
+            while let Some((_, inner)) = matches.subcommand() {
+                matches = inner;
+            }
+            let word = |id: &str| Some(matches.try_get_one::<String>(id).ok()??.as_str());
+            // `cp` has the name in one of its paths.
+            let name =
+                word("id").or_else(|| ["from", "to"].into_iter().find_map(|id| Some(word(id)?.split_once(':')?.0)));
+            Ok(ApiPath::from("/v1/intents").push_name("ID", name.unwrap_or_default())?.push("services"))
+        };
+        candidates(&fetch(path).unwrap_or_default()["services"], &["name"], start)
+    })
+}
+
 pub(crate) fn tokens() -> ArgValueCompleter {
     objects("/v1/tokens", &["name"])
+}
+
+pub(crate) fn volumes() -> ArgValueCompleter {
+    objects("/v1/volumes", &["name"])
 }
 
 pub(crate) fn zones() -> ArgValueCompleter {
     objects("/v1/zones", &["zone"])
 }
 
-/// Reads a list from the daemon that the command line means.
-fn rows(path: &'static str) -> anyhow::Result<Vec<Value>> {
+/// Reads from the daemon that the command line means.
+fn fetch(path: impl FnOnce(&ArgMatches) -> anyhow::Result<ApiPath>) -> anyhow::Result<Value> {
     // The scripts pass it on after `--`, without its end.
     let words = env::args_os().skip_while(|word| word != "--").skip(1);
     let matches = Cli::command().ignore_errors(true).try_get_matches_from(words)?;
     let client = Client::find(&Global::from_arg_matches(&matches)?)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let list = runtime.block_on(async { tokio::time::timeout(TIMEOUT, client.get(path)).await })??;
-    Ok(list.as_array().cloned().unwrap_or_default())
+    let path = path(&matches)?;
+    runtime.block_on(async { tokio::time::timeout(TIMEOUT, client.get(path)).await })?
 }

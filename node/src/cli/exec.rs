@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::bail;
-use clap::Args;
+use clap::{Args, builder::NonEmptyStringValueParser};
 use runtime::command_client::{self, End, Printed, Size};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
 use tokio::{
@@ -33,8 +33,21 @@ pub(crate) struct ExecArgs {
     /// The intent's name, id, or a prefix of its id; NAME/17 is the replica that runs task 17
     #[arg(add = complete::intents())]
     id: String,
+    /// The service, as with --workload
+    #[arg(conflicts_with = "workload", add = complete::services())]
+    service: Option<String>,
     #[command(flatten)]
     replica: ReplicaArgs,
+    /// Run the command as this user, by name or number
+    #[arg(short, long, value_name = "USER[:GROUP]", value_parser = NonEmptyStringValueParser::new())]
+    user: Option<String>,
+    /// Run the command in a one-off container with the service's image, entry point, variables, volumes and network, like
+    /// `docker compose run --rm`. This also works while the service keeps crashing
+    #[arg(long)]
+    new: bool,
+    /// Replace the entry point of the one-off container; '' removes it
+    #[arg(long, value_name = "PROGRAM", requires = "new")]
+    entrypoint: Option<String>,
     /// Forward standard input to the command. This is the default, unless the input is a terminal and the output is
     /// redirected
     #[arg(short = 'i', long)]
@@ -48,8 +61,8 @@ pub(crate) struct ExecArgs {
     /// Don't allocate a terminal for the command
     #[arg(short = 'T', long, conflicts_with = "tty")]
     no_tty: bool,
-    /// The program and its arguments
-    #[arg(last = true, required = true)]
+    /// The program and its arguments; with --new, by default those of the service
+    #[arg(last = true, required_unless_present = "new")]
     command: Vec<String>,
 }
 
@@ -66,12 +79,22 @@ pub(crate) async fn exec(global: &Global, args: ExecArgs) -> anyhow::Result<()> 
     run(global, args).await.map_err(OwnError::wrap)
 }
 
-async fn run(global: &Global, args: ExecArgs) -> anyhow::Result<()> {
+async fn run(global: &Global, mut args: ExecArgs) -> anyhow::Result<()> {
+    args.replica.workload = args.replica.workload.take().or(args.service.take());
     let client = Client::find(global)?;
     let (has_input, has_terminal) = args.streams(io::stdin().is_terminal(), io::stdout().is_terminal());
     let path = args.replica.path(&client, &args.id, "exec").await?;
     let path = path.with_query("command", &serde_json::to_string(&args.command)?)?;
-    let path = path.with_query("stdin", &has_input.to_string())?.with_query("tty", &has_terminal.to_string())?;
+    let mut path = path.with_query("stdin", &has_input.to_string())?.with_query("tty", &has_terminal.to_string())?;
+    for (field, value) in [
+        ("user", args.user.as_deref()),
+        ("new", args.new.then_some("true")),
+        ("entrypoint", args.entrypoint.as_deref()),
+    ] {
+        if let Some(value) = value {
+            path = path.with_query(field, value)?;
+        }
+    }
     let stream = client.upgrade(path, command_client::upgrade_headers()).await?;
 
     let raw = (has_input && has_terminal).then(RawMode::enter).flatten();

@@ -25,8 +25,8 @@ const HABITS: [(&[&str], &str); 17] = [
     ),
     (&["top", "stats"], "`tombolo intents show NAME` shows an intent's CPU and memory usage"),
     (
-        &["port", "port-forward", "expose"],
-        "workload ports are already reachable on this machine: `tombolo intents show NAME` prints the addresses",
+        &["port-forward", "expose"],
+        "workload ports are already reachable on this machine: `tombolo port` lists them, and opens one to others",
     ),
     (&["plan", "validate", "config", "diff"], "`tombolo submit --dry-run FILE` checks a file, and runs nothing"),
     (&["attach", "ssh", "shell"], "`tombolo exec NAME -- sh` opens a shell in a container"),
@@ -46,12 +46,13 @@ const HABITS: [(&[&str], &str); 17] = [
     (&["version"], "`tombolo --version` prints the version"),
 ];
 
+const EXEC_ADVICE: &str =
+    "put `--` before the command: `tombolo exec NAME -- sh`, or `tombolo exec NAME SERVICE -- sh`";
+
 /// A command, an option of other programs, and the advice for it. An empty option stands for a word too many.
-const ARGUMENTS: [(&str, &str, &str); 6] = [
+const ARGUMENTS: [(&str, &str, &str); 4] = [
     ("submit", "-f", "name the files without `-f`: `tombolo submit FILE`"),
-    ("exec", "", "put `--` before the command: `tombolo exec NAME -- sh`; `--workload` chooses a workload"),
-    ("logs", "", "`tombolo logs NAME --workload WORKLOAD` prints the log of one workload"),
-    ("restart", "", "`tombolo restart NAME --workload WORKLOAD` restarts one workload"),
+    ("exec", "", EXEC_ADVICE),
     ("scale", "--replicas", "write only the number: `tombolo scale NAME 3`"),
     ("delete", "--all", "name the intents: `tombolo delete NAME NAME`; `tombolo intents` lists them"),
 ];
@@ -94,6 +95,10 @@ pub(super) fn advise(mut error: Error, command: Option<&str>) -> Error {
         (ErrorKind::InvalidSubcommand, Some("intents")) if error.get(ContextKind::SuggestedSubcommand).is_none() => {
             Some("`tombolo intents show NAME` shows one intent")
         }
+        (ErrorKind::MissingRequiredArgument, Some("exec")) => Some(EXEC_ADVICE),
+        (ErrorKind::InvalidSubcommand, Some("port")) if error.get(ContextKind::SuggestedSubcommand).is_none() => {
+            Some("`tombolo port list NAME` lists the ports of an intent")
+        }
         // A long option is more likely a mistyped one of the daemon.
         (ErrorKind::UnknownArgument, Some("run")) if error.get(ContextKind::SuggestedArg).is_none() => Some(
             "`tombolo run` runs this node's daemon. `tombolo submit --image nginx --port 80` runs a container, \
@@ -134,7 +139,7 @@ mod tests {
             ("tombolo run nginx", "tombolo submit --image"),
             ("tombolo run -p 80:80 nginx", "tombolo submit --image"),
             ("tombolo exec -it web sh", "NAME -- sh"),
-            ("tombolo logs shop db", "--workload"),
+            ("tombolo port shop", "port list NAME"),
             ("tombolo scale web --replicas=2", "scale NAME 3"),
             ("tombolo intents nginx", "intents show NAME"),
             ("tombolo submit -f x.yaml", "without `-f`"),

@@ -9,8 +9,8 @@ use super::Cli;
 
 /// The commands that `tombolo --help` lists.
 const EVERYDAY: [&str; 15] = [
-    "demo", "init", "run", "lend", "join", "submit", "job", "intents", "logs", "exec", "cp", "delete", "status",
-    "doctor", "ui",
+    "demo", "init", "run", "lend", "join", "submit", "job", "intents", "logs", "exec", "cp", "port", "delete",
+    "status", "doctor", "ui",
 ];
 
 /// The heading of each group, and its commands in the order in which people need them.
@@ -18,7 +18,10 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Start", &["demo", "lend", "join", "init", "run", "ui"]),
     (
         "Run workloads",
-        &["submit", "job", "intents", "logs", "explain", "exec", "cp", "scale", "restart", "wait", "delete", "intent"],
+        &[
+            "submit", "job", "intents", "logs", "explain", "exec", "cp", "port", "volume", "scale", "restart", "wait", "delete",
+            "intent",
+        ],
     ),
     ("Share with others", &["domain", "partner", "zone", "library", "subscription", "federation", "federator"]),
     ("Inspect", &["status", "doctor", "peers", "discover", "flavours", "candidates", "contracts", "allocations"]),

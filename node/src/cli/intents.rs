@@ -17,7 +17,7 @@ use super::{
     client::Client,
     complete, names, port_address,
     response::read,
-    tables,
+    services, tables,
     terminal::{self, DIM, HEADING},
 };
 
@@ -117,10 +117,14 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     }
     // Earlier daemons don't have the calls for use, GPUs and events.
     let usage: Option<Usage> = client.read(path(id)?.push("usage")).await.ok();
+    let services = services::of(&client, intent.id).await;
     for workload in &intent.workloads {
         let name = workload.name.cell();
         let usage = usage.iter().flat_map(|usage| &usage.replicas).find(|it| it.workload == workload.name);
         terminal::print_line(&format!("{name}: {}", describe(workload, usage)))?;
+        if let Some(names) = services::sharing(&services, &workload.workload) {
+            terminal::print_line(&format!("{name}: has the services {names}"))?;
+        }
         workload.notes.iter().try_for_each(|note| terminal::print_line(&format!("{name}: {}", note.cell())))?;
         if let Some(silent) = &workload.silent {
             terminal::print_line(&format!("{name}: {}", silence(silent)))?;
@@ -131,6 +135,10 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     }
     notes_of_kept(&intent).iter().try_for_each(|note| terminal::print_line(note))?;
     print_addresses(&intent)?;
+    for port in services.ports.iter().filter(|port| port.open_at.is_some()) {
+        terminal::print_line(&services::access(port))?;
+    }
+    services::print_warnings(&services.ports);
     let events: Vec<IntentEvent> = client.read(path(id)?.push("events")).await.unwrap_or_default();
     events.iter().skip(events.len().saturating_sub(EVENTS)).try_for_each(print_event)?;
     if steps {

@@ -3,7 +3,12 @@
 //! Lines have numbers from 0. A new placement has a new log. A provider also rebuilds a log when its daemon restarts, which shows
 //! only in that the last printed line is missing or different.
 
-use std::{pin::pin, time::Duration};
+use std::{
+    collections::VecDeque,
+    io::{self, IsTerminal as _},
+    pin::pin,
+    time::Duration,
+};
 
 use clap::Args;
 use daemon::{
@@ -13,8 +18,8 @@ use daemon::{
 use serde_json::Value;
 
 use super::{
-    Global, api_path::ApiPath, cells::Cell, complete, intents::path, job, patient::PatientClient, response::read,
-    terminal,
+    Global, api_path::ApiPath, cells::Cell, client::Client, complete, intents::path, job, patient::PatientClient,
+    response::read, services, terminal,
 };
 
 /// Maximum time for which the daemon delays a response to wait for a line.
@@ -27,8 +32,11 @@ pub(crate) struct LogsArgs {
     /// The intent's name, id, or a prefix of its id
     #[arg(add = complete::intents())]
     id: String,
-    /// The replica whose log to print, if there are several
-    #[arg(long)]
+    /// The service, workload or replica whose log to print, if there are several
+    #[arg(conflicts_with = "workload", add = complete::services())]
+    service: Option<String>,
+    /// The same as SERVICE
+    #[arg(long, visible_alias = "service", add = complete::services())]
     workload: Option<String>,
     /// Keep printing new lines until the workload ends
     #[arg(short, long)]
@@ -38,6 +46,12 @@ pub(crate) struct LogsArgs {
     tail: Option<u64>,
 }
 
+impl LogsArgs {
+    fn name(&self) -> Option<&str> {
+        self.workload.as_deref().or(self.service.as_deref())
+    }
+}
+
 /// Prints a workload's log. With `--follow`, runs until the workload ends, which counts as success.
 pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()> {
     let mut client = PatientClient::find(global)?;
@@ -45,17 +59,26 @@ pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()>
     let is_job = |tasks: &daemon::api::schema::Tasks| {
         tasks.ended && intent.workloads.len() == 1 || tasks.running.len() == intent.workloads.len()
     };
-    if args.workload.is_none() && intent.tasks.as_ref().is_some_and(is_job) {
+    if args.name().is_none() && intent.tasks.as_ref().is_some_and(is_job) {
         return job::logs(global, job::Selection::all(intent.id.to_string()), args.follow).await;
     }
     let replicas = intent.workloads.len();
     let mut has_noted = global.json() || replicas < 2;
-    let mut source = Source { client, args, intent, has_answered: false };
+    let mut warns_of_mixture = !global.json();
+    // Scripts get the lines as the programs have printed them.
+    let shows_services = io::stdout().is_terminal();
+    let services = services::of(&Client::find(global)?, intent.id).await;
+    let workload = args.name().map(|name| services::workload_of(&services, name));
+    let mut source = Source { client, args, workload, intent, has_answered: false };
     let mut position = Position::default();
     if let Some(tail) = args.tail {
         // Nothing has the greatest number, so the response only tells where the log ends.
         let Some(end) = source.lines(u64::MAX, Duration::ZERO).await? else { return Ok(()) };
-        position = Position::tail(&read(&end)?, tail);
+        let end: Logs = read(&end)?;
+        position = Position::tail(&end, tail);
+        if end.skipped.is_some() && position.next > 0 && tail > 0 {
+            position.next = source.start_of_tail(end.next, tail).await?;
+        }
     }
     let mut closed = pin!(terminal::closed());
     loop {
@@ -65,7 +88,7 @@ pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()>
         };
         let Some(response) = response else { return Ok(()) };
         let log: Logs = read(&response)?;
-        let replica = log.workload.as_ref().filter(|replica| args.workload.as_ref() != Some(replica));
+        let replica = log.workload.as_ref().filter(|replica| workload != Some(replica.as_str()));
         if let Some(replica) = replica.filter(|_| !std::mem::replace(&mut has_noted, true)) {
             note(&format!("this is the log of '{replica}', one of {replicas} replicas; --workload NAME shows another"));
         }
@@ -95,7 +118,16 @@ pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()>
             let lines = response.get("lines").and_then(Value::as_array).into_iter().flatten();
             lines.map(Value::to_string).try_for_each(|line| terminal::print_line(&line))?;
         } else {
-            log.lines.iter().try_for_each(|line| terminal::print_line(&line.text.cell()))?;
+            for line in &log.lines {
+                // The provider's own messages have no service either, but they go to standard error.
+                let is_mixed = log.skipped.is_some() && line.service.is_none() && line.stream == "stdout";
+                if is_mixed && std::mem::take(&mut warns_of_mixture) {
+                    note("this provider keeps one log for all services that share a workload");
+                }
+                let service = line.service.as_ref().filter(|_| shows_services && log.skipped.is_none());
+                let prefix = service.map(|name| format!("{} | ", name.cell())).unwrap_or_default();
+                terminal::print_line(&(prefix + &line.text.cell()))?;
+            }
         }
         if log.ended || !args.follow && log.lines.is_empty() {
             return Ok(());
@@ -111,6 +143,8 @@ fn note(text: &str) {
 struct Source<'a> {
     client: PatientClient<'a>,
     args: &'a LogsArgs,
+    /// The chosen workload or replica, or that of the chosen service.
+    workload: Option<&'a str>,
     /// The intent before the latest request.
     intent: Intent,
     has_answered: bool,
@@ -150,6 +184,21 @@ impl Source<'_> {
         }
     }
 
+    /// Returns where the last lines of a service start, in a shared log that has this `end`.
+    async fn start_of_tail(&mut self, end: u64, count: u64) -> anyhow::Result<u64> {
+        let mut last = VecDeque::new();
+        let mut from = 0;
+        while from < end
+            && let Some(response) = self.lines(from, Duration::ZERO).await?
+        {
+            let log: Logs = read(&response)?;
+            last.extend(log.lines.iter().map(|line| line.seq));
+            last.drain(..last.len().saturating_sub(usize::try_from(count).unwrap_or(usize::MAX)));
+            from = if log.next > from { log.next } else { end };
+        }
+        Ok(last.front().copied().unwrap_or(0))
+    }
+
     /// Returns one line, if the provider still has it and responds.
     async fn line(&mut self, seq: u64) -> Option<LogLine> {
         let request = self.request(seq, Duration::ZERO).ok()?;
@@ -160,7 +209,7 @@ impl Source<'_> {
     fn request(&self, from: u64, wait: Duration) -> Result<ApiPath, ApiError> {
         let path = path(&self.intent.id.to_string())?.push("logs").with_query("from", &from.to_string())?;
         let path = path.with_query("waitMs", &wait.as_millis().to_string())?;
-        match &self.args.workload {
+        match self.args.name() {
             Some(workload) => path.with_query("workload", workload),
             None => Ok(path),
         }
@@ -170,10 +219,10 @@ impl Source<'_> {
     fn expects_lines(&self) -> bool {
         let is_chosen = |replica: &str| {
             let workload = replica.rsplit_once('-').filter(|(_, number)| number.parse::<u16>().is_ok());
-            self.args.workload.as_deref().is_none_or(|name| name == replica || workload.is_some_and(|it| it.0 == name))
+            self.workload.is_none_or(|name| name == replica || workload.is_some_and(|it| it.0 == name))
         };
         !matches!(&*self.intent.phase, "Succeeded" | "Failed" | "Deleted")
-            && self.intent.workloads.iter().any(|replica| is_chosen(&replica.name))
+            && self.intent.workloads.iter().any(|replica| is_chosen(&replica.name) || is_chosen(&replica.workload))
     }
 }
 
@@ -216,7 +265,7 @@ impl Position {
         self.replica.clone_from(&log.workload);
         self.placement.clone_from(&log.placement);
         self.last = log.lines.last().cloned().or(self.last.take());
-        let first = log.lines.first().map_or(log.next, |line| line.seq);
+        let first = log.next.saturating_sub(log.lines.len() as u64).saturating_sub(log.skipped.unwrap_or(0));
         match first.saturating_sub(std::mem::replace(&mut self.next, log.next)) {
             0 => Progress::Whole,
             missing => Progress::Missing(missing),
@@ -236,13 +285,14 @@ mod tests {
     use super::*;
 
     fn log(replica: &str, numbers: Range<u64>) -> Logs {
-        let line = |seq| LogLine { seq, stream: "stdout".into(), text: String::new() };
+        let line = |seq| LogLine { seq, stream: "stdout".into(), text: String::new(), service: None };
         Logs {
             next: numbers.end,
             lines: numbers.map(line).collect(),
             ended: false,
             workload: Some(replica.to_owned()),
             placement: Some("1".into()),
+            skipped: None,
         }
     }
 
@@ -254,8 +304,17 @@ mod tests {
     }
 
     #[test]
+    fn lines_of_other_services_are_not_missing() {
+        let shared = |skipped| Logs { next: 9, skipped: Some(skipped), ..log("web", 3..5) };
+        assert_eq!(
+            [7, 5].map(|it| Position::default().advance(&shared(it), None)),
+            [Progress::Whole, Progress::Missing(2)]
+        );
+    }
+
+    #[test]
     fn another_log_is_read_from_its_start_even_if_it_is_longer() {
-        let line = |text: &str| Some(LogLine { seq: 4, stream: "stdout".into(), text: text.into() });
+        let line = |text: &str| Some(LogLine { seq: 4, stream: "stdout".into(), text: text.into(), service: None });
         for (other, reread, expected) in [
             (log("web-0", 5..9), line(""), (Progress::Whole, 9)),
             (log("web-0", 5..9), line("other"), (Progress::Rebuilt, 0)),

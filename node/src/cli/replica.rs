@@ -4,12 +4,12 @@ use anyhow::Context as _;
 use clap::Args;
 use daemon::api::schema::Intent;
 
-use super::{api_path::ApiPath, client::Client, exit::WrongUsage, intents};
+use super::{api_path::ApiPath, client::Client, complete, exit::WrongUsage, intents};
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct ReplicaArgs {
-    /// The workload or the replica; by default the first one that is running
-    #[arg(long)]
+    /// The service, workload or replica; by default the first one that is running
+    #[arg(long, visible_alias = "service", add = complete::services())]
     pub(super) workload: Option<String>,
     /// The container to use if the pod has several; by default the first
     #[arg(long)]

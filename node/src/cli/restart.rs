@@ -1,23 +1,31 @@
 //! `tombolo restart`: stops running workloads, and starts them again in their places.
 
 use clap::Args;
+use daemon::api::schema::Restarted;
 
-use super::{Global, client::Client, complete, replica::ReplicaArgs, terminal};
+use super::{Global, cells::Cell as _, client::Client, complete, replica::ReplicaArgs, response::read, terminal};
 
 #[derive(Debug, Args)]
 pub(crate) struct RestartArgs {
     /// The intent's name, id, or a prefix of its id; NAME/17 is the replica that runs task 17
     #[arg(add = complete::intents())]
     id: String,
-    /// Restart only this workload or replica
-    #[arg(long)]
+    /// Restart only this service, workload or replica
+    #[arg(conflicts_with = "workload", add = complete::services())]
+    service: Option<String>,
+    /// The same as SERVICE
+    #[arg(long, visible_alias = "service", add = complete::services())]
     workload: Option<String>,
 }
 
-pub(crate) async fn restart(global: &Global, RestartArgs { id, workload }: RestartArgs) -> anyhow::Result<()> {
+pub(crate) async fn restart(global: &Global, RestartArgs { id, service, workload }: RestartArgs) -> anyhow::Result<()> {
     let client = Client::find(global)?;
+    let workload = workload.or(service);
     let text = format!("restarting {}{id}", workload.as_ref().map(|name| format!("{name} of ")).unwrap_or_default());
     let path = ReplicaArgs { workload, container: None }.path(&client, &id, "restart").await?;
     let response = client.post_empty(path).await?;
+    if let Restarted { note: Some(note), .. } = read(&response)? {
+        terminal::eprint_line(&format!("note: {}", note.cell()));
+    }
     Ok(terminal::print_line(&if global.json() { response.to_string() } else { text })?)
 }

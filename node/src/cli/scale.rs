@@ -13,6 +13,7 @@ use super::{
     client::Client,
     complete, intents,
     response::read,
+    services,
     submit::progress::{Patience, wait_until_running},
     terminal,
 };
@@ -23,8 +24,8 @@ pub(crate) struct ScaleArgs {
     /// The intent's name, id, or a prefix of its id
     #[arg(add = complete::intents())]
     id: String,
-    /// The number of replicas: N for an intent with one workload, or WORKLOAD=N for each workload to change
-    #[arg(required = true, value_name = "[WORKLOAD=]N", value_parser = parse_count)]
+    /// The number of replicas: N for an intent with one workload, or WORKLOAD=N for each workload or service to change
+    #[arg(required = true, value_name = "[WORKLOAD=]N", value_parser = parse_count, add = complete::services())]
     replicas: Vec<Count>,
     /// Wait until all replicas run
     #[arg(long)]
@@ -51,11 +52,14 @@ pub(crate) async fn scale(global: &Global, args: ScaleArgs) -> anyhow::Result<()
     let wanted = ScaleBody { replicas: by_workload(args.replicas, &before.replicas)? };
     let after: ScaleBody = read(&client.post(path()?, &wanted).await?)?;
     if !global.json() {
-        for (workload, number) in &wanted.replicas {
+        let services = services::of(&client, id).await;
+        for (name, number) in &wanted.replicas {
+            let workload = services::workload_of(&services, name);
+            let names = services::sharing(&services, workload).unwrap_or_else(|| name.cell());
             let replicas = super::cells::count((*number).into(), "replica");
             let was = before.replicas.get(workload).filter(|was| *was != number);
             let was = was.map_or_else(|| "as before".to_owned(), |was| format!("before: {was}"));
-            terminal::print_line(&format!("{}: {replicas} ({was})", workload.cell()))?;
+            terminal::print_line(&format!("{names}: {replicas} ({was})"))?;
         }
     } else if !args.wait {
         terminal::print_line(&json!({ "id": id, "replicas": after.replicas }).to_string())?;

@@ -42,6 +42,7 @@ use super::{
     local_images::{LocalImageArgs, Plan, Replaces},
     logins::LoginArgs,
     response::read,
+    services,
     terminal::{self, DIM},
 };
 
@@ -206,8 +207,9 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
             (Origin::Application { names }, None) => {
                 let body = ApplicationBody { intent: value, names: names.clone() };
                 let response = client.post(args.call("/v1/applications".into())?, &body).await?;
-                let Applied { name, outcome, .. } = read(&response)?;
+                let Applied { id, name, outcome, .. } = read(&response)?;
                 terminal::eprint_line(&format!("application {} {}", name.cell(), outcome.cell()));
+                services::print_warnings(&services::of(&client, id).await.ports);
                 response
             }
             (Origin::Intent | Origin::Job { .. }, None) if args.replace || args.delete_data => {

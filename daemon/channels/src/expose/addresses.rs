@@ -67,6 +67,19 @@ impl Expose {
         })
     }
 
+    /// Closes the opened ports that intents no longer have, until the agent ends.
+    pub fn follow_public_ports(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut changes = self.agent.watch();
+            loop {
+                self.public.forget_removed().await;
+                if next_changes(&mut changes).await.is_none() {
+                    return;
+                }
+            }
+        })
+    }
+
     /// Takes an address out of `old` and updates its replicas, or opens it.
     fn keep_open(&self, intent: IntentId, wanted: SpreadPort, old: &mut Vec<Served>) -> Served {
         let SpreadPort { workload, port, local, host, backends } = wanted;

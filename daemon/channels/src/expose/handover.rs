@@ -4,7 +4,7 @@
 //! The successor claims the port at once, before the old owner closes it. It decides later, since only the agent knows whether
 //! it succeeds that owner.
 
-use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
+use std::{collections::BTreeMap, io, net::IpAddr, sync::Arc};
 
 use kernel::{IntentId, RequestId};
 use orchestrator::intent::Protocol;
@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use vfabric::messages::Target;
 
-use super::{MAX_CONNECTIONS, PATIENCE, PortListener, spread::Spread};
+use super::{MAX_CONNECTIONS, PATIENCE, PortListener, public::PublicListener, spread::Spread};
 
 /// Maximum number of undecided claims of one port. Further claimants open the port themselves.
 const CLAIMS: usize = 4;
@@ -39,6 +39,14 @@ pub(super) enum Owner {
 }
 
 impl Owner {
+    /// Returns whether its port is the address of a workload, rather than that of one of several replicas.
+    pub(super) fn serves(&self, orchestrator: &orchestrator::Manager, id: &IntentId, of: &str, name: &str) -> bool {
+        match self {
+            Self::Replica { request, port } => port == name && orchestrator.replicas_with(id, of, *request) == Some(1),
+            Self::Workload { intent, workload, port } => intent == id && workload == of && port == name,
+        }
+    }
+
     /// Returns whether it may take a port from its holder.
     pub(super) fn succeeds(&self, holder: &Self, orchestrator: &orchestrator::Manager) -> bool {
         match (self, holder) {
@@ -72,15 +80,20 @@ type Successor = oneshot::Sender<OpenPort>;
 /// An open port with its connections.
 pub(super) struct OpenPort {
     pub(super) listener: Box<dyn PortListener>,
+    /// Set while the user has opened it to other machines.
+    pub(super) public: Option<PublicListener>,
     /// The replicas that get new connections.
     pub(super) destination: watch::Sender<Destination>,
     /// Limits the connections.
     pub(super) places: ListenerPlaces,
-    /// A client that waits for a place, with its address.
-    pub(super) waiting: Option<(Box<dyn Stream>, IpAddr)>,
+    /// A client that waits for a place.
+    pub(super) waiting: Option<Accepted>,
     /// Cancelled when the port closes for good. Until then, connections to an old replica last as long as that.
     pub(super) cut: CancellationToken,
 }
+
+/// A client's connection, its address, and the token that ends the connection.
+type Accepted = (Box<dyn Stream>, IpAddr, CancellationToken);
 
 /// The replicas behind a local port.
 #[derive(Debug, Clone)]
@@ -102,11 +115,24 @@ impl OpenPort {
         let places = ListenerPlaces::new(MAX_CONNECTIONS, PATIENCE);
         Self {
             listener,
+            public: None,
             destination: watch::Sender::new(destination),
             places,
             waiting: None,
             cut: CancellationToken::new(),
         }
+    }
+
+    /// Accepts a client at either listener. Cancel-safe.
+    pub(super) async fn accept(&mut self) -> io::Result<Accepted> {
+        let (accepted, cut) = match &mut self.public {
+            Some(PublicListener { listener: Ok(public), cut, .. }) => tokio::select! {
+                accepted = self.listener.accept_from() => (accepted, &self.cut),
+                accepted = public.accept_from() => (accepted, &*cut),
+            },
+            Some(_) | None => (self.listener.accept_from().await, &self.cut),
+        };
+        accepted.map(|(stream, from)| (stream, from, cut.clone()))
     }
 }
 
@@ -119,8 +145,8 @@ pub(super) struct Claim {
 /// A served port, which is registered until this is dropped.
 pub(super) struct ServedPort {
     ports: OpenPorts,
-    number: Number,
-    owner: Owner,
+    pub(super) number: Number,
+    pub(super) owner: Owner,
     claims: mpsc::Receiver<oneshot::Receiver<Successor>>,
 }
 

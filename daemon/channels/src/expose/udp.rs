@@ -1,24 +1,42 @@
 //! Local UDP ports. The stream of each sender counts as a connection.
 
-use std::{io, net::SocketAddr, sync::Once};
+use std::{
+    io,
+    net::SocketAddr,
+    os::fd::{AsFd as _, OwnedFd},
+    sync::Once,
+};
 
 use runtime::{Senders, Stream};
 use tokio::{net::UdpSocket, sync::watch};
 
-use super::{Opener, PortListener, connect, handover::Destination};
+use super::{Opener, PortListener, connect, handover::Destination, public::bind_beside};
+
+struct UdpPort {
+    senders: Senders,
+    socket: OwnedFd,
+}
 
 pub(super) async fn listen(address: SocketAddr) -> io::Result<Box<dyn PortListener>> {
-    Ok(Box::new(Senders::new(UdpSocket::bind(address).await?)?))
+    receive_on(UdpSocket::bind(address).await?)
+}
+
+fn receive_on(socket: UdpSocket) -> io::Result<Box<dyn PortListener>> {
+    Ok(Box::new(UdpPort { socket: socket.as_fd().try_clone_to_owned()?, senders: Senders::new(socket)? }))
 }
 
 #[async_trait::async_trait]
-impl PortListener for Senders {
+impl PortListener for UdpPort {
     fn address(&self) -> io::Result<SocketAddr> {
-        Ok(Self::address(self))
+        Ok(self.senders.address())
     }
 
     async fn accept(&mut self) -> io::Result<Box<dyn Stream>> {
-        Self::accept(self).await
+        self.senders.accept().await
+    }
+
+    fn listen_beside(&self, address: SocketAddr) -> io::Result<Box<dyn PortListener>> {
+        receive_on(UdpSocket::from_std(bind_beside(&self.socket, address)?)?)
     }
 }
 

@@ -1,0 +1,31 @@
+//! Resolves the name of a service, a workload or a replica, for all calls that take one.
+
+use agent::Managers;
+use kernel::IntentId;
+use orchestrator::intent::{Component, ServicePlace};
+use rear_proto::{Code, Refusal};
+
+/// Returns the place of a service. Other names pass unchanged, except for those that a compose file doesn't have.
+pub(crate) fn find(managers: &Managers, id: &IntentId, name: &str) -> Result<ServicePlace, Refusal> {
+    let unchanged = ServicePlace { workload: name.to_owned(), container: None };
+    let Some(intent) = managers.orchestrator.definition(id) else { return Ok(unchanged) };
+    if let Some(place) = intent.find_service(name) {
+        return Ok(place);
+    }
+    let is_compose = intent.workloads.iter().any(|it| it.workload.data.resumes);
+    if !is_compose
+        || intent.component(name).is_some()
+        || managers.orchestrator.workloads(id).iter().any(|it| it.name == name)
+    {
+        return Ok(unchanged);
+    }
+    let known: Vec<_> = intent.workloads.iter().flat_map(Component::service_names).collect();
+    let text =
+        format!("application '{}' has no service '{}'; it has {}", intent.name, name.escape_debug(), known.join(", "));
+    Err(Refusal::new(Code::NotFound, text))
+}
+
+/// Returns the refusal for a service whose pod runs without it.
+pub(crate) fn stopped(name: &str) -> Refusal {
+    Refusal::new(Code::NotFound, format!("service '{name}' isn't running: `tombolo start` starts a stopped service"))
+}

@@ -1,0 +1,50 @@
+//! What commands say about the services of an intent beside their main output.
+
+use std::net::SocketAddr;
+
+use daemon::api::schema::{IntentServices, PublishedPort};
+use kernel::IntentId;
+use orchestrator::intent::label;
+
+use super::{api_path::ApiPath, cells::Cell as _, client::Client, terminal};
+
+/// Returns the services of an intent; none if the daemon is too old to list them.
+pub(super) async fn of(client: &Client, id: IntentId) -> IntentServices {
+    let Ok(path) = ApiPath::from("/v1/intents").push_name("ID", &id.to_string()) else {
+        return IntentServices::default();
+    };
+    client.read(path.push("services")).await.unwrap_or_default()
+}
+
+/// Returns the workload of a service. Any other name stays as it is.
+pub(super) fn workload_of<'a>(all: &'a IntentServices, name: &'a str) -> &'a str {
+    all.services.iter().find(|service| service.name == label(name)).map_or(name, |service| &service.workload)
+}
+
+/// Lists the services of a workload, if it has several.
+pub(super) fn sharing(all: &IntentServices, workload: &str) -> Option<String> {
+    let names: Vec<_> = all.services.iter().filter(|it| it.workload == workload).map(|it| it.name.cell()).collect();
+    (names.len() > 1).then(|| names.join(", "))
+}
+
+/// Returns the address at which other machines reach a port.
+pub(super) fn public_address(port: &PublishedPort) -> Option<String> {
+    let address = port.open_at?;
+    Some(port.local_port.map_or_else(|| address.to_string(), |number| SocketAddr::new(address, number).to_string()))
+}
+
+/// Says who can reach a port.
+pub(super) fn access(port: &PublishedPort) -> String {
+    let state = match (public_address(port), &port.address) {
+        (None, _) => "can only be reached from this machine".to_owned(),
+        (Some(address), Some(_)) => format!("is open to other machines at {address}"),
+        (Some(address), None) => format!("will be open to other machines at {address} when the service runs"),
+    };
+    format!("{}: port {}/{} {state}", port.service.cell(), port.port, port.protocol.cell())
+}
+
+pub(super) fn print_warnings(ports: &[PublishedPort]) {
+    for warning in ports.iter().filter_map(|port| port.warning.as_ref()) {
+        terminal::eprint_line(&format!("warning: {}", warning.cell()));
+    }
+}
