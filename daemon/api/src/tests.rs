@@ -22,7 +22,8 @@ const PUBLIC: &str = "
 const READ: &str = "
     GET    /metrics /v1/status /v1/peers /v1/map /v1/history /v1/lending /v1/hosted /v1/virtual-nodes /v1/events
     GET    /v1/intents /v1/intents/{id} /v1/intents/{id}/explain /v1/intents/{id}/events /v1/intents/{id}/usage
-    GET    /v1/intents/{id}/gpus /v1/intents/{id}/scale
+    GET    /v1/intents/{id}/gpus /v1/intents/{id}/scale /v1/intents/{id}/services
+    GET    /v1/volumes /v1/hosted/volumes /v1/backups /v1/backups/{name}
     GET    /v1/flavours /v1/candidates /v1/reservations /v1/contracts /v1/allocations /v1/routers /v1/ratings
     GET    /v1/domain /v1/domain/members /v1/domain/names
     GET    /v1/partners /v1/partners/requests /v1/partners/known /v1/partners/{name}/leave-plan
@@ -43,6 +44,10 @@ const OPERATE: &str = "
     GET    /v1/intents/{id}/stored /v1/intents/{id}/checkpoints/{task}
     POST   /v1/intents/{id}/restore /v1/intents/{id}/files /v1/intents/{id}/restart /v1/intents/{id}/scale
     POST   /v1/intents/{id}/stop /v1/intents/{id}/retry
+    GET    /v1/volumes/{id}/stream /v1/backups/{name}/{number}
+    PUT    /v1/volumes/{id}/size
+    POST   /v1/backups/{name}
+    DELETE /v1/volumes/{id} /v1/backups/{name}/schedule /v1/backups/{name}/{number}
     POST   /v1/flavours /v1/reservations /v1/reservations/{id}/purchase /v1/contracts/{id}/renew /v1/release /v1/drain
     DELETE /v1/flavours/{id}
     POST   /v1/subscriptions /v1/subscriptions/{id}/run /v1/library/subscriptions /v1/library/subscriptions/{id}/run

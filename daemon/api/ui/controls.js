@@ -2,6 +2,7 @@
 
 import { Act } from "./act.js";
 import { useApi } from "./api.js";
+import { useServices } from "./services.js";
 import { call } from "./session.js";
 import { hasEnded } from "./states.js";
 import { count, options, word } from "./values.js";
@@ -41,11 +42,12 @@ function Delete({ intent }) {
 }
 
 export function Controls({ intent }) {
+  const { services } = useServices(intent);
   const isService = !hasEnded(intent) && !intent.tasks;
   const replicas = useApi(isService && `/v1/intents/${intent.id}/scale`, `intent:${intent.id}`).value?.replicas ?? {};
   const names = Object.keys(replicas);
   return html`
     ${names.length > 0 && html`<${Scale} intent=${intent} replicas=${replicas} />`}
-    ${names.length > 0 && intent.workloads.some((it) => it.node) && html`<${Restart} intent=${intent} names=${names} />`}
+    ${names.length > 0 && intent.workloads.some((it) => it.node) && html`<${Restart} intent=${intent} names=${services.map((it) => it.name)} />`}
     ${intent.phase !== "Deleted" && html`<${Delete} intent=${intent} />`}`;
 }

@@ -9,16 +9,19 @@ import { UsedGpus } from "./gpus.js";
 import { Log } from "./log.js";
 import { useNames, Words } from "./names.js";
 import { Age, Copy, Section, Table } from "./parts.js";
+import { namesOf, OpenPorts, useServices } from "./services.js";
 import { may } from "./session.js";
 import { Badge, hasEnded, progress, Sign, WARNING } from "./states.js";
 import { Story } from "./story.js";
 import { price, sum } from "./values.js";
 import { html } from "./vendor/preact.js";
+import { Volumes } from "./volumes.js";
 
 /** Milliseconds between two requests for the use. */
 const USAGE_INTERVAL = 5000;
 
 function Workloads({ intent, usage, nameOf }) {
+  const { services } = useServices(intent);
   const readings = new Map(usage?.replicas.map((it) => [it.workload, it]));
   const use =
     ({ field, write }) =>
@@ -26,7 +29,7 @@ function Workloads({ intent, usage, nameOf }) {
       readings.get(it.name)?.[field] != null && write(readings.get(it.name)[field]);
   const has = (isSo) => intent.workloads.some(isSo);
   const columns = [
-    ["Workload", (it) => it.name],
+    ["Workload", (it) => namesOf(it, services).join(", ")],
     [
       "State",
       (it) =>
@@ -91,6 +94,7 @@ export function Intent({ id }) {
     ${intent.problem && html`<p class=${`cause is-${intent.state}`}><${Words} text=${intent.problem} /></p>`}
     <section class="stack">
       <${Addresses} intent=${intent} />
+      <${OpenPorts} intent=${intent} />
       <${Workloads} intent=${intent} usage=${usage} nameOf=${nameOf} />
       <${Explanation} intent=${intent} nameOf=${nameOf} />
     </section>
@@ -99,6 +103,7 @@ export function Intent({ id }) {
       ${hasLog && html`<${Log} intent=${intent} />`}
     </div>
     ${usage && usage.replicas.length + usage.history.length > 0 && html`<${Use} usage=${usage} />`}
+    <${Volumes} id=${intent.id} nameOf=${nameOf} />
     <${UsedGpus} intent=${intent} />
     <section class="stack">
       <details>

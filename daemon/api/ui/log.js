@@ -1,6 +1,7 @@
 // The log of an intent, which grows while the user looks at it.
 
 import { Section } from "./parts.js";
+import { namesOf, useServices } from "./services.js";
 import { call } from "./session.js";
 import { hasEnded } from "./states.js";
 import { count } from "./values.js";
@@ -14,7 +15,11 @@ const MOST_LINES = 2000;
 const RETRY_PAUSE = 1000;
 
 export function Log({ intent }) {
-  const [workload, setWorkload] = useState("");
+  const [chosen, setWorkload] = useState("");
+  const { services } = useServices(intent);
+  const names = intent.workloads.flatMap((it) => namesOf(it, services));
+  // Without a name, the log would mix the services of the first workload.
+  const workload = chosen || (names.length > intent.workloads.length ? names[0] : "");
   const [lines, setLines] = useState([]);
   const [error, setError] = useState(null);
   const box = useRef(null);
@@ -53,7 +58,7 @@ export function Log({ intent }) {
           from = 0;
           continue;
         }
-        const missing = (log.lines[0]?.seq ?? log.next) - from;
+        const missing = log.next - from - log.lines.length - (log.skipped ?? 0);
         if (missing > 0) note(`${count(missing, "line")} missing: only the most recent lines are kept.`);
         from = log.next;
         show(log.lines);
@@ -72,10 +77,10 @@ export function Log({ intent }) {
     (isAtEnd.current = target.scrollHeight - target.scrollTop - target.clientHeight < 40);
   return html`
     <${Section} title="Log" actions=${
-      intent.workloads.length > 1 &&
+      names.length > 1 &&
       html`
-      <select aria-label="Workload" value=${workload} onChange=${(event) => setWorkload(event.target.value)}>
-        ${intent.workloads.map((it, number) => html`<option value=${number ? it.name : ""}>${it.name}</option>`)}
+      <select aria-label="Workload" value=${chosen} onChange=${(event) => setWorkload(event.target.value)}>
+        ${names.map((name, number) => html`<option value=${number ? name : ""}>${name}</option>`)}
       </select>`
     }>
       ${error && html`<p class="soft">${error}</p>`}
