@@ -35,8 +35,29 @@ fn paths_become_files_or_volumes() {
     assert!(matches!(&seed.from, SeedSource::Files(files) if app.value("web", &files[0].content) == "cc"));
     let sent: Vec<_> = app.0.sent.files.iter().map(|(path, size)| (&**path, *size)).collect();
     assert_eq!(sent, [("a.conf", 1), ("conf/c", 2), ("www/a/deep", 4), ("www/b", 1)]);
-    app.has_note("data: an empty volume is mounted instead");
+    app.has_note("data: it has no files, so a volume is mounted instead");
     web("volumes: ['./cert.pem:/c', './www:/www:ro']").is_refused(&["cert.pem doesn't exist", "www doesn't exist"]);
+}
+
+#[test]
+fn identity_of_a_volume_depends_only_on_its_source() {
+    for mounts in ["'my_db:/a', './conf:/b', './a.ini:/c', /d", "/d, './a.ini:/a', './conf/:/my-db:ro', 'my_db:/z:ro'"]
+    {
+        let text = format!("services: {{ web: {{ image: a, volumes: [{mounts}] }} }}\nvolumes: {{ my_db: }}");
+        let app = sample(&text).file("conf/a", "").file("a.ini", "").runs();
+        let mut names: Vec<_> = app.component("web").volume_names.values().collect();
+        names.sort();
+        assert_eq!(names, ["./a.ini", "./conf", "my_db", "web:/d"]);
+    }
+}
+
+#[test]
+fn single_file_is_writable_without_needing_more_of_its_provider() {
+    let app = web("volumes: ['./a:/a', './a:/b:ro', './c:/c:ro'], scale: 2").file("a", "").file("c", "").runs();
+    let pod = app.pod("web");
+    let mounts: Vec<_> = pod.containers[0].mounts.iter().map(|it| (&*it.volume, it.read_only)).collect();
+    assert_eq!(mounts, [("a", false), ("a", true), ("c", true)]);
+    assert!(!pod.needs_compose());
 }
 
 #[test]
@@ -157,6 +178,25 @@ fn a_text_without_a_folder_can_use_no_files() {
     for keys in ["volumes: ['./data:/data']", "env_file: /home/ada/My_Shop/.env", "extends: { file: a, service: a }"] {
         posted(keys).is_refused(&["run 'tombolo submit FOLDER'"]);
     }
+}
+
+#[test]
+fn every_service_is_found_by_its_name() {
+    let text = "services:
+  web: { image: a, scale: 2, ports: ['8080:80'] }
+  My_VPN: { image: a, scale: 2, network_mode: 'service:web' }
+  db: { image: a, ports: ['127.0.0.1:5432:5432'] }";
+    let app = sample(text).runs();
+    let find = |name| {
+        app.0.intent.find_service(name).map(|it| format!("{}/{}", it.workload, it.container.unwrap_or_default()))
+    };
+    assert_eq!(
+        ["web", "My_VPN", "my-vpn-2", "db"].map(|name| find(name).unwrap()),
+        ["web/web", "web/my-vpn", "web-2/my-vpn", "db/"]
+    );
+    assert_eq!(["web-3", "db-1", ""].map(find), [None, None, None]);
+    assert!(app.component("db").port_sources["port-5432"].loopback_only);
+    assert!(!app.component("web").port_sources["port-80"].loopback_only);
 }
 
 #[test]

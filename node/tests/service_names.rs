@@ -1,0 +1,109 @@
+//! Commands for one of several services in a pod, with a real engine.
+
+use std::{fs, process::Stdio, time::Duration};
+
+use tokio::io::AsyncReadExt as _;
+use tombolo::sandbox::{Node, Output};
+
+use crate::{
+    containers::{IMAGE, SETTINGS, container_offer, create_image, docker, leftovers},
+    support::{Pair, refused, running, submit},
+};
+
+const SHOP: &str = "name: shop
+services:
+  web: &service
+    image: IMAGE
+    mem_limit: 64m
+    restart: always
+    volumes: ['data:/data']
+    environment: { NAME: web }
+    entrypoint: [/bin/sh, -c]
+    command: ['test -e /data/$$NAME && exit 3; trap exit TERM; echo $$NAME; busybox sleep 3600 & wait']
+  my_db: { <<: *service, environment: { NAME: db } }
+volumes: { data: { x-tombolo: { size: 64Mi } } }
+";
+
+async fn with_shop(check: impl AsyncFnOnce(&mut Pair)) {
+    if !create_image() {
+        return;
+    }
+    let offer = container_offer("2", 8).replace("architecture", "storage = \"1Gi\", architecture");
+    let mut pair = Pair::new(&offer, SETTINGS).await;
+    let file = pair.sandbox.path().join("compose.yaml");
+    fs::write(&file, SHOP.replace("IMAGE", IMAGE)).unwrap();
+    let id = submit(&pair.consumer, &file).await;
+    running(&pair.consumer, &id).await;
+    check(&mut pair).await;
+    pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
+    assert_eq!(leftovers(pair.provider.id()), "");
+}
+
+async fn eventually(condition: impl AsyncFn() -> bool) {
+    let waiting = async {
+        while !condition().await {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(120), waiting).await.unwrap();
+}
+
+async fn log(node: &Node, service: &str) -> String {
+    node.expect(&["logs", "shop", service]).await.unwrap()
+}
+
+async fn in_db(node: &Node, words: &[&str]) -> Output {
+    node.command(&[&["exec", "shop", "my_db"], words].concat()).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn service_in_a_shared_pod_has_its_own_log_commands_and_restart() {
+    with_shop(async |Pair { consumer: node, .. }| {
+        eventually(async || log(node, "my_db").await == "db\n" && log(node, "web").await == "web\n").await;
+        assert_eq!(
+            in_db(node, &["--user", "1234", "--", "sh", "-c", "echo $NAME; busybox id -u"]).await.stdout,
+            "db\n1234\n"
+        );
+        let process = async || {
+            node.expect(&["exec", "shop", "web", "--", "busybox", "cut", "-d ", "-f22", "/proc/1/stat"]).await.unwrap()
+        };
+        let before = process().await;
+        node.expect(&["restart", "shop", "my_db"]).await.unwrap();
+        eventually(async || log(node, "my_db").await == "db\ndb\n").await;
+        assert_eq!(process().await, before);
+        assert_eq!(node.expect(&["logs", "shop", "web", "--tail", "1"]).await.unwrap(), "web\n");
+        refused(&node.command(&["logs", "shop", "cache"]).await.unwrap(), 1, &["it has web, my-db"]);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_off_container_repairs_a_crashing_service_and_is_always_removed() {
+    with_shop(async |Pair { consumer: node, provider, .. }| {
+        let label = format!("label=io.tombolo.node={}", provider.id());
+        let is_removed =
+            async || docker(&["ps", "-aq", "--filter", &label, "--filter", "name=once"]).unwrap().is_empty();
+        in_db(node, &["--", "sh", "-c", ">/data/db"]).await;
+        node.expect(&["restart", "shop", "my_db"]).await.unwrap();
+        eventually(async || log(node, "my_db").await.contains("exited with code 3")).await;
+        let output = in_db(node, &["--new", "--", "busybox rm /data/$NAME && echo repaired; exit 7"]).await;
+        assert_eq!((output.code, &*output.stdout), (Some(7), "repaired\n"), "{output:?}");
+        assert!(is_removed().await);
+        assert_eq!(in_db(node, &["--new", "-tn", "--", "test -t 1"]).await.code, Some(0));
+
+        for provider_crashes in [false, true] {
+            let mut program = node.program();
+            program.args(["exec", "shop", "web", "--new", "-n"]).stdout(Stdio::piped()).stderr(Stdio::null());
+            let mut client = program.spawn().unwrap();
+            assert_eq!(client.stdout.as_mut().unwrap().read_u8().await.unwrap(), b'w');
+            assert!(!is_removed().await);
+            if provider_crashes {
+                provider.kill().await.unwrap();
+                provider.start().await.unwrap();
+            }
+            client.kill().await.unwrap();
+            eventually(is_removed).await;
+        }
+    })
+    .await;
+}
