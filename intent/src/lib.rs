@@ -12,8 +12,8 @@
 //! | `ports.rs`, `services.rs`, `aliases.rs`, `networks.rs`, `uses.rs` | how workloads reach each other, and services of other nodes |
 //! | `service_names.rs` | finds the workload and the container of a compose file's service |
 //! | `tasks.rs`, `out.rs` | jobs with tasks; the files that they return |
-//! | `schedule.rs`, `calendar.rs`, `order.rs` | when workloads start |
-//! | `data.rs`, `gpus.rs` | rules for files; conditions on GPUs |
+//! | `schedule.rs`, `calendar.rs`, `order.rs`, `stopping.rs` | when workloads start; what is left to run after a stop |
+//! | `data.rs`, `volumes.rs`, `gpus.rs` | rules for files; persistent volumes; conditions on GPUs |
 //! | `image_source.rs`, `local_build.rs`, `image_needs.rs` | where images come from; their architectures and logins |
 //! | `resubmission.rs` | keeps an unchanged file from restarting what an earlier version has started |
 //!
@@ -41,8 +41,10 @@ mod schedule;
 pub mod selector;
 mod service_names;
 mod services;
+mod stopping;
 mod tasks;
 mod uses;
+mod volumes;
 pub mod yaml;
 
 use std::collections::BTreeMap;
@@ -77,6 +79,7 @@ pub use service_names::{ServicePlace, label};
 pub use services::{Service, ServicePort};
 pub use tasks::{INDEX_VARIABLE, MAX_RETRIES, MAX_SLOTS, Priority, Tasks, Worker};
 pub use uses::UsedService;
+pub use volumes::DeclaredVolume;
 
 /// Maximum number of workloads of one intent.
 pub const MAX_WORKLOADS: usize = 64;
@@ -182,6 +185,12 @@ pub struct Component {
     /// How a compose file publishes its ports, by the name of the port.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub port_sources: BTreeMap<String, PortSource>,
+    /// What the whole application calls each volume, by its name in the pod. Data follows this name from one version to the next.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub volume_names: BTreeMap<String, String>,
+    /// The submitted sizes of the volumes that a command has resized since, by their names in the pod.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub resized_from: BTreeMap<String, u64>,
 }
 
 /// A program with its resources and settings.
@@ -413,6 +422,8 @@ impl Component {
             after: BTreeMap::new(),
             aliases: Vec::new(),
             port_sources: BTreeMap::new(),
+            volume_names: BTreeMap::new(),
+            resized_from: BTreeMap::new(),
         }
     }
 

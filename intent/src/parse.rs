@@ -304,7 +304,7 @@ fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(C
     let networks = fields.each("networks", |at| at.text().map(str::to_owned))?;
     let after = fields.optional("after").map_or_else(|| Ok(BTreeMap::new()), |at| read_after(&at))?;
     let aliases = fields.each("aliases", |at| at.text().map(str::to_owned))?;
-    let mut component = Component { workload, replicas, tasks: None, local, networks, shared, after, aliases };
+    let mut component = Component { local, networks, shared, after, aliases, ..Component::new(workload, replicas) };
     read_tasks(&fields, &mut component, job_files)?;
     Ok((component, file))
 }

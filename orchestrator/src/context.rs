@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::{IntentId, NodeId, RequestId, Span, Time, TimerKey, Timers};
+use manager_messages::ToRear;
 use rear_proto::{Action, Trace};
 
 use crate::{config::Config, messages::Effect, queue::line::Line};
@@ -38,6 +39,8 @@ impl TimerKey for Timer {
             TimerKind::Replica(_) => "next search for a place",
             TimerKind::Stable(_) => "check whether a replica is stable",
             TimerKind::IdleData => "end of kept data, or next order for it",
+            TimerKind::Visits => "next order for access to volumes",
+            TimerKind::Proposal => "end of the wait for providers to agree to a change",
             TimerKind::Schedules => "next run of a schedule",
             TimerKind::Drained => "stop of removed replicas",
             TimerKind::Accounts => "next request for an account",
@@ -59,6 +62,10 @@ pub(crate) enum TimerKind {
     Stable(usize),
     /// The time of idle data is over, or another order for it is due.
     IdleData,
+    /// An access to volumes needs another order, or has waited for too long.
+    Visits,
+    /// The providers have not said in time whether they can grant a change.
+    Proposal,
     /// A run of one of its schedules may have to start, or to be deleted.
     Schedules,
     /// Time to ask a seller for an account again.
@@ -168,6 +175,12 @@ impl Context<'_> {
             .open
             .insert(request, Owner { intent: self.intent, replica, attempt, began: None, is_remote: false });
         request
+    }
+
+    /// Gives back whatever a request has got, and ignores further news of it.
+    pub(crate) fn release(&mut self, request: RequestId) {
+        self.emit(Effect::Rear(ToRear::Release { request }));
+        self.requests.close(request);
     }
 
     pub(crate) fn emit(&mut self, effect: Effect) {

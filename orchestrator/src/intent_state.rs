@@ -16,7 +16,7 @@ use crate::{
     intent::Intent,
     messages::{Effect, Repair},
     replica::{placer::Placer, set::ReplicaSet},
-    rollout::submissions::Submissions,
+    rollout::{proposal::Proposal, submissions::Submissions},
     schedule_times::ScheduleTimes,
     view::Phase,
 };
@@ -32,6 +32,7 @@ pub(crate) struct IntentState {
     pub(crate) accounts: Accounts,
     pub(crate) schedules: ScheduleTimes,
     pub(crate) submissions: Submissions,
+    pub(crate) proposal: Option<Box<Proposal>>,
 }
 
 impl IntentState {
@@ -44,6 +45,7 @@ impl IntentState {
             endpoints: Endpoints::default(),
             accounts: Accounts::default(),
             submissions: Submissions::default(),
+            proposal: None,
         }
     }
 
@@ -68,6 +70,7 @@ impl IntentState {
             if self.set.is_over() {
                 self.drop_rows(cx);
             } else {
+                self.set.update_inventory();
                 cx.emit(Effect::Keep(Row::put(Table::Intents, self.set.id().as_bytes(), &self.record())));
                 self.set.save_exits(cx);
             }
@@ -101,6 +104,9 @@ impl IntentState {
 
     /// Deletes the intent. Providers keep its data for a while, unless `deletes_data`.
     pub(crate) fn delete(&mut self, cx: &mut Context<'_>, deletes_data: bool) {
+        if let Some(proposal) = self.proposal.take() {
+            proposal.refuse(cx, None, Code::Closed, "it is being deleted");
+        }
         let was = self.phase();
         self.set.stop_all(cx, was, deletes_data);
     }
@@ -108,11 +114,6 @@ impl IntentState {
     pub(crate) fn delete_data(&mut self, cx: &mut Context<'_>) -> Result<(), Refusal> {
         let phase = self.phase();
         self.placer.abandon_data(cx, &mut self.set, phase)
-    }
-
-    pub(crate) fn restore_deleted(&mut self, cx: &mut Context<'_>) -> Result<(), Refusal> {
-        let phase = self.phase();
-        self.placer.return_to_data(cx, &mut self.set, phase)
     }
 
     /// Handles the timer of the job: removes one whose results have expired, and renews the shares of a running one.

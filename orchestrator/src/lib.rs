@@ -22,14 +22,14 @@
 //! | `manager` | `Manager` | all intents; passes each input to one of them; queries |
 //! | `intent_state` | `IntentState` | holds the parts below, and handles the events that concern several of them |
 //! | `replica` | `Replica`, `ReplicaSet`, `Placer`, `Custody` | placement, deployment, failover, data and endings |
-//! | `rollout` | `Rollout`, `Submissions` | updates and scaling |
+//! | `rollout` | `Rollout`, `Submissions` | updates, scaling, stopping and starting |
 //! | `batch` | `Batch`, `Slot` | the tasks of a job, and the slots that run them |
 //! | `queue` | `Line`, `QueueEntry` | the order and the deadlines of waiting intents; `survey` explains their wait |
 //! | `endpoints` | `Endpoints` | local addresses, and the names by which workloads reach each other |
 //! | `accounts` | `Accounts` | the accounts at used services |
 //! | `schedules`, `schedule_times` | `ScheduleTimes` | recurring runs |
 //! | `record` | | the rows on disk |
-//! | `view`, `story` | | what users see; the steps of a workflow |
+//! | `view`, `volumes`, `story` | | what users see; the steps of a workflow |
 //!
 //! The model of an intent, and the [policy](intent::Policy) for each kind of replica, are in the crate [`intent`].
 //!
@@ -55,6 +55,7 @@ pub mod services;
 pub mod story;
 pub mod survey;
 pub mod view;
+pub mod volumes;
 
 pub use config::Config;
 pub use intent::{self, Intent, ParseError, Parsed, parse, parse_many, yaml};

@@ -8,6 +8,7 @@ mod queries;
 mod queue;
 mod revisions;
 mod turns;
+mod updates;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -210,7 +211,7 @@ impl Manager {
 
     /// Handles a message from another manager of this node.
     fn handle_message(&mut self, cx: &mut kernel::Context<'_, Effect>, message: ToOrchestrator) {
-        if self.follow_order(cx, &message).is_some() {
+        if self.follow_order(cx, &message).or_else(|| self.follow_probe(cx, &message)).is_some() {
             return;
         }
         match message {
@@ -278,6 +279,15 @@ impl Manager {
             ToOrchestrator::Volumes { request, state: volumes } => {
                 self.with_replica(cx, request, |state, cx, index| state.set[index].volumes_reported(cx, volumes));
             }
+            ToOrchestrator::VolumeUse { request, used } => self.with_replica(cx, request, |state, cx, index| {
+                if let Some(&data) = state.set[index].data() {
+                    state.set.note_use(cx, data.place.into(), used);
+                }
+            }),
+            ToOrchestrator::Warnings { request, warnings } => self.with_replica(cx, request, |state, cx, index| {
+                state.set[index].note_warnings(warnings);
+                cx.changed = true;
+            }),
             ToOrchestrator::Terms { request, data, longest_grace } => {
                 self.with_replica(cx, request, |state, cx, index| {
                     state.set[index].terms_reported(cx, data, longest_grace)
@@ -309,13 +319,13 @@ impl kernel::Manager for Manager {
             Input::Submit { ticket, id, intent, contract } => {
                 respond(ticket, id, self.submit(cx, id, intent, contract), cx)
             }
-            Input::Update { ticket, id, intent } => respond(ticket, id, self.update(cx, id, intent, false), cx),
+            Input::Update { ticket, id, intent } => self.update(cx, ticket, id, intent, false),
             Input::Delete { ticket, id, deletes_data } => respond(ticket, id, self.delete(cx, id, deletes_data), cx),
             Input::DeleteData { ticket, id } => respond(ticket, id, self.delete_data(cx, id), cx),
             Input::Restore { ticket, id } => {
                 respond(ticket, id, self.change_data(cx, id, IntentState::restore_deleted), cx)
             }
-            Input::Control { ticket, id, control } => respond(ticket, id, self.control(cx, id, control), cx),
+            Input::Control { ticket, id, control } => self.control(cx, ticket, id, control),
             Input::CapacityMayBeAvailable => self.retry_sooner(cx, None),
             Input::NotExposed { request, port, why } => {
                 self.with_replica(cx, request, |state, cx, index| state.set.not_exposed(cx, index, &port, &why));
@@ -383,7 +393,10 @@ impl kernel::Manager for Manager {
                 TimerKind::Stable(replica) => {
                     self.with(cx, intent, |state, cx| state.set.clear_restart_reason(cx, replica));
                 }
-                TimerKind::IdleData => self.with(cx, intent, |state, cx| state.set.tend_idle_data(cx)),
+                TimerKind::Proposal => self.with(cx, intent, IntentState::probes_overdue),
+                TimerKind::IdleData | TimerKind::Visits => {
+                    self.with(cx, intent, |state, cx| state.set.tend_idle_data(cx))
+                }
                 TimerKind::Starts => self.with(cx, intent, IntentState::check_starts),
                 TimerKind::Schedules => self.follow_schedules(cx, intent),
                 TimerKind::Drained => self.with(cx, intent, |state, cx| state.set.stop_removed(cx)),

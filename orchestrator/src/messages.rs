@@ -12,7 +12,7 @@ use rear_proto::{
     workload::LogLine,
 };
 
-use crate::intent::Intent;
+use crate::{intent::Intent, volumes::PlaceId};
 
 /// Everything that can happen to the orchestrator.
 #[derive(Debug, Clone)]
@@ -167,6 +167,20 @@ pub enum Control {
     Survey(std::sync::Arc<[crate::survey::Provider]>),
     /// Set the numbers of replicas of these workloads.
     Scale(BTreeMap<String, u16>),
+    /// Stop these services and schedules, or all of them. Their data and addresses stay.
+    Stop(Vec<String>),
+    /// Start these stopped services with those that they depend on, or all of them.
+    Start(Vec<String>),
+    /// Change the size of a volume, until a submission changes it.
+    ResizeVolume { place: PlaceId, key: String, size: u64 },
+    /// Note that a volume has been deleted at its provider.
+    ForgetVolume { place: PlaceId, key: String },
+    /// Note the bytes in all volumes of a place, by their keys.
+    VolumeUse { place: PlaceId, used: BTreeMap<String, u64> },
+    /// Get access to the volumes in a place, under a number that the caller chooses.
+    OpenData { access: u64, place: PlaceId, writes: bool },
+    /// End an access, even one that has failed.
+    CloseData { access: u64 },
     /// Take the daemon's report about the address of a workload with several replicas.
     Address {
         /// Name of the workload.

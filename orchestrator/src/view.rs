@@ -115,6 +115,12 @@ pub struct IntentView {
     /// The data that providers keep of ended, removed and deleted replicas.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<KeptData>,
+    /// The services and schedules that its user has stopped.
+    #[serde(skip)]
+    pub stopped: Vec<String>,
+    /// Whether some of them may still be shutting down.
+    #[serde(skip)]
+    pub is_stopping: bool,
     /// The counts of its tasks, if it has some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tasks: Option<TasksView>,
@@ -257,6 +263,9 @@ pub struct WorkloadView {
     /// Sentences about the terms on which it runs.
     #[serde(skip)]
     pub notes: Vec<String>,
+    /// What its provider warns about.
+    #[serde(skip)]
+    pub warnings: Vec<String>,
 }
 
 /// A provider that does not respond.

@@ -1,56 +1,73 @@
 //! Takes all parts of an intent through an update.
 
-use std::collections::BTreeMap;
-
+use kernel::RequestId;
 use rear_proto::{Code, Refusal};
 
 use super::IntentState;
 use crate::{
     batch::state::Batch,
     context::Context,
-    intent::{Component, Intent},
-    rollout::plan::{Rollout, UpdateKind},
+    intent::Intent,
+    rollout::{plan::Rollout, proposal::Proposal, revision::Revision},
 };
 
 impl IntentState {
-    /// Sets the numbers of replicas of the named workloads.
-    ///
-    /// # Errors
-    /// If a workload is unknown or has data or tasks, a number is too large, or the intent can't be changed.
-    pub(crate) fn scale(&mut self, cx: &mut Context<'_>, replicas: &BTreeMap<String, u16>) -> Result<(), Refusal> {
-        let mut intent = self.set.intent().clone();
+    /// Checks that a command may change the intent.
+    pub(crate) fn check_live(&self) -> Result<(), Refusal> {
         // Beside a workload without replicas, jobs that have succeeded decide the phase.
-        let is_paused = self.set.is_live() && intent.workloads.iter().any(|it| it.replicas == 0);
+        let is_paused = self.set.is_live() && self.intent().workloads.iter().any(|it| it.replicas == 0);
         if self.phase().has_ended() && !is_paused || self.set.is_deleting() {
-            let text = format!("intent '{}' has ended or is ending: submit it again", intent.name);
+            let text = format!("intent '{}' has ended or is ending: submit it again", self.intent().name);
             return Err(Refusal::new(Code::Closed, text));
         }
-        for (name, number) in replicas {
-            let Some(component) = intent.workloads.iter_mut().find(|it| it.workload.name == *name) else {
-                let known: Vec<_> = self.set.intent().workloads.iter().map(|it| it.workload.name.as_str()).collect();
-                let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-                let text =
-                    format!("intent '{}' has no workload '{}'; it has {known}", intent.name, name.escape_debug());
-                return Err(Refusal::new(Code::NotFound, text));
-            };
-            if component.replicas != *number {
-                check_scalable(component)?;
-                component.replicas = *number;
-            }
+        Ok(())
+    }
+
+    /// Checks a change, and asks the providers that must agree to it.
+    pub(crate) fn propose(&mut self, cx: &mut Context<'_>, mut proposal: Proposal) -> Result<(), Refusal> {
+        if self.proposal.is_some() {
+            let text = format!("another change of '{}' is in progress: try again in a few seconds", self.intent().name);
+            return Err(Refusal::new(Code::Unavailable, text));
         }
-        if intent == *self.set.intent() {
-            return Ok(());
+        self.set.update_inventory();
+        Rollout::plan(&self.set, &proposal.revision)?.probe(cx, &mut proposal);
+        self.proposal = Some(Box::new(proposal));
+        Ok(())
+    }
+
+    /// Handles a provider's answer to the question whether it has room for a changed replica.
+    pub(crate) fn probed(&mut self, cx: &mut Context<'_>, request: RequestId, refusal: Option<&Refusal>) {
+        self.set.probed(cx, request, refusal.is_none());
+        let Some(mut proposal) = self.proposal.take_if(|it| it.awaits(request)) else { return };
+        if let Some(refusal) = refusal {
+            let why = format!(
+                "the provider with its data can't grant this ({}), so it keeps running as before. \
+                 Ask for less, or ask the provider for more",
+                refusal.text()
+            );
+            return proposal.refuse(cx, Some(request), refusal.code(), &why);
         }
-        intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.why))?;
-        self.update(cx, intent, UpdateKind::Scaling)
+        proposal.confirm(request);
+        self.proposal = Some(proposal);
+    }
+
+    pub(crate) fn probes_overdue(&mut self, cx: &mut Context<'_>) {
+        if let Some(proposal) = self.proposal.take() {
+            proposal.refuse(
+                cx,
+                None,
+                Code::Timeout,
+                "the provider with its data does not respond. Try again when it is back",
+            );
+        }
     }
 
     /// Replaces the intent by a changed one.
     ///
     /// # Errors
     /// If [`Rollout::plan`] refuses the change.
-    pub(crate) fn update(&mut self, cx: &mut Context<'_>, intent: Intent, kind: UpdateKind) -> Result<(), Refusal> {
-        let mut rollout = Rollout::plan(&mut self.set, intent, kind)?;
+    pub(crate) fn update(&mut self, cx: &mut Context<'_>, revision: &Revision) -> Result<(), Refusal> {
+        let mut rollout = Rollout::plan(&self.set, revision)?;
         self.endpoints.keep_addresses(&self.set, rollout.intent());
         self.schedules.follow_update(cx.now, self.set.intent(), rollout.intent());
         self.submissions.follow_update(self.set.intent(), rollout.intent());
@@ -61,19 +78,29 @@ impl IntentState {
             }
             self.batch = Batch::succeeding(cx, rollout.intent());
         }
-        let claimants = rollout.switch(cx, &mut self.set);
+        let claims = rollout.switch(cx, &mut self.set);
         if let Some(batch) = &mut self.batch {
             batch.renumber_slots(&self.set);
         }
         self.endpoints.move_ports(cx, &mut self.set);
-        self.placer.start_new(cx, &mut self.set, &claimants);
+        self.placer.start_new(cx, &mut self.set, &claims);
+        Ok(())
+    }
+
+    /// Starts a deleted or ended intent again, including the services that were stopped.
+    pub(crate) fn restore_deleted(&mut self, cx: &mut Context<'_>) -> Result<(), Refusal> {
+        let phase = self.phase();
+        self.placer.return_to_data(cx, &mut self.set, phase)?;
+        if self.set.has_stopped_parts() {
+            self.update(cx, &Revision::start(&self.set, &[])?)?;
+        }
         Ok(())
     }
 
     /// Replaces the job with its `plain` form, which keeps the deadline.
     pub(crate) fn drop_worker(&mut self, cx: &mut Context<'_>, plain: Intent) {
         let arrived = self.set.arrived();
-        match self.update(cx, plain, UpdateKind::Submission { deletes_data: false }) {
+        match self.update(cx, &Revision::submission(plain, false)) {
             Ok(()) => {
                 self.set.backdate(arrived);
                 self.placer.queue.note_dropped_worker();
@@ -81,17 +108,4 @@ impl IntentState {
             Err(_) => self.placer.queue.record_survey(None),
         }
     }
-}
-
-/// Checks that another number of replicas costs a workload neither data nor results.
-fn check_scalable(Component { workload, replicas, tasks, .. }: &Component) -> Result<(), Refusal> {
-    let why = if tasks.is_some() {
-        "it runs tasks, so its number of replicas is managed automatically"
-    } else if *replicas > 0 && workload.declares_volumes() {
-        "each replica has its own volumes, so a new one would lack the data, and a removed one would lose it. To stop it for a \
-         while, use `tombolo delete`, which keeps the data, and then `tombolo intents restore`"
-    } else {
-        return Ok(());
-    };
-    Err(Refusal::new(Code::Malformed, format!("cannot scale workload '{}': {why}", workload.name)))
 }

@@ -11,6 +11,7 @@ use crate::{
 
 /// The reason of an intent that was stopped by its number of replicas.
 const NO_REPLICAS: &str = "it is stopped: it has 0 replicas";
+const STOPPED: &str = "it is stopped: `tombolo start` starts it again";
 
 impl IntentState {
     /// Returns the current phase.
@@ -28,8 +29,12 @@ impl IntentState {
                 } else {
                     phase
                 };
-                // An intent with schedules waits for their times.
-                if self.set.intent().schedules.is_empty() { phase } else { phase.min(Phase::Running) }
+                // An intent with schedules waits for their times, and one with stopped services for their start.
+                if self.set.intent().schedules.is_empty() && !self.set.has_stopped_parts() {
+                    phase
+                } else {
+                    phase.min(Phase::Running)
+                }
             }
             TargetState::Failed => Phase::Failed,
             TargetState::Deleting { .. } if !self.set.is_releasing() => Phase::Deleted,
@@ -57,6 +62,8 @@ impl IntentState {
             times: self.set.times(),
             steps,
             kept: self.set.custody.kept_data(),
+            stopped: self.set.stopped().into_iter().filter(|_| self.set.is_live()).collect(),
+            is_stopping: self.set.has_stopped_parts() && self.set.is_releasing(),
             tasks: self.tasks(),
             position: None,
         }
@@ -80,8 +87,7 @@ impl IntentState {
     /// Returns the reason for the current phase, if it needs one.
     pub(crate) fn reason(&self) -> Option<&str> {
         let is_live = self.set.is_live();
-        let is_stopped =
-            is_live && self.set.replicas().iter().all(Replica::is_service) && self.set.intent().schedules.is_empty();
+        let why_stopped = if self.set.has_stopped_parts() { STOPPED } else { NO_REPLICAS };
         let restart_reason = self.set.restart_reason().filter(|_| self.phase() != Phase::Succeeded);
         let restart_reason = restart_reason.or(self.schedules.trouble()).filter(|_| is_live);
 
@@ -89,7 +95,7 @@ impl IntentState {
             .or(restart_reason)
             .or(self.set.own_reason())
             .or_else(|| self.endpoints.address_trouble(&self.set))
-            .or(is_stopped.then_some(NO_REPLICAS))
+            .or(self.is_stopped().then_some(why_stopped))
     }
 
     /// Returns the host name of a replica's pages.
@@ -116,6 +122,14 @@ impl IntentState {
         Some(batch.counts(&self.set))
     }
 
+    /// Returns whether nothing of a live intent runs until its user says so.
+    fn is_stopped(&self) -> bool {
+        let by_command = self.set.has_stopped_parts();
+        self.set.is_live()
+            && self.set.replicas().iter().all(|it| it.is_service() || by_command && it.has_succeeded())
+            && self.intent().schedules.iter().all(|it| by_command && it.suspended)
+    }
+
     fn job_wait(&self) -> Option<&str> {
         self.batch.as_ref().filter(|_| self.set.is_live())?.delay()
     }
@@ -128,11 +142,7 @@ impl IntentState {
     /// Returns the state of the intent, without the cost of a sentence.
     pub(crate) fn condition(&self) -> Condition {
         match self.set.target() {
-            TargetState::Live
-                if self.set.replicas().iter().all(Replica::is_service) && self.set.intent().schedules.is_empty() =>
-            {
-                Condition::Stopped
-            }
+            TargetState::Live if self.is_stopped() => Condition::Stopped,
             TargetState::Live => {
                 let works = self.has_working_job();
                 // An intent with schedules waits for their times.

@@ -65,7 +65,11 @@ impl Manager {
 
     /// Returns whether an intent is the same as when it was submitted or changed last, and nothing of it has failed.
     pub fn is_submitted(&self, id: &IntentId, intent: &Intent) -> bool {
-        let Some(state) = self.intents.get(id).filter(|state| state.set.failure().is_none()) else { return false };
+        let Some(state) =
+            self.intents.get(id).filter(|state| state.set.failure().is_none() && !state.set.has_stopped_parts())
+        else {
+            return false;
+        };
         let mut intent = state.submissions.as_stored(&state.set, intent.clone());
         for workload in intent.workloads.iter_mut().map(|component| &mut component.workload) {
             let known = state.intent().images(&workload.name);
@@ -82,8 +86,9 @@ impl Manager {
             }
         }
         for (new, stored) in intent.workloads.iter_mut().zip(&state.intent().workloads) {
-            // These only describe the ports, and earlier versions have stored none.
+            // These only describe ports and volumes, and earlier versions have stored none.
             new.port_sources.clone_from(&stored.port_sources);
+            new.volume_names.clone_from(&stored.volume_names);
         }
         *state.intent() == intent
     }

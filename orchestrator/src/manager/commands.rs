@@ -1,9 +1,9 @@
 //! Carries out users' commands: submitting, updating, controlling and deleting intents.
 
-use kernel::{ContractId, IntentId};
+use kernel::{ContractId, IntentId, Ticket};
 use rear_proto::{Code, Refusal};
 
-use super::Manager;
+use super::{Manager, respond};
 use crate::{
     context::Context,
     intent::Intent,
@@ -11,8 +11,9 @@ use crate::{
     messages::{Control, Effect},
     replica::capacity::CapacityState,
     rollout::{
-        plan::UpdateKind,
-        submissions::{learn_images, learn_rules},
+        heirs::{heirs, inherit_volumes},
+        revision::Revision,
+        submissions::learn_images,
     },
 };
 
@@ -21,7 +22,7 @@ impl Manager {
         &mut self,
         cx: &mut kernel::Context<'_, Effect>,
         id: IntentId,
-        intent: Intent,
+        mut intent: Intent,
         contract: Option<ContractId>,
     ) -> Result<(), Refusal> {
         if let Some(known) = self.intents.get(&id) {
@@ -72,6 +73,12 @@ impl Manager {
             self.with(cx, run.of, |state, cx| state.schedules.note_run(cx, &run.schedule, run.at));
         }
         let predecessors = if contract.is_none() { self.predecessors(&intent) } else { Vec::new() };
+        if let Some(latest) = predecessors.first().and_then(|id| self.intents.get_mut(id)) {
+            inherit_volumes(&latest.set, &mut intent);
+            let heirs: Vec<_> =
+                heirs(&latest.set, &intent)?.into_iter().map(|(it, heir)| (it.data.place, heir)).collect();
+            heirs.iter().for_each(|(place, heir)| latest.set.custody.reassign(*place, heir));
+        }
         let mut state = IntentState::new(id, intent, cx.now, contract);
         for earlier in predecessors {
             self.with(cx, earlier, |earlier, cx| earlier.set.bequeath(cx, &mut state.set));
@@ -84,35 +91,6 @@ impl Manager {
             capacity.iter().for_each(|(_, capacity)| state.placer.follow_capacity(cx, &mut state.set, capacity));
         });
         Ok(())
-    }
-
-    pub(super) fn update(
-        &mut self,
-        cx: &mut kernel::Context<'_, Effect>,
-        id: IntentId,
-        intent: Intent,
-        deletes_data: bool,
-    ) -> Result<(), Refusal> {
-        intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
-        let mut result = Err(Refusal::new(Code::NotFound, format!("there is no live intent {id}")));
-        let is_same = self.is_submitted(&id, &intent);
-        self.with(cx, id, |state, cx| {
-            result = if is_same {
-                learn_images(cx, &mut state.set, &intent);
-                learn_rules(cx, &mut state.set, &intent);
-                Ok(())
-            } else {
-                let intent = state.submissions.as_stored(&state.set, intent.clone());
-                state.update(cx, intent, UpdateKind::Submission { deletes_data })
-            };
-            if result.is_ok() {
-                state.submissions.renew_pulls(cx, &mut state.set, &intent);
-            }
-        });
-        if result.is_ok() {
-            self.delete_runs(cx, id, false);
-        }
-        result
     }
 
     /// Removes the oldest ended intent to make space for a new one; returns `false` if there is none. Those with data at providers
@@ -155,16 +133,33 @@ impl Manager {
     pub(super) fn control(
         &mut self,
         cx: &mut kernel::Context<'_, Effect>,
+        ticket: Ticket,
+        id: IntentId,
+        control: Control,
+    ) {
+        match control {
+            Control::UpdateDeletingData(intent) => self.update(cx, ticket, id, *intent, true),
+            Control::Scale(replicas) => self.revise(cx, ticket, id, |set| Revision::scale(set, &replicas)),
+            Control::Stop(names) => self.revise(cx, ticket, id, |set| Revision::stop(set, &names)),
+            Control::Start(names) => self.revise(cx, ticket, id, |set| Revision::start(set, &names)),
+            Control::ResizeVolume { place, key, size } => {
+                self.revise(cx, ticket, id, |set| Revision::resize(set, place, &key, size))
+            }
+            Control::Survey(providers) => {
+                self.apply_survey(cx, id, &providers);
+                respond(ticket, id, Ok(()), cx);
+            }
+            other => respond(ticket, id, self.control_parts(cx, id, other), cx),
+        }
+    }
+
+    /// Carries out a command that leaves the intent as it is.
+    fn control_parts(
+        &mut self,
+        cx: &mut kernel::Context<'_, Effect>,
         id: IntentId,
         control: Control,
     ) -> Result<(), Refusal> {
-        if let Control::Survey(providers) = &control {
-            self.apply_survey(cx, id, providers);
-            return Ok(());
-        }
-        if let Control::UpdateDeletingData(intent) = control {
-            return self.update(cx, id, *intent, true);
-        }
         let mut result = Err(Refusal::new(Code::NotFound, format!("there is no intent {id}")));
         self.with(cx, id, |state, cx| {
             result = match control {
@@ -172,7 +167,16 @@ impl Manager {
                     .placer
                     .restart_replicas(cx, &mut state.set, workload.as_deref())
                     .inspect(|()| state.submissions.renew()),
-                Control::Scale(replicas) => state.scale(cx, &replicas),
+                Control::OpenData { access, place, writes } => state.set.open_data(cx, access, place, writes),
+                Control::CloseData { access } => {
+                    state.set.close_data(cx, access);
+                    Ok(())
+                }
+                Control::VolumeUse { place, used } => {
+                    state.set.note_use(cx, place, used);
+                    Ok(())
+                }
+                Control::ForgetVolume { place, key } => state.set.forget_volume(cx, place, &key),
                 Control::Address { workload, port, opened } => {
                     state.endpoints.address_opened(cx, &mut state.set, &workload, &port, opened);
                     Ok(())
@@ -181,7 +185,12 @@ impl Manager {
                     learn_images(cx, &mut state.set, &intent);
                     Ok(())
                 }
-                Control::UpdateDeletingData(_) | Control::Survey(_) => Ok(()),
+                Control::UpdateDeletingData(_)
+                | Control::Scale(_)
+                | Control::Stop(_)
+                | Control::Start(_)
+                | Control::ResizeVolume { .. }
+                | Control::Survey(_) => Ok(()),
                 Control::StopTasks => state.job_parts().map(|(batch, set, _)| batch.stop_tasks(cx, set)),
                 Control::RetryTasks(repair) => state.retry_job(cx, repair),
                 Control::LoseResults(tasks) => {

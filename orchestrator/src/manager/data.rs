@@ -8,7 +8,12 @@ use rear_proto::{Code, Refusal, local::Placement};
 
 use super::{Manager, is_live};
 use crate::{
-    intent::Intent, intent_state::IntentState, messages::Effect, replica::data_orders::OrderNews, view::DataRisk,
+    intent::Intent,
+    intent_state::IntentState,
+    messages::Effect,
+    replica::data_orders::OrderNews,
+    view::DataRisk,
+    volumes::{DataAccess, VolumeView},
 };
 
 impl Manager {
@@ -31,6 +36,20 @@ impl Manager {
         let mut earlier: Vec<_> = with_data.filter(precedes).collect();
         earlier.sort_by_key(|state| Reverse(state.set.number()));
         earlier.into_iter().map(|state| state.set.id()).collect()
+    }
+
+    /// Returns the volumes of all intents, including ended and deleted ones.
+    pub fn volumes(&self) -> Vec<VolumeView> {
+        self.intents.values().flat_map(|state| state.set.volume_views()).collect()
+    }
+
+    pub fn volumes_of(&self, id: &IntentId) -> Vec<VolumeView> {
+        self.intents.get(id).map(|state| state.set.volume_views()).unwrap_or_default()
+    }
+
+    pub fn data_access(&self, id: &IntentId, access: u64) -> DataAccess {
+        let known = self.intents.get(id).and_then(|state| state.set.data_access(access));
+        known.unwrap_or_else(|| DataAccess::Failed(Refusal::new(Code::NotFound, "the volume no longer exists")))
     }
 
     /// Returns the intents whose data may be lost without their owner's command.
@@ -78,7 +97,11 @@ impl Manager {
             ToOrchestrator::Undeployed { is_confirmed: true, .. } => OrderNews::Confirmed,
             _ => OrderNews::Failed,
         };
-        self.with(cx, id, |state, cx| state.set.custody.order_news(cx, request, news));
+        let refusal = if let ToOrchestrator::Failed { refusal, .. } = message { Some(refusal) } else { None };
+        self.with(cx, id, |state, cx| {
+            state.set.custody.order_news(cx, request, news);
+            state.set.visit_news(cx, request, news, refusal);
+        });
         Some(())
     }
 }

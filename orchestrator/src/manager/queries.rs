@@ -101,7 +101,7 @@ impl Manager {
 
     /// Returns the current version of an intent that is not deleted.
     pub fn definition(&self, id: &IntentId) -> Option<&Intent> {
-        self.known_intent(id).map(IntentState::intent)
+        self.known_intent(id).map(|state| state.set.full_intent())
     }
 
     /// Returns the needs of an intent's replicas.
@@ -244,7 +244,7 @@ impl Manager {
     pub fn library_references(&self) -> impl Iterator<Item = Reference> {
         // Even a job that has succeeded needs its input again if a stored result is lost.
         let inputs = self.intents.values().filter_map(|state| state.intent().input());
-        self.intents.values().flat_map(|state| state.intent().library_references()).chain(inputs)
+        self.intents.values().flat_map(|state| state.set.full_intent().library_references()).chain(inputs)
     }
 
     /// Returns the digests of the bundles that all intents use.

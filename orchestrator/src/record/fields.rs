@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::{
     intent::{Intent, Kind},
     replica::{
-        set::TargetState,
+        inventory::Inventory,
+        set::{Stopped, TargetState},
         state::{Failures, ReplicaData},
     },
     story::RecordedStep,
@@ -43,6 +44,8 @@ pub(crate) struct Progress {
     pub(crate) scheduled: BTreeMap<String, Time>,
     pub(crate) accounts: Vec<Placement>,
     pub(crate) idle: Vec<IdleRecord>,
+    pub(crate) volumes: Inventory,
+    pub(crate) stopped: Option<Box<Stopped>>,
     pub(crate) deletes_data: bool,
     pub(crate) implied_restarts: BTreeSet<String>,
     /// Stored after the JSON.

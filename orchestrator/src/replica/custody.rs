@@ -1,8 +1,8 @@
 //! The idle data of an intent.
 
-use manager_messages::Keep;
+use manager_messages::{DataPlace, Keep};
 
-use super::{idle::IdleData, state::Replica};
+use super::{idle::IdleData, inventory::Inventory, state::Replica, visit::Visit};
 use crate::{context::Context, view::KeptData};
 
 /// The data that providers keep for an intent while no replica uses it.
@@ -10,11 +10,26 @@ use crate::{context::Context, view::KeptData};
 pub(crate) struct Custody {
     /// Oldest first.
     pub(super) idle: Vec<IdleData>,
+    pub(super) inventory: Inventory,
+    pub(super) visits: Vec<Visit>,
 }
 
 impl Custody {
     pub(crate) const fn has_idle_data(&self) -> bool {
         !self.idle.is_empty()
+    }
+
+    pub(super) fn idle_at(&mut self, place: DataPlace) -> Option<&mut IdleData> {
+        self.idle.iter_mut().find(|it| it.data.place == place)
+    }
+
+    pub(super) fn is_visited(&self, place: DataPlace) -> bool {
+        self.visits.iter().any(|it| it.place == place && it.excludes_orders())
+    }
+
+    /// Lets another workload claim the idle data in a place.
+    pub(crate) fn reassign(&mut self, place: DataPlace, component: &str) {
+        self.idle_at(place).into_iter().for_each(|idle| component.clone_into(&mut idle.component));
     }
 
     pub(super) fn take_idle(&mut self, cx: &mut Context<'_>, at: usize) -> IdleData {
@@ -45,8 +60,7 @@ impl Custody {
         self.idle.iter().any(|idle| idle.keep.deletion().is_some())
     }
 
-    /// Returns whether a replica has left volumes or an account behind.
-    pub(crate) fn has_left_data(&self, replica: &Replica) -> bool {
-        self.idle.iter().any(|idle| idle.is_of(replica) && !idle.is_of_containers())
+    pub(crate) fn has_left_account(&self, replica: &Replica) -> bool {
+        self.idle.iter().any(|idle| idle.is_of(replica) && idle.service.is_some())
     }
 }

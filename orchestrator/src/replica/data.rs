@@ -41,6 +41,8 @@ pub(crate) const RESULT_RETRIES: u8 = 8;
 /// The same for a slot whose provider has ended the contract: the later ones ask for less.
 pub(crate) const SLOT_RETRIES: u8 = 3;
 
+const LOAN_ENDED: &str = "the loan has ended. You can still download the data with `tombolo volume export`";
+
 impl Replica {
     /// Returns whether it has persistent volumes: it declares some, or its provider has reported those of its image.
     pub(crate) fn has_volumes(&self) -> bool {
@@ -73,6 +75,13 @@ impl Replica {
         self.own_data().is_some() && !(self.has_siblings && self.has_only_image_volumes())
     }
 
+    /// Returns whether it may start although its provider has no data for it. One that was stopped before its volumes were
+    /// created has none to miss.
+    fn can_start_empty(&self) -> bool {
+        let was_unstarted = self.data.is_some_and(|data| data.is_claimed && data.volumes == Volumes::Likely);
+        (was_unstarted || !self.has_data_to_find()) && !self.policy.runs_once()
+    }
+
     /// Returns whether its provider may have a result that it can't get again.
     pub(super) fn awaits_result(&self) -> bool {
         self.policy.runs_once() && self.exit.is_none() && self.needed_data().is_some_and(|data| !data.is_claimed)
@@ -103,6 +112,7 @@ impl Replica {
     pub(super) fn options(&self, intent: &Intent) -> DataOptions {
         let mut options = self.policy.data.options();
         options.expects_data = self.own_data().is_some_and(|data| data.volumes == Volumes::Certain);
+        options.allowance = options.allowance.saturating_add(self.course.unmounted_bytes);
         options.renews_images = self.renews_images;
         options.wants_sudo = intent.component(&self.component).is_some_and(|it| it.workload.is_plain_image());
         options
@@ -192,8 +202,8 @@ impl Replica {
         let is_missing = self.needed_data().is_some() && !terms.is_some_and(|terms| terms.is_there);
         is_missing
             && matches!(self.state, State::Acquiring { .. } | State::Buying { .. })
-            && !self.has_data_to_find()
-            && !self.policy.runs_once()
+            && self.can_start_empty()
+            && (terms.is_some() || !self.has_data_to_find())
     }
 }
 
@@ -296,7 +306,7 @@ impl Placer {
         data.is_gone = true;
         let node = data.node;
         let data = *data;
-        if !replica.has_data_to_find() && !replica.policy.runs_once() {
+        if replica.can_start_empty() {
             set.forget_data(cx, index);
             // Other slots run the tasks of a slot again.
             if !set[index].is_slot() {
@@ -369,6 +379,7 @@ impl Placer {
                 "the provider's offer is no longer available, for example because a loan has ended",
                 refusal.to_string(),
             ),
+            Code::NotShared => (LOAN_ENDED, refusal.text()),
             code => (code.sentence(), refusal.to_string()),
         };
         let replica = &set[index];
@@ -385,7 +396,7 @@ impl Placer {
         if data.is_overdue(cx.now) {
             waits += ". The data is overdue, so the provider may delete it";
         }
-        if has_own_data && data.is_claimed {
+        if has_own_data && data.is_claimed && refusal.code() != Code::NotShared {
             let remedy = ". If you have increased the workload's resources, submit it again with the previous amounts";
             waits += remedy;
             why += remedy;

@@ -53,12 +53,16 @@ impl Custody {
             let idle = &self.idle[at];
             if idle.is_over() {
                 self.take_idle(cx, at);
-            } else if idle.is_to_order(is_deleting) && idle.next_order <= cx.now {
+            } else if idle.is_to_order(is_deleting) && idle.next_order <= cx.now && !self.is_visited(idle.data.place) {
                 self.order_for(cx, intent, at);
             }
         }
         let ends = self.idle.iter().filter(|it| !it.is_late).filter_map(|it| it.data.until);
-        let orders = self.idle.iter().filter(|it| it.is_to_order(is_deleting)).map(|it| it.next_order);
+        let orders = self
+            .idle
+            .iter()
+            .filter(|it| it.is_to_order(is_deleting) && !self.is_visited(it.data.place))
+            .map(|it| it.next_order);
         match ends.chain(orders).min() {
             Some(next) => cx.set_timer(TimerKind::IdleData, next),
             None => cx.cancel_timer(TimerKind::IdleData),
@@ -66,32 +70,14 @@ impl Custody {
     }
 
     fn order_for(&mut self, cx: &mut Context<'_>, intent: &Intent, at: usize) {
-        let request = cx.open(usize::MAX, 0);
-        let trace = Trace::None;
         let idle = &mut self.idle[at];
-        idle.notice = Notice::Ordering(request);
-        let selector = for_data(idle.service.as_deref());
-        let origin = Key::derive("origin of an order for data", &[cx.intent.as_bytes(), idle.name.as_bytes()]);
-        let used = intent.uses.iter().find(|used| used.name == idle.component);
-        cx.emit(Effect::Rear(match idle.data.place {
-            DataPlace::Local(allocation) => ToRear::LookUp { request, selector, data: Some(allocation), origin, trace },
-            DataPlace::Remote(data) => ToRear::Acquire {
-                request,
-                selector,
-                mode: Mode::Direct,
-                term: intent.term,
-                away: AWAY,
-                data: Some(data),
-                ceiling: used.and_then(|used| used.ceiling).or(intent.ceiling).or(intent.gpu_ceiling),
-                origin,
-                trace,
-            },
-        }));
+        idle.notice = Notice::Ordering(order_nothing(cx, intent, idle.data.place, &idle.name, idle.service.as_deref()));
     }
 
-    /// Returns the place of the idle data that a request is for.
+    /// Returns the place of the data that a request is for.
     pub(crate) fn ordered_data(&self, request: RequestId) -> Option<DataPlace> {
-        self.idle.iter().find(|it| it.request() == Some(request)).map(|it| it.data.place)
+        let visit = self.visits.iter().find(|it| it.order.is_some_and(|(own, _)| own == request));
+        self.idle.iter().find(|it| it.request() == Some(request)).map(|it| it.data.place).or(visit.map(|it| it.place))
     }
 
     pub(crate) fn order_news(&mut self, cx: &mut Context<'_>, request: RequestId, news: OrderNews) {
@@ -136,4 +122,34 @@ impl Custody {
             }
         }
     }
+}
+
+/// Orders a contract that only leads to the volumes of the named replica, or to its account at a service.
+pub(super) fn order_nothing(
+    cx: &mut Context<'_>,
+    intent: &Intent,
+    place: DataPlace,
+    name: &str,
+    service: Option<&str>,
+) -> RequestId {
+    let request = cx.open(usize::MAX, 0);
+    let trace = Trace::None;
+    let selector = for_data(service);
+    let origin = Key::derive("origin of an order for data", &[cx.intent.as_bytes(), name.as_bytes()]);
+    let used = intent.uses.iter().find(|used| used.name == name);
+    cx.emit(Effect::Rear(match place {
+        DataPlace::Local(allocation) => ToRear::LookUp { request, selector, data: Some(allocation), origin, trace },
+        DataPlace::Remote(data) => ToRear::Acquire {
+            request,
+            selector,
+            mode: Mode::Direct,
+            term: intent.term,
+            away: AWAY,
+            data: Some(data),
+            ceiling: used.and_then(|used| used.ceiling).or(intent.ceiling).or(intent.gpu_ceiling),
+            origin,
+            trace,
+        },
+    }));
+    request
 }

@@ -124,7 +124,7 @@ impl ReplicaSet {
     /// Returns whether something of the intent goes on after a replica has failed permanently: other pods, or schedules.
     pub(crate) fn goes_on_without(&self, index: usize) -> bool {
         let goes_on = |replica: &Replica| replica.is_pod && replica.exit.is_none();
-        let is_any = self.replicas.iter().any(goes_on) || !self.intent.schedules.is_empty();
+        let is_any = self.replicas.iter().any(goes_on) || !self.intent.schedules.is_empty() || self.stopped.is_some();
         let is_run = self.intent.run.is_some();
         self.is_live() && self.replicas[index].is_ended_pod() && is_any && !is_run
     }
@@ -158,7 +158,7 @@ impl ReplicaSet {
         let has_ended = |replica: &Replica| replica.exit.is_some() && replica.on().is_none();
         let all_ended = || !self.replicas.is_empty() && self.replicas.iter().all(has_ended);
         let ended = match self.target {
-            TargetState::Live => all_ended() && self.intent.schedules.is_empty(),
+            TargetState::Live => all_ended() && self.intent.schedules.is_empty() && self.stopped.is_none(),
             TargetState::Failed => true,
             // Only its data is left.
             TargetState::Deleting { .. } => true,

@@ -1,11 +1,11 @@
 //! The data that one replica has left at its provider.
 
 use kernel::{RequestId, Time};
-use manager_messages::{Keep, ToRear};
+use manager_messages::Keep;
 use rear_proto::{local::Placement, workload::Image};
 
 use super::state::{Replica, ReplicaData, Volumes};
-use crate::{context::Context, messages::Effect};
+use crate::context::Context;
 
 /// Number of orders for overdue data that follow each other quickly: an hour of them.
 pub(super) const PROMPT_ORDERS: u32 = 120;
@@ -74,8 +74,7 @@ impl IdleData {
     /// Gives back whatever an order for it has got.
     pub(super) fn end_order(&mut self, cx: &mut Context<'_>) {
         if let Some(request) = self.request() {
-            cx.emit(Effect::Rear(ToRear::Release { request }));
-            cx.requests.close(request);
+            cx.release(request);
             self.notice = Notice::Due;
         }
     }
@@ -98,7 +97,7 @@ impl IdleData {
     }
 
     /// Returns whether its provider removes it on learning what should stay.
-    fn is_given_up(&self) -> bool {
+    pub(super) fn is_given_up(&self) -> bool {
         self.keep.deletion().is_some() || self.is_of_containers() && self.keep < Keep::Wanted
     }
 

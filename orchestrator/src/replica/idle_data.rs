@@ -7,7 +7,7 @@
 //! ```
 
 use kernel::Span;
-use manager_messages::Keep;
+use manager_messages::{DataPlace, Keep};
 use rear_proto::{Code, Refusal};
 
 use super::{
@@ -16,7 +16,7 @@ use super::{
     keep::Stop,
     placer::Placer,
     set::{ReplicaSet, TargetState},
-    state::{Replica, ReplicaData},
+    state::{Replica, ReplicaData, Volumes},
 };
 use crate::{context::Context, view::Phase};
 
@@ -47,12 +47,32 @@ impl ReplicaSet {
         cx.mark_changed();
     }
 
+    /// Stops a replica, and keeps everything that it may have written for its return.
+    pub(crate) fn pause(&mut self, cx: &mut Context<'_>, index: usize) {
+        if self.may_have_volumes(index) && self[index].on().is_some() {
+            self[index].note_written(cx, Volumes::Likely);
+        }
+        self.stop_for_good(cx, index, Stop::Pause);
+    }
+
     /// Gives a replica that has yet to look for a place the latest volumes or account that it has left.
     pub(super) fn claim_data(&mut self, cx: &mut Context<'_>, index: usize) {
+        self.claim(cx, index, |idle| !idle.is_of_containers());
+    }
+
+    /// Lets a replica that was stopped try the provider with its containers' files first.
+    pub(super) fn claim_files(&mut self, cx: &mut Context<'_>, index: usize) {
+        self.claim(cx, index, IdleData::is_of_containers);
+    }
+
+    fn claim(&mut self, cx: &mut Context<'_>, index: usize, is_meant: fn(&IdleData) -> bool) {
         let replica = &self.replicas[index];
-        let latest = self.custody.idle.iter().rposition(|it| it.suits(replica) && !it.is_of_containers());
+        let latest = self.custody.idle.iter().rposition(|it| it.suits(replica) && is_meant(it));
         let Some(at) = latest.filter(|_| replica.own_data().is_none()) else { return };
-        let IdleData { name, data, .. } = self.custody.take_idle(cx, at);
+        let IdleData { name, data, notice, .. } = self.custody.take_idle(cx, at);
+        if let Notice::Stopping(on, _) = notice {
+            self.releases.iter_mut().filter(|it| it.on == Some(on)).for_each(|it| it.replica = index);
+        }
         let replica = &mut self.replicas[index];
         replica.workload.name = name;
         replica.data = Some(ReplicaData { is_claimed: true, ..data });
@@ -70,6 +90,8 @@ impl ReplicaSet {
             // A schedule goes on after the time for which its claim was promised.
             let has_expired = |it: &IdleData| heir.intent.run.is_some() && it.is_late && !it.becomes_overdue();
             if let Some(at) = self.custody.idle.iter().rposition(|it| it.suits(replica) && !has_expired(it)) {
+                let place = self.custody.idle[at].data.place;
+                heir.custody.inventory.put(place, self.custody.inventory.at(place).clone());
                 heir.custody.idle.push(self.custody.take_idle(cx, at));
                 heir.claim_data(cx, index);
                 heir.replicas[index].renews_images = true;
@@ -92,41 +114,25 @@ impl ReplicaSet {
         cx.mark_changed();
     }
 
-    /// Deletes the idle volumes of images that a single replica of the changed intent would have to start without.
-    ///
-    /// # Errors
-    /// If there are any, and their owner hasn't asked for that.
-    pub(crate) fn part_from_idle(&mut self, new: &Self, deletes_data: bool) -> Result<(), Refusal> {
+    pub(crate) fn delete_idle(&mut self, place: DataPlace) {
         let keep = self.keep(usize::MAX, Stop::DeleteData);
-        for idle in self.custody.idle.iter_mut().filter(|idle| idle.is_kept() && idle.data.began_in_image) {
-            let Some(next) = new.replicas.iter().find(|it| idle.is_of(it) && !it.has_siblings) else { continue };
-            let is_superseded = self.replicas.iter().any(|it| idle.is_of(it) && it.exit.is_none() && !idle.awaits(it));
-            let is_moved = self.intent.place.moves(&new.intent.place, !next.workload.resources.gpu.is_zero());
-            if is_superseded || idle.suits(next) && !is_moved {
-                continue;
-            }
-            if !deletes_data {
-                let text = format!(
-                    "cannot change '{}': it would start without the data in its image's volume. Leave `where` and `ephemeral` \
-                     as they were, or submit it with --delete-data to start empty",
-                    idle.component
-                );
-                return Err(Refusal::new(Code::Malformed, text));
-            }
-            idle.lower(keep);
-        }
-        Ok(())
+        self.custody.idle_at(place).into_iter().for_each(|idle| idle.lower(keep));
     }
 
-    /// Gives up the data that no replica can return to after a change of the intent.
+    /// Gives up the accounts and the containers' files that no replica can return to after a change of the intent.
     pub(super) fn give_up_unawaited(&mut self) {
         let keep = self.keep(usize::MAX, Stop::Removal);
-        for idle in self.custody.idle.iter_mut().filter(|idle| !self.replicas.iter().any(|it| idle.awaits(it))) {
-            idle.lower(keep);
+        for idle in self.custody.idle.iter_mut().filter(|idle| idle.data.volumes == Volumes::None) {
+            let is_stopped =
+                self.stopped.is_some() && self.intent.component(&idle.component).is_some_and(|it| it.replicas == 0);
+            if !is_stopped && !self.replicas.iter().any(|it| idle.awaits(it)) {
+                idle.lower(keep);
+            }
         }
     }
 
     pub(crate) fn tend_idle_data(&mut self, cx: &mut Context<'_>) {
+        self.tend_visits(cx);
         self.custody.tend(cx, &self.intent, self.is_deleting());
     }
 }

@@ -11,11 +11,13 @@ use super::set::{ReplicaSet, TargetState};
 pub(crate) enum Stop {
     /// It starts again under the same contract.
     Restart,
+    /// Its owner has stopped, changed or removed it, and may want its data again.
+    Pause,
     /// It has ended, or gives its place back.
     Release,
     /// It has lost its place, or its provider can't run it.
     Loss,
-    /// It won't return: it was removed from its intent, or runs elsewhere.
+    /// It won't return: others replace it, or it runs elsewhere.
     Removal,
     /// Its owner has passed `--delete-data`.
     DeleteData,
@@ -28,6 +30,9 @@ impl ReplicaSet {
         // The volumes of a virtual node's pod end with the pod, as its cluster expects.
         if stop == Stop::DeleteData || self.deletes_data || self.intent.within.is_some() && stop != Stop::Restart {
             return NOTHING;
+        }
+        if stop == Stop::Pause {
+            return Keep::Wanted;
         }
         let Some(replica) = self.replicas.get(index).filter(|_| stop != Stop::Removal) else { return Keep::Data };
         if let Some(slot) = &replica.slot {

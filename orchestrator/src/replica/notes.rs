@@ -44,7 +44,13 @@ impl Placer {
         if self.queue.has_dropped_worker() && replica.is_slot() {
             notes.push(crate::survey::WITHOUT_WORKER.to_owned());
         }
-        if replica.has_only_image_volumes() {
+        let mut volumes = replica.data.iter().flat_map(|data| set.custody.inventory.at(data.place).existing());
+        if replica.has_only_image_volumes() && volumes.any(|(_, volume)| volume.size.is_some()) {
+            notes.push(
+                "it stays with its provider, which has volumes that it no longer mounts: see `tombolo volume list`"
+                    .to_owned(),
+            );
+        } else if replica.has_only_image_volumes() {
             notes.push(if replica.has_siblings {
                 "each replica has its own copy of the image's volume, and starts empty elsewhere if its \
                  provider fails"

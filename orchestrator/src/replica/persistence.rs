@@ -40,6 +40,8 @@ impl ReplicaSet {
             self.custody.idle.push(idle.into());
         }
         self.number = progress.number;
+        self.stopped = progress.stopped;
+        self.custody.inventory = progress.volumes;
         self.deletes_data = progress.deletes_data;
         self.target = progress.target;
         self.reason = progress.reason.map(Into::into);
@@ -92,6 +94,8 @@ impl ReplicaSet {
             kept_names: self.kept_names().map(|(of, name)| (of.to_owned(), name.to_owned())).collect(),
             idle: self.custody.idle.iter().map(Into::into).collect(),
             deletes_data: self.deletes_data,
+            stopped: self.stopped.clone(),
+            volumes: self.custody.inventory.clone(),
             steps: self.steps.recorded_steps().iter().cloned().map(Into::into).collect(),
             ..Progress::default()
         }

@@ -24,6 +24,9 @@ use crate::{
     view::{Need, Obstacle},
 };
 
+/// How often a new replica lets one with data go first: for half a minute, with the default pause.
+const MAX_YIELDS: u32 = 120;
+
 impl Replica {
     /// Returns whether it needs a place anywhere, and has none.
     pub(crate) fn needs_place(&self) -> bool {
@@ -40,11 +43,22 @@ impl ReplicaSet {
     /// Returns whether the data that a replica has claimed is still in use by its earlier copy.
     pub(super) fn awaits_stop(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
-        let is_earlier = |release: &PendingRelease| release.origin == replica.origin && release.on.is_some();
+        let is_earlier = |release: &PendingRelease| {
+            (release.origin == replica.origin || release.replica == index) && release.on.is_some()
+        };
         replica.data.is_some_and(|data| data.is_claimed && !data.is_gone)
             && replica.losses == 0
             && replica.searches == 0
             && self.releases.iter().any(is_earlier)
+    }
+
+    /// Returns whether a new replica could take the capacity of one that is between two contracts, and can't go elsewhere.
+    fn must_yield(&self, index: usize) -> bool {
+        let replica = &self.replicas[index];
+        replica.is_trial
+            && replica.needed_data().is_none()
+            && replica.attempt < MAX_YIELDS
+            && self.replicas.iter().any(|it| it.course.is_returning)
     }
 
     /// Requests capacity on other nodes.
@@ -250,6 +264,14 @@ impl Placer {
             return;
         }
         if set.awaits_stop(index) {
+            return set.wait(cx, index, cx.config.longest_retry);
+        }
+        if set.must_yield(index) {
+            return set.wait(cx, index, cx.config.first_retry);
+        }
+        if set[index].data.is_some_and(|data| set.custody.is_visited(data.place)) {
+            self.note_trouble(set, cx.now, index, Trouble::Data("starts when its volumes have been copied".to_owned()));
+            cx.changed = true;
             return set.wait(cx, index, cx.config.longest_retry);
         }
         let buys_capacity = set.buys_capacity();

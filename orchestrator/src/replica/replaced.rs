@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{Key, RequestId};
+use kernel::{Key, RequestId, Resources};
 use rear_proto::local::Placement;
 
 use super::state::{Assignment, Replica, ReplicaData, Run};
@@ -22,6 +22,9 @@ pub(crate) struct Replaced {
     /// Index of the replacement; `usize::MAX` if it has none.
     pub(crate) by: usize,
     pub(crate) is_slot: bool,
+    pub(crate) resources: Resources,
+    /// The open question whether its larger replacement would fit in its place.
+    pub(crate) probe: Option<RequestId>,
     /// Its provider has one of these architectures; empty if unknown.
     pub(crate) architectures: Vec<String>,
     /// Its ports, by service and port of the service.
@@ -51,6 +54,8 @@ impl Replaced {
             origin: replica.origin,
             by: index,
             is_slot: replica.is_slot(),
+            resources: replica.workload.resources,
+            probe: None,
             architectures: Vec::new(),
             targets: BTreeMap::new(),
             ports: Vec::new(),

@@ -1,5 +1,6 @@
 //! Lets a changed or removed replica serve until it is no longer needed. If there is no capacity for both copies, the old one
-//! stops first. One with persistent volumes changes [in its place](super::in_place).
+//! stops first, provided that this makes enough room.
+//! One with persistent volumes changes [in its place](super::in_place).
 
 use kernel::{RequestId, Span};
 use manager_messages::{ToRear, ToVfabric};
@@ -63,6 +64,8 @@ impl ReplicaSet {
                 origin: replica.origin,
                 by,
                 is_slot: false,
+                resources: replica.workload.resources,
+                probe: None,
                 architectures: self.intent.architectures(&replica.component).to_vec(),
                 targets: ports.collect(),
                 ports: self
@@ -85,7 +88,8 @@ impl ReplicaSet {
     /// Handles the end of an old replica's place: its replacement is needed at once.
     pub(super) fn replaced_ended(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(at) = self.replaced.iter().position(|replaced| replaced.request == request) else { return };
-        let Replaced { on, origin, by, .. } = self.replaced.remove(at);
+        let Replaced { on, origin, by, probe, .. } = self.replaced.remove(at);
+        probe.into_iter().for_each(|probe| cx.release(probe));
         cx.emit(Effect::Rear(ToRear::Release { request }));
         self.releases.push(PendingRelease::new(request, by, origin, Some(on), false));
         if self.replicas.get(by).is_some_and(|replica| matches!(replica.state, State::Waiting { .. })) {
@@ -110,7 +114,8 @@ impl ReplicaSet {
         let (over, left) = std::mem::take(&mut self.replaced).into_iter().partition(is_over);
         self.replaced = left;
         let over: Vec<Replaced> = over;
-        for Replaced { request, on, workload, origin, by, left, .. } in over {
+        for Replaced { request, on, workload, origin, by, left, probe, .. } in over {
+            probe.into_iter().for_each(|probe| cx.release(probe));
             // A silent provider learns of the end of its contract as soon as it responds.
             let stopping = left.is_none();
             cx.emit(if stopping {
@@ -123,6 +128,23 @@ impl ReplicaSet {
             });
             self.releases.push(PendingRelease::new(request, by, origin, Some(on), stopping));
             cx.mark_changed();
+        }
+    }
+
+    /// Asks whether a replica would fit in a place, once the present workload has left it.
+    pub(crate) fn probe(&self, cx: &mut Context<'_>, index: usize, on: Placement) -> RequestId {
+        let request = cx.open(usize::MAX, 0);
+        let selector = self.intent.selector(&self[index].component, &self[index].workload);
+        cx.emit(Effect::Rear(ToRear::Probe { request, on, selector, term: self.intent.term, ceiling: self.ceiling(index) }));
+        request
+    }
+
+    /// Stops an old replica if its replacement fits in its place.
+    pub(crate) fn probed(&mut self, cx: &mut Context<'_>, request: RequestId, fits: bool) {
+        if fits {
+            self.stop_replaced(cx, |it| it.probe == Some(request));
+        } else if self.replaced.iter_mut().any(|it| it.probe.take_if(|it| *it == request).is_some()) {
+            cx.release(request);
         }
     }
 
@@ -156,7 +178,12 @@ impl Placer {
             let needed = set.intent.architectures(&set[index].component).to_vec();
             let may_suit =
                 |old: &[String]| needed.is_empty() || old.is_empty() || old.iter().any(|it| needed.contains(it));
-            set.stop_replaced(cx, |it| it.by == index && it.left.is_none() && may_suit(&it.architectures));
+            let is_in_the_way = |it: &Replaced| it.by == index && it.left.is_none() && may_suit(&it.architectures);
+            let need = set[index].workload.resources;
+            set.stop_replaced(cx, |it| is_in_the_way(it) && it.resources.holds(&need).is_ok());
+            if let Some(at) = set.replaced.iter().position(|it| is_in_the_way(it) && it.probe.is_none()) {
+                set.replaced[at].probe = Some(set.probe(cx, index, set.replaced[at].on));
+            }
         }
     }
 }

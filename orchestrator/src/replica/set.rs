@@ -1,7 +1,7 @@
 //! The replicas of one intent.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ops::{Index, IndexMut},
 };
 
@@ -45,6 +45,14 @@ pub(crate) enum TargetState {
     },
 }
 
+/// What the user has stopped. The intent that runs meanwhile lacks these parts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Stopped {
+    /// The services and schedules.
+    pub(crate) names: BTreeSet<String>,
+    pub(crate) full_intent: Intent,
+}
+
 /// A request whose allocation is being released.
 #[derive(Debug)]
 pub(crate) struct PendingRelease {
@@ -63,6 +71,7 @@ pub(crate) struct PendingRelease {
 pub(crate) struct ReplicaSet {
     pub(super) id: IntentId,
     pub(super) intent: Intent,
+    pub(super) stopped: Option<Box<Stopped>>,
     pub(super) arrived: Time,
     /// The number of its submission.
     pub(super) number: u64,
@@ -142,6 +151,7 @@ impl ReplicaSet {
         Self {
             id,
             intent,
+            stopped: None,
             arrived,
             number: 0,
             contract,
@@ -164,6 +174,13 @@ impl ReplicaSet {
         }
     }
 
+    /// Creates the replicas of another version of the intent, except for the services with these names.
+    pub(crate) fn next_version(&self, intent: Intent, names: &BTreeSet<String>) -> Self {
+        let stopped =
+            (!names.is_empty()).then(|| Box::new(Stopped { names: names.clone(), full_intent: intent.clone() }));
+        Self { stopped, ..Self::new(self.id, intent.without_services(names), self.arrived, None) }
+    }
+
     /// Adjusts all times to a change of the clock.
     pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
         cx.is_dirty |= set.rebase_changes(&mut self.arrived);
@@ -172,6 +189,7 @@ impl ReplicaSet {
         cx.is_dirty |= self.replicas.iter().any(|replica| replica.data.is_some_and(|data| data.until.is_some()));
         cx.is_dirty |= self.custody.has_idle_data();
         self.custody.idle.rebase(set);
+        self.custody.visits.rebase(set);
         self.replicas.rebase(set);
     }
 
@@ -300,6 +318,19 @@ impl ReplicaSet {
 
     pub(crate) fn intent(&self) -> &Intent {
         &self.intent
+    }
+
+    /// Returns the intent including its stopped parts.
+    pub(crate) fn full_intent(&self) -> &Intent {
+        self.stopped.as_ref().map_or(&self.intent, |it| &it.full_intent)
+    }
+
+    pub(crate) fn stopped(&self) -> BTreeSet<String> {
+        self.stopped.as_ref().map(|it| it.names.clone()).unwrap_or_default()
+    }
+
+    pub(crate) const fn has_stopped_parts(&self) -> bool {
+        self.stopped.is_some()
     }
 
     pub(crate) fn arrived(&self) -> Time {

@@ -125,6 +125,11 @@ impl Placer {
                 let end = limit.map_or_else(String::new, |limit| format!("; gave up after {}", spoken(limit)));
                 Some(self.sentence(set, replica, trouble) + &end)
             }
+            (_, Some(trouble @ Trouble::Refused(_)))
+                if set.replaced.iter().any(|it| it.origin == replica.origin && it.left.is_none()) =>
+            {
+                Some(self.sentence(set, replica, trouble) + "; its previous version is still running")
+            }
             (_, Some(trouble)) => Some(self.sentence(set, replica, trouble)),
             (_, None) => set.order_wait(replica).map(|wait| format!("{} {wait}", replica.workload.name)),
         }

@@ -206,6 +206,8 @@ pub(crate) struct Run {
     /// Since when it has run without a restart.
     pub(crate) since: Option<Time>,
     pub(crate) endpoints: Vec<Endpoint>,
+    /// What its provider warns about.
+    pub(crate) warnings: Vec<String>,
     /// The ports of a used service, once this node has its account.
     pub(crate) ports: Option<Vec<u16>>,
 }
@@ -222,6 +224,10 @@ pub(crate) struct Course {
     pub(super) has_gone_back: bool,
     /// The request whose provider has stopped responding.
     pub(super) unreachable: Option<RequestId>,
+    /// Whether an update has ended its contract, and it has yet to get the next one.
+    pub(super) is_returning: bool,
+    /// The bytes in the volumes that it no longer mounts. They count towards its limit at the provider.
+    pub(super) unmounted_bytes: u64,
 }
 
 /// A cause that keeps a replica from running.
@@ -280,6 +286,7 @@ impl Run {
             is_first: false,
             since: None,
             endpoints: Vec::new(),
+            warnings: Vec::new(),
             ports: None,
         }
     }
@@ -298,6 +305,7 @@ impl Stage {
 impl Course {
     /// Notes that the replica has found capacity.
     pub(super) fn end_search(&mut self) {
+        self.is_returning = false;
         self.trouble.take_if(|trouble| !matches!(trouble, Trouble::Ended(_)));
     }
 }
@@ -426,6 +434,7 @@ impl Replica {
             price: place.and_then(|place| place.price),
             endpoints: run.map_or_else(Vec::new, |run| run.endpoints.clone()),
             silence: self.silence,
+            warnings: run.map_or_else(Vec::new, |run| run.warnings.clone()),
             notes,
         }
     }
@@ -457,6 +466,12 @@ impl Replica {
     /// Returns how its program has ended, while it still holds its capacity.
     pub(crate) fn final_status(&self) -> Option<&Status> {
         self.run().map(|run| &run.status).filter(|status| status.is_final())
+    }
+
+    pub(crate) fn note_warnings(&mut self, warnings: Vec<String>) {
+        if let State::Deployed { run, .. } = &mut self.state {
+            run.warnings = warnings;
+        }
     }
 
     /// Chooses the workload for its next deployment.

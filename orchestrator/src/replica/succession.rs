@@ -27,6 +27,15 @@ pub(crate) enum Fate {
     Replaced,
 }
 
+/// What a new replica takes over from an earlier one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Claim {
+    /// Its volumes, or its account.
+    Data,
+    /// Those, or else the files of its stopped containers.
+    DataOrFiles,
+}
+
 impl ReplicaSet {
     /// Gives the replicas the rules of their workloads, without a restart.
     pub(crate) fn apply_rules(&mut self, cx: &mut Context<'_>) {
@@ -58,6 +67,7 @@ impl ReplicaSet {
             // A provider that was silent may come back to a workload that has changed.
             replaced.by = successor(replaced.by);
             replaced.left = None;
+            replaced.probe.take().into_iter().for_each(|probe| cx.release(probe));
         }
         self.stop_removed(cx);
     }
@@ -112,6 +122,7 @@ impl ReplicaSet {
         self.resume_trials(cx);
         in_place.into_iter().for_each(|(index, workload)| self.change_in_place(cx, index, workload));
         self.intent = new.intent;
+        self.stopped = new.stopped;
         self.apply_rules(cx);
         self.steps = Steps::default();
         self.events.add(cx.now, None, crate::view::Change::Changed);
@@ -124,15 +135,21 @@ impl ReplicaSet {
 
 impl Placer {
     /// Requests capacity for the replicas that an update has added or replaced.
-    pub(crate) fn start_new(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, claimants: &[usize]) {
+    pub(crate) fn start_new(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, claims: &BTreeMap<usize, Claim>) {
         self.queue.forget_need();
         self.wait_anew(set, cx.now);
-        for index in 0..set.replicas.len() {
-            let replica = &set[index];
-            if matches!(replica.state, State::Empty) && replica.exit.is_none() && !replica.is_slot() {
-                if claimants.contains(&index) {
-                    set.claim_data(cx, index);
+        let is_new = |it: &Replica| matches!(it.state, State::Empty) && it.exit.is_none() && !it.is_slot();
+        for (&index, &claim) in claims {
+            if is_new(&set[index]) {
+                set.claim_data(cx, index);
+                set[index].course.is_returning = set.awaits_stop(index);
+                if claim == Claim::DataOrFiles {
+                    set.claim_files(cx, index);
                 }
+            }
+        }
+        for index in 0..set.replicas.len() {
+            if is_new(&set[index]) {
                 self.request_capacity(cx, set, index);
             }
         }

@@ -1,25 +1,23 @@
-//! Refuses the updates that would lose data, and decides which others need a new contract.
+//! Decides what an update does with data. The rule is the same for all volumes: they stay in their place, and a replica that
+//! needs another contract returns to them. An update is refused if a replica would have to start without them.
 
-use std::collections::BTreeSet;
+use kernel::{Quantity, Span};
+use rear_proto::{Code, Refusal};
 
-use kernel::Span;
-use rear_proto::{
-    Code, Refusal,
-    pod::{Pod, VolumeSource},
-};
-
+use super::revision::UpdateKind;
 use crate::{
-    intent::{Image, Intent, selector::selector},
-    replica::{set::ReplicaSet, state::Replica},
+    intent::{Component, Intent, selector::selector},
+    replica::{set::ReplicaSet, state::Replica, volumes::Holding},
 };
 
 /// The way to a change that can't keep the data.
 const ANEW: &str = "copy its files with `tombolo cp`, run `tombolo delete`, and submit it again with empty volumes";
+const IMMOVABLE: &str = "its data can't be moved to another provider. Leave `where` as it is";
 
 /// How a change of its intent parts a replica from its contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Parting {
-    /// It returns to its data under a new contract.
+    /// Its data waits for it to return under a new contract, at once or later.
     Returns,
     /// It leaves its data, which stays for the stated time.
     Leaves,
@@ -27,113 +25,171 @@ pub(crate) enum Parting {
     Deletes,
 }
 
-/// Decides whether a replica with data keeps its contract when it becomes `next` of the intent `new`.
-///
-/// # Errors
-/// If it would start without the data of its volumes, or of its account.
-pub(super) fn parting(
-    set: &ReplicaSet,
-    index: usize,
-    new: &ReplicaSet,
-    next: Option<&Replica>,
-    deletes_data: bool,
-) -> Result<Option<Parting>, Refusal> {
-    let replica = &set[index];
-    let refuse =
-        |why: &str| Err(Refusal::new(Code::Malformed, format!("cannot change '{}': {why}", replica.component())));
-    let is_moved = set.intent().place.moves(&new.intent().place, !replica.workload().resources.gpu.is_zero());
-    let has_volumes = set.may_have_volumes(index);
-    let is_of_image = replica.has_only_image_volumes();
-    let turns_ephemeral = next.is_some_and(|next| !next.policy().data.keeps_files() && !next.has_volumes());
-    if deletes_data && (replica.is_cut_off() || (is_moved || turns_ephemeral) && is_of_image) {
-        return Ok(Some(Parting::Deletes));
-    }
-    let has_left_data = replica.failure().is_some() && set.custody.has_left_data(replica);
-    if is_moved && !is_of_image && (has_volumes || replica.has_data_to_find() || has_left_data) {
-        return refuse("its data can't be moved to another provider. Leave `where` as it is");
-    }
-    if !has_volumes {
-        return Ok(None);
-    }
-    // Its owner can go back until it has its new contract, and always to the image's volume that a named one may hide.
-    let goes_back = next.is_some_and(|next| next.policy().data.keeps_files() && !next.has_volumes());
-    if !is_of_image && !replica.data().is_some_and(|data| data.is_claimed || data.began_in_image && goes_back) {
-        return obstacle_to_change(set, index, new).map_or(Ok(None), |why| refuse(&why));
-    }
-    let Some(next) = next.filter(|_| is_of_image || !turns_ephemeral) else {
-        return Ok(Some(Parting::Leaves));
-    };
-    let needs_contract =
-        selector(replica.workload(), &set.intent().place, &[]) != selector(next.workload(), &set.intent().place, &[]);
-    let why = if is_moved {
-        "can't be moved to another provider. Leave `where` as it is"
-    } else if turns_ephemeral {
-        "is only kept while the workload isn't ephemeral. Leave `ephemeral` as it is"
-    } else if set.is_silent(index) && replica.workload() != next.workload() {
-        "is at a provider that does not respond. Submit the change when the provider is back"
-    } else if needs_contract && replica.data().is_some_and(|data| data.kept_for == Span::ZERO) {
-        let key = replica.ephemeral_key();
-        return refuse(&format!(
-            "its provider would delete its image's volume when the contract is replaced. Leave its \
-                 resources unchanged, or start empty with {key} and --delete-data"
-        ));
-    } else {
-        return Ok(needs_contract.then_some(Parting::Returns));
-    };
-    if !replica.has_data_to_find() {
-        return Ok(Some(Parting::Leaves));
-    }
-    refuse(&format!("the data in its image's volume {why}, or add --delete-data to start empty"))
+/// The two versions of an intent.
+pub(super) struct Versions<'a> {
+    pub(super) old: &'a ReplicaSet,
+    pub(super) new: &'a ReplicaSet,
+    pub(super) kind: UpdateKind,
 }
 
-/// Returns why the change would endanger the volumes of a replica, with the remedy.
-fn obstacle_to_change(set: &ReplicaSet, index: usize, new: &ReplicaSet) -> Option<String> {
-    let replica = &set[index];
-    let before = set.intent().component(replica.component())?;
-    let Some(after) = new.intent().component(replica.component()) else {
-        return Some(format!("its data would be deleted too. Keep the workload, or {ANEW}"));
-    };
-    let old = &before.workload;
-    let changed = &after.workload;
-    let stays = new.replicas().iter().any(|it| it.workload() == replica.workload());
-    let is_in_engine = replica.data().is_some_and(|data| data.is_in_engine);
-    let why = if before.replicas != after.replicas {
-        format!("each replica has its own volumes. Keep the number of replicas at {}, or {ANEW}", before.replicas)
-    } else if stays && old.comparable() == changed.comparable() && !has_newer_image(set, new.intent(), replica) {
-        return None;
-    } else if !matches!((&old.image, &changed.image), (Image::Pod(a), Image::Pod(b)) if have_same_volumes(a, b, is_in_engine))
-    {
-        format!(
-            "changing its persistent volumes would disconnect it from its data. Keep their names, paths, \
-                 sizes and order, or {ANEW}"
-        )
-    } else if old.resources != changed.resources {
-        format!("its data is tied to a contract for {}. Keep these resources, or {ANEW}", old.resources)
-    } else if new.intent().policy(&changed.name).runs_once() {
-        "it is a job that may run only once. Wait for it to finish, or give it another restart policy".to_owned()
-    } else if replica.data().is_none_or(|data| data.kept_for == Span::ZERO) {
-        format!("its provider may remove the data when the workload stops. Leave the workload as it is, or {ANEW}")
-    } else if set.is_silent(index) {
-        "the provider with its data does not respond. Submit the change when the provider is back".to_owned()
-    } else {
-        return None;
-    };
-    Some(why)
-}
-
-/// Returns whether two versions of a pod find the same data at the same paths.
-fn have_same_volumes(old: &Pod, new: &Pod, is_in_engine: bool) -> bool {
-    // An engine knows a volume by its name and folder; a cluster by its position.
-    let [old, new] = [old, new].map(|pod| {
-        let kept = pod.volumes.iter().enumerate().filter_map(|(position, volume)| {
-            let VolumeSource::Kept { size } = volume.source else { return None };
-            let mounts = pod.all_containers().flat_map(|it| &it.mounts).filter(|it| it.volume == volume.name);
-            let paths: BTreeSet<_> = mounts.map(|it| (&it.sub_path, &it.path)).collect();
-            Some((&volume.name, size, paths, (!is_in_engine).then_some(position)))
+impl Versions<'_> {
+    /// Decides whether a replica keeps its contract when its data passes to `next`.
+    ///
+    /// # Errors
+    /// If that would start without the data of its volumes, or of its account.
+    pub(super) fn parting(
+        &self,
+        index: usize,
+        holding: Option<&Holding<'_>>,
+        next: Option<&Replica>,
+    ) -> Result<Option<Parting>, Refusal> {
+        let replica = &self.old[index];
+        if self.deletes_data() && replica.is_cut_off() {
+            return Ok(Some(Parting::Deletes));
+        }
+        let is_stopped = self.kind == UpdateKind::Stop && next.is_none();
+        if !self.old.may_have_volumes(index) {
+            let has_account =
+                replica.has_data_to_find() || replica.failure().is_some() && self.old.custody.has_left_account(replica);
+            if has_account && self.moves(replica) {
+                return Err(self.refusal(replica.component(), IMMOVABLE));
+            }
+            return Ok(is_stopped.then_some(Parting::Returns));
+        }
+        let is_of_image = replica.has_only_image_volumes() && holding.is_none_or(is_of_image);
+        let is_replaceable = is_of_image && !replica.has_data_to_find();
+        let needs_contract = next.is_none_or(|next| {
+            next.component() != replica.component()
+                || next.workload().resources != replica.workload().resources
+                || !can_use_volumes(next)
+                || self.needs_more(replica, next)
         });
-        kept.collect::<BTreeSet<_>>()
-    });
-    old == new
+        let misfit = next.and_then(|next| self.misfit(holding, is_of_image, next));
+        match misfit.or_else(|| self.obstacle_to_stop(index, next, needs_contract)) {
+            Some(_) if is_replaceable && !self.deletes_data() => Ok(Some(Parting::Leaves)),
+            Some(why) => self.give_up(replica.component(), is_of_image, &why).map(Some),
+            None if is_replaceable && next.is_none() && !is_stopped => Ok(Some(Parting::Leaves)),
+            None => Ok(needs_contract.then_some(Parting::Returns)),
+        }
+    }
+
+    /// Decides whether idle volumes are deleted when they pass to `next`.
+    ///
+    /// # Errors
+    /// If that would start without them.
+    pub(super) fn deletes_idle(&self, holding: &Holding<'_>, next: &Replica) -> Result<bool, Refusal> {
+        let is_of_image = is_of_image(holding);
+        let is_replaceable =
+            is_of_image && self.new.intent().component(next.component()).is_some_and(|it| it.replicas > 1);
+        // Its replica already does without them.
+        let is_ignored = self.old.replicas().iter().any(|it| it.origin() == next.origin() && !can_use_volumes(it))
+            && !can_use_volumes(next);
+        match self.misfit(Some(holding), is_of_image, next).filter(|_| !is_replaceable && !is_ignored) {
+            Some(why) => self.give_up(holding.component, is_of_image || holding.data.is_gone, &why).map(|_| true),
+            None => Ok(false),
+        }
+    }
+
+    /// Returns whether `next` asks anything of its provider that `replica` doesn't.
+    pub(super) fn needs_more(&self, replica: &Replica, next: &Replica) -> bool {
+        let [old, new] = [replica, next].map(|it| selector(it.workload(), &self.old.intent().place, &[]));
+        let mut words = new.filters.iter().filter(|it| matches!(it, rear_proto::selector::Filter::Word(..)));
+        old.need().holds(&new.need()).is_err() || words.any(|word| !old.filters.contains(word))
+    }
+
+    pub(super) fn moves(&self, replica: &Replica) -> bool {
+        self.old.intent().place.moves(&self.new.intent().place, !replica.workload().resources.gpu.is_zero())
+    }
+
+    fn deletes_data(&self) -> bool {
+        self.kind == UpdateKind::Submission { deletes_data: true }
+    }
+
+    /// Returns why `next` can't use the volumes where they are, with the remedy.
+    fn misfit(&self, holding: Option<&Holding<'_>>, is_of_image: bool, next: &Replica) -> Option<String> {
+        if !can_use_volumes(next) {
+            let why = "its image's volume is only kept while the workload isn't ephemeral. Leave `ephemeral` as it is";
+            return is_of_image.then(|| why.to_owned());
+        }
+        if self.moves(next) {
+            return Some(IMMOVABLE.to_owned());
+        }
+        let after = self.new.intent().component(next.component())?;
+        let before = self.old.full_intent().component(next.component()).map_or(0, |it| it.replicas);
+        // The replicas of a compose service don't expect to share a volume.
+        if (1..after.replicas).contains(&before) && !is_of_image && !after.workload.data.resumes {
+            return Some(format!("each replica has its own volumes. Keep the number of replicas at {before}"));
+        }
+        misfit_of_volumes(holding?, after)
+    }
+
+    /// Returns why a replica must not stop for a change, with the remedy.
+    fn obstacle_to_stop(&self, index: usize, next: Option<&Replica>, needs_contract: bool) -> Option<String> {
+        let replica = &self.old[index];
+        let declares = replica.workload().image.keeps_data();
+        let is_same = next.is_some_and(|next| next.workload() == replica.workload())
+            && !has_newer_image(self.old, self.new.intent(), replica);
+        let why = if is_same && !needs_contract {
+            return None;
+        } else if replica.data().is_none_or(|data| data.kept_for == Span::ZERO) && (needs_contract || declares) {
+            "its provider may remove the data when the workload stops. Ask the provider to upgrade or to set rear.keep-data"
+        } else if next?.policy().runs_once() && declares && !replica.data()?.is_claimed {
+            "it is a job that may run only once. Wait for it to finish, or give it another restart policy"
+        } else if self.old.is_silent(index) {
+            "the provider with its data does not respond. Try again when the provider is back"
+        } else {
+            return None;
+        };
+        Some(why.to_owned())
+    }
+
+    /// `--delete-data` gives up the volume of an image, which its owner never asked for, but none that a workload declares.
+    fn give_up(&self, workload: &str, is_dispensable: bool, why: &str) -> Result<Parting, Refusal> {
+        match self.kind {
+            UpdateKind::Submission { deletes_data: true } if is_dispensable => Ok(Parting::Deletes),
+            UpdateKind::Submission { .. } if is_dispensable => {
+                Err(self.refusal(workload, &format!("{why}, or add --delete-data to start empty")))
+            }
+            UpdateKind::Submission { .. } | UpdateKind::Adjustment | UpdateKind::Stop => {
+                Err(self.refusal(workload, why))
+            }
+        }
+    }
+
+    fn refusal(&self, workload: &str, why: &str) -> Refusal {
+        let verb = if self.kind == UpdateKind::Stop { "stop" } else { "change" };
+        Refusal::new(Code::Malformed, format!("cannot {verb} '{workload}': {why}"))
+    }
+}
+
+fn can_use_volumes(replica: &Replica) -> bool {
+    replica.policy().data.keeps_files() || replica.has_volumes()
+}
+
+fn is_of_image(holding: &Holding<'_>) -> bool {
+    holding.contents.existing().all(|(_, volume)| volume.size.is_none())
+}
+
+/// Returns why a provider can't give its volumes the form that a workload declares, with the remedy.
+fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, component: &Component) -> Option<String> {
+    let declared = component.declared_volumes();
+    // A cluster knows a volume by its position, and can't resize it.
+    let may_be_cluster = !(data.is_in_engine || data.began_in_image || contents.is_reported);
+    let stored = contents.existing().map(|(key, it)| (key, it.size, it.position));
+    if may_be_cluster && !stored.eq(declared.iter().map(|(key, it)| (key, Some(it.size), it.position))) {
+        return Some(format!(
+            "its provider is a cluster or an earlier version, where changing its persistent volumes would disconnect it from its \
+             data. Keep their names, sizes and order, or {ANEW}"
+        ));
+    }
+    contents.existing().find_map(|(key, volume)| {
+        let size = declared.get(key)?.size;
+        let used = volume.used.filter(|used| *used > size && Some(size) < volume.size)?.div_ceil(1 << 20);
+        let size = Quantity::bytes(size);
+        Some(format!(
+            "volume '{key}' holds {used}Mi, which is more than {size}. Choose a larger size, or delete files first"
+        ))
+    })
 }
 
 /// Returns whether the tags of a replica mean other images in a changed intent. One that was not on this machine says nothing.

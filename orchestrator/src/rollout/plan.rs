@@ -5,26 +5,29 @@
 
 use std::collections::BTreeMap;
 
+use manager_messages::DataPlace;
 use rear_proto::{
     Code, Refusal,
+    local::Placement,
     workload::{self as message, Workload},
 };
 
-use super::parting::{Parting, has_newer_image, parting};
+use super::{
+    heirs::heirs,
+    parting::{Parting, Versions, has_newer_image},
+    proposal::Proposal,
+    revision::{Revision, UpdateKind},
+};
 use crate::{
     context::Context,
     intent::Intent,
-    replica::{keep::Stop, set::ReplicaSet, state::Replica, succession::Fate},
+    replica::{
+        keep::Stop,
+        set::ReplicaSet,
+        state::Replica,
+        succession::{Claim, Fate},
+    },
 };
-
-/// The kind of a change of an intent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum UpdateKind {
-    /// The user has submitted another version.
-    Submission { deletes_data: bool },
-    /// Only the numbers of replicas differ.
-    Scaling,
-}
 
 /// An update of an intent, from its checks until its new replicas have taken over.
 pub(crate) struct Rollout {
@@ -34,6 +37,11 @@ pub(crate) struct Rollout {
     successors: BTreeMap<usize, usize>,
     partings: BTreeMap<usize, Parting>,
     fates: BTreeMap<usize, Fate>,
+    /// The workload that gets the volumes in each place.
+    heirs: Vec<(DataPlace, String)>,
+    deleted_idle: Vec<DataPlace>,
+    /// The new replicas that need more from the provider with their data, each with its present place.
+    growing: Vec<(usize, Placement)>,
     keeps_job: bool,
 }
 
@@ -42,7 +50,8 @@ impl Rollout {
     ///
     /// # Errors
     /// If the intent is ending, runs on a contract made by hand, or would lose the data of a workload.
-    pub(crate) fn plan(set: &mut ReplicaSet, intent: Intent, kind: UpdateKind) -> Result<Self, Refusal> {
+    pub(crate) fn plan(set: &ReplicaSet, revision: &Revision) -> Result<Self, Refusal> {
+        let &Revision { ref intent, ref stopped, kind } = revision;
         if !set.is_live() {
             return Err(Refusal::new(Code::Closed, format!("intent '{}' has ended or is ending", set.intent().name)));
         }
@@ -57,20 +66,48 @@ impl Rollout {
                  one",
             ));
         }
-        let mut new = ReplicaSet::new(set.id(), intent, set.arrived(), None);
+        let mut new = set.next_version(intent.clone(), stopped);
         keep_names(set, &mut new, kind);
         let successors = successors(set, &new);
-        let deletes_data = kind == UpdateKind::Submission { deletes_data: true };
+        let versions = Versions { old: set, new: &new, kind };
+        let heirs = heirs(set, intent)?;
+        let find =
+            |name: &str, number| new.replicas().iter().position(|it| it.component() == name && it.number() == number);
         let mut partings = BTreeMap::new();
-        for index in 0..set.replicas().len() {
-            let next = successors.get(&index).map(|next| &new[*next]);
-            partings.extend(parting(set, index, &new, next, deletes_data)?.map(|parting| (index, parting)));
+        let mut growing = Vec::new();
+        for (index, replica) in set.replicas().iter().enumerate() {
+            let held = heirs.iter().find(|(holding, _)| holding.replica == Some(index));
+            let next = held.map_or(successors.get(&index).copied(), |(holding, heir)| find(heir, holding.number));
+            let parting = versions.parting(index, held.map(|(holding, _)| holding), next.map(|next| &new[next]))?;
+            partings.extend(parting.map(|parting| (index, parting)));
+            let grows = |next: &usize| parting == Some(Parting::Returns) && versions.needs_more(replica, &new[*next]);
+            growing.extend(next.filter(grows).zip(replica.on()));
         }
-        set.part_from_idle(&new, deletes_data)?;
-        let has_failed = kind != UpdateKind::Scaling && set.slots().any(|index| set[index].failure().is_some());
+        // A stopped service must be able to start again.
+        let whole = set.next_version(intent.clone(), &Default::default());
+        let versions = Versions { new: &whole, ..versions };
+        let mut deleted_idle = Vec::new();
+        for (holding, heir) in heirs.iter().filter(|(holding, _)| holding.replica.is_none()) {
+            if let Some(next) =
+                whole.replicas().iter().find(|it| it.component() == heir && it.number() == holding.number)
+                && versions.deletes_idle(holding, next)?
+            {
+                deleted_idle.push(holding.data.place);
+            }
+        }
+        let heirs = heirs.into_iter().map(|(holding, heir)| (holding.data.place, heir)).collect();
+        let has_failed = kind.is_submission() && set.slots().any(|index| set[index].failure().is_some());
         let keeps_job =
             set.intent().job() == new.intent().job() && set.intent().place == new.intent().place && !has_failed;
-        Ok(Self { new, kind, successors, partings, fates: BTreeMap::new(), keeps_job })
+        Ok(Self { new, kind, successors, partings, fates: BTreeMap::new(), heirs, deleted_idle, growing, keeps_job })
+    }
+
+    /// Asks the providers of the replicas that grow whether they have room.
+    pub(crate) fn probe(&self, cx: &mut Context<'_>, proposal: &mut Proposal) {
+        for &(index, on) in &self.growing {
+            let request = self.new.probe(cx, index, on);
+            proposal.await_probe(cx, request, self.new[index].component());
+        }
     }
 
     pub(crate) fn intent(&self) -> &Intent {
@@ -86,7 +123,7 @@ impl Rollout {
     pub(crate) fn stop_old(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
         for (&index, parting) in &self.partings {
             match parting {
-                Parting::Returns => set.stop_for_good(cx, index, Stop::Release),
+                Parting::Returns => set.pause(cx, index),
                 Parting::Deletes => set.stop_for_good(cx, index, Stop::DeleteData),
                 // It serves for a while, as one without data does.
                 Parting::Leaves => {
@@ -97,8 +134,10 @@ impl Rollout {
                 }
             }
         }
+        self.heirs.iter().for_each(|(place, heir)| set.custody.reassign(*place, heir));
+        self.deleted_idle.iter().for_each(|place| set.delete_idle(*place));
         set.prepare_update(cx, &self.successors);
-        if self.kind == UpdateKind::Scaling {
+        if self.kind == UpdateKind::Adjustment {
             set.drain(cx, |index| !self.successors.contains_key(&index));
         }
         for (&before, &index) in &self.successors {
@@ -128,7 +167,7 @@ impl Rollout {
         let had = set.intent().port_words();
         let needs_more = new.intent().port_words().iter().any(|word| !had.contains(word));
         // Scaling gives only a single workload its first name, its own, which is not worth a restart.
-        let needs_names = self.kind != UpdateKind::Scaling;
+        let needs_names = self.kind.is_submission();
         let is_container = matches!(old.workload().image, message::Image::Oci(_) | message::Image::Pod(_));
         let learns_names = !follows(set.intent(), old.component()) && follows(new.intent(), old.component());
         let learns_names =
@@ -142,7 +181,7 @@ impl Rollout {
         let is_same =
             old.workload() == replacement.workload() && has_protocols && has_images && same_place && !learns_names;
         // A submission gives a failed replica another try, and the others may need an ended service again.
-        let tries_again = self.kind != UpdateKind::Scaling && old.failure().is_some();
+        let tries_again = self.kind.is_submission() && old.failure().is_some();
         Some(if self.partings.contains_key(&before) {
             Fate::Replaced
         } else if is_same && !tries_again && !has_ended {
@@ -155,16 +194,20 @@ impl Rollout {
     }
 
     /// Makes the new intent the current one. Returns the replicas that may claim the data that they have left.
-    pub(crate) fn switch(self, cx: &mut Context<'_>, set: &mut ReplicaSet) -> Vec<usize> {
+    pub(crate) fn switch(self, cx: &mut Context<'_>, set: &mut ReplicaSet) -> BTreeMap<usize, Claim> {
         let may_claim = |index: &usize| {
             let has_gpus = !self.new[*index].workload().resources.gpu.is_zero();
             let parting = self.partings.iter().find(|(old, _)| self.successors.get(old) == Some(index));
             !set.intent().place.moves(&self.intent().place, has_gpus)
                 && parting.is_none_or(|(_, it)| *it == Parting::Returns)
         };
-        let claimants = (0..self.new.replicas().len()).filter(may_claim).collect();
-        set.adopt(cx, self.new, &self.successors, &self.fates, self.kind != UpdateKind::Scaling);
-        claimants
+        let claim = |index| {
+            let was_stopped = set.intent().component(self.new[index].component()).is_some_and(|it| it.replicas == 0);
+            (index, if was_stopped { Claim::DataOrFiles } else { Claim::Data })
+        };
+        let claims = (0..self.new.replicas().len()).filter(may_claim).map(claim).collect();
+        set.adopt(cx, self.new, &self.successors, &self.fates, self.kind.is_submission());
+        claims
     }
 }
 
@@ -182,7 +225,7 @@ fn keep_names(set: &ReplicaSet, new: &mut ReplicaSet, kind: UpdateKind) {
         };
         // The replicas of a workload with all ports reach each other by their names.
         let may_keep = !component.workload.all_ports
-            && (kind == UpdateKind::Scaling || before.replica_name(1) == component.replica_name(1));
+            && (!kind.is_submission() || before.replica_name(1) == component.replica_name(1));
         let renamed = Workload { name: old.workload().name.clone(), ..new[first].workload().clone() };
         // Its provider finds its volumes by that name.
         if old.own_data().is_some()

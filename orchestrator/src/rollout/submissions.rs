@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use kernel::{Digest, Key, Time};
 use rear_proto::{local::Placement, workload::Restart};
 
+use super::heirs::inherit_volumes;
 use crate::{
     context::Context,
     intent::{Intent, Workload},
@@ -69,8 +70,9 @@ impl Submissions {
 
     /// Returns a submitted intent as the version that stored this one would have read it, so that the same file replaces nothing.
     pub(crate) fn as_stored(&self, set: &ReplicaSet, mut intent: Intent) -> Intent {
-        intent.keep_image_needs(set.intent());
-        intent.keep_stored_privileges(set.intent());
+        inherit_volumes(set, &mut intent);
+        intent.keep_image_needs(set.full_intent());
+        intent.keep_stored_privileges(set.full_intent());
         let mut inferred = intent.clone();
         inferred.infer_data_rules();
         for (workload, inferred) in intent.workloads.iter_mut().map(|it| &mut it.workload).zip(inferred.workloads) {
@@ -101,10 +103,13 @@ pub(crate) fn logins(set: &ReplicaSet, index: usize, on: Placement) -> Option<Di
 
 /// Takes the kinds and the rules for data from an intent that is otherwise the same.
 pub(crate) fn learn_rules(cx: &mut Context<'_>, set: &mut ReplicaSet, same: &Intent) {
+    let mut same = same.clone();
+    inherit_volumes(set, &mut same);
     for (stored, same) in set.intent_mut().workloads.iter_mut().zip(&same.workloads) {
         cx.is_dirty |= std::mem::replace(&mut stored.workload.kind, same.workload.kind) != same.workload.kind;
         cx.is_dirty |= std::mem::replace(&mut stored.workload.data, same.workload.data) != same.workload.data;
         cx.is_dirty |= std::mem::replace(&mut stored.port_sources, same.port_sources.clone()) != same.port_sources;
+        cx.is_dirty |= std::mem::replace(&mut stored.volume_names, same.volume_names.clone()) != same.volume_names;
     }
     set.apply_rules(cx);
 }

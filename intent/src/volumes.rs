@@ -1,0 +1,69 @@
+//! The persistent volumes that a workload declares.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kernel::Quantity;
+use rear_proto::pod::{Pod, VolumeSource};
+
+use super::{Component, Image};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DeclaredVolume<'a> {
+    /// Its name in the pod.
+    pub name: &'a str,
+    pub size: u64,
+    /// Its index among all volumes of the pod, which is how a cluster knows it.
+    pub position: usize,
+}
+
+impl Component {
+    pub fn pod(&self) -> Option<&Pod> {
+        if let Image::Pod(pod) = &self.workload.image { Some(pod) } else { None }
+    }
+
+    /// Returns its persistent volumes by the keys under which an engine stores them: `NAME`, or `NAME/FOLDER` for each folder
+    /// that is mounted separately.
+    pub fn declared_volumes(&self) -> BTreeMap<String, DeclaredVolume<'_>> {
+        let mut declared = BTreeMap::new();
+        let Some(pod) = self.pod() else { return declared };
+        for (position, volume) in pod.volumes.iter().enumerate() {
+            let VolumeSource::Kept { size } = volume.source else { continue };
+            let name = &volume.name;
+            let mounts = pod.all_containers().flat_map(|it| &it.mounts).filter(|it| it.volume == *name);
+            let mut folders: BTreeSet<_> = mounts.map(|it| it.sub_path.as_ref()).collect();
+            if folders.is_empty() {
+                folders.insert(None);
+            }
+            for folder in folders {
+                let key = folder.map_or_else(|| name.clone(), |folder| format!("{name}/{folder}"));
+                declared.insert(key, DeclaredVolume { name, size, position });
+            }
+        }
+        declared
+    }
+
+    /// Changes the size of a persistent volume, and the storage that the workload reserves for it.
+    pub fn resize_volume(&mut self, name: &str, new: u64) {
+        let Image::Pod(pod) = &mut self.workload.image else { return };
+        let source = pod.volumes.iter_mut().find(|it| it.name == name).map(|it| &mut it.source);
+        let Some(VolumeSource::Kept { size }) = source else { return };
+        let old = std::mem::replace(size, new);
+        let storage = &mut self.workload.resources.storage;
+        *storage = storage.saturating_sub(Quantity::bytes(old)).saturating_add(Quantity::bytes(new));
+        self.resized_from.entry(name.to_owned()).or_insert(old);
+    }
+
+    /// Gives a volume another name in the pod, which must be unused.
+    pub fn rename_volume(&mut self, old: &str, new: &str) {
+        let Image::Pod(pod) = &mut self.workload.image else { return };
+        let Pod { init_containers, containers, volumes, seeds, .. } = &mut **pod;
+        let mounts = init_containers.iter_mut().chain(containers).flat_map(|it| &mut it.mounts);
+        let references = mounts.map(|it| &mut it.volume).chain(seeds.iter_mut().map(|it| &mut it.volume));
+        for name in volumes.iter_mut().map(|it| &mut it.name).chain(references).filter(|name| *name == old) {
+            new.clone_into(name);
+        }
+        if let Some(shared) = self.volume_names.remove(old) {
+            self.volume_names.insert(new.to_owned(), shared);
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! What users and executors see of the volumes of intents.
+
+use kernel::{IntentId, Key, NodeId, Time};
+use manager_messages::DataPlace;
+use rear_proto::{Refusal, local::Placement};
+
+/// Identifies the data of one replica at one provider, without revealing the key that leads to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PlaceId(pub Key);
+
+impl From<DataPlace> for PlaceId {
+    fn from(place: DataPlace) -> Self {
+        let secret = match place {
+            DataPlace::Local(allocation) => allocation.0,
+            DataPlace::Remote(data) => data.channel.0,
+        };
+        Self(Key::derive("place of data", &[&secret]))
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VolumeView {
+    pub intent: IntentId,
+    pub application: String,
+    /// Whether the application was deleted.
+    pub is_deleted: bool,
+    /// Its name for users, which is unique within the intent.
+    pub name: String,
+    pub place: PlaceId,
+    /// The provider's name for it.
+    pub key: String,
+    /// The provider's name for its replica.
+    pub workload: String,
+    /// The name of its workload in the intent.
+    pub component: String,
+    pub mounts: Vec<VolumeMount>,
+    pub node: NodeId,
+    /// `None` if the workload doesn't declare it, as with the volume of an image.
+    pub size: Option<u64>,
+    /// The bytes in it, as last reported.
+    pub used: Option<u64>,
+    pub state: VolumeUse,
+    /// When it expires or becomes overdue, if it has no contract.
+    pub until: Option<Time>,
+    pub becomes_overdue: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VolumeMount {
+    pub service: String,
+    pub path: String,
+    pub sub_path: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum VolumeUse {
+    /// Its workload may be running.
+    InUse,
+    /// Its workload is stopped, has ended, or waits.
+    Idle,
+    /// No service mounts it.
+    Unused,
+    /// Its provider no longer has it.
+    Missing,
+}
+
+/// The state of an executor's access to volumes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DataAccess {
+    Pending,
+    Ready { on: Placement, workload: String },
+    Failed(Refusal),
+}
