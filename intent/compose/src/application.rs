@@ -33,7 +33,6 @@ pub(crate) fn read(
     let builds = images::resolve(&mut services, top, name.as_deref().unwrap_or("app"), project.building);
     order::resolve(&mut services, top, &project.without);
     volumes::resolve(&mut services);
-    services.iter().for_each(|service| images::note_stale_mounts(service, &builds));
     top.cx.sent.borrow_mut().builds = builds;
     ports::choose_local(services.iter_mut().map(|service| (service.name, &mut service.ports)), project.may_listen);
     let groups = groups::form(&services);

@@ -1,6 +1,6 @@
 //! Decides where the image of each service comes from, and in which order images are built.
 
-use std::{collections::BTreeMap, path::Path};
+use std::collections::BTreeMap;
 
 use intent::{
     MAX_WORKLOADS,
@@ -10,7 +10,6 @@ use intent::{
 use crate::{
     build::{self, Build},
     field::Field,
-    mounts::{self, Start, Store},
     names,
     service::Service,
 };
@@ -50,23 +49,6 @@ pub(crate) fn resolve<'a>(
         }
     }
     planner.builds
-}
-
-/// Warns about writable mounts of a service's own source code, which are only copied once.
-pub(crate) fn note_stale_mounts(service: &Service<'_>, builds: &[Build]) {
-    let image = library_name(&service.container.image);
-    let Some(build) = builds.iter().find(|build| library_name(&build.image) == image) else { return };
-    for mount in &service.mounts {
-        if let mounts::Source::Kept { store: Store::Folder(folder), start: Start::Files(_), .. } = &mount.source
-            && (folder.starts_with(&build.context) || Path::new(&build.context).starts_with(folder))
-        {
-            mount.field.note(format!(
-                "your edits and rebuilds won't update {}, because this mount keeps its first copy: if it holds code, \
-                 remove the mount, or add ':ro' in every service",
-                mount.target
-            ));
-        }
-    }
 }
 
 /// Returns an image file's path relative to the project's folder.

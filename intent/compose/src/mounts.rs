@@ -42,8 +42,10 @@ pub(crate) enum Source {
         size: Option<u64>,
         start: Start,
     },
-    Folder(Vec<Content>),
-    File(Content),
+    /// A folder that no service writes.
+    Folder(PathBuf, Vec<Content>),
+    /// A file, with its path on the user's machine if a service may write it.
+    File(Option<PathBuf>, Content),
     Memory(u64),
     Library(String),
 }
@@ -194,7 +196,7 @@ fn volume(
     Some(Source::Kept { store, size: settings::size(&[&declared, field, service, top]), start })
 }
 
-/// Reads a path of the user's machine. A folder counts as written data until all services are known.
+/// Reads a path of the user's machine. It counts as written data until all services are known.
 fn bind(name: &str, entry: &Entry<'_>, field: &Field<'_>, size: Option<u64>) -> Option<Source> {
     let (cx, written) = (field.cx, entry.source);
     let check = |path: &Path| {
@@ -225,12 +227,7 @@ fn bind(name: &str, entry: &Entry<'_>, field: &Field<'_>, size: Option<u64>) -> 
     let remedy = if is_data { "; to start without its files, mount a named volume instead" } else { "" };
     let mut files = field.ok(travel::read(&found, cx).map_err(|why| why + remedy))?;
     match found.kind {
-        Kind::File { .. } => {
-            if !entry.read_only {
-                cx.note(written, "containers get a read-only copy");
-            }
-            files.pop().map(Source::File)
-        }
+        Kind::File { .. } => files.pop().map(|file| Source::File(Some(found.path), file)),
         Kind::Folder => {
             let start = if files.is_empty() { Start::Empty } else { Start::Files(files) };
             Some(Source::Kept { store: Store::Folder(found.path), size, start })

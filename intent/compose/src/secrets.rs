@@ -32,7 +32,7 @@ fn mount<'a>(field: Field<'a>, top: &Field<'a>, section: &str, folder: &str) -> 
     // Files of a pod have no owner of their own, so the user with this id needs the rights of all others.
     let readable = if field.get("uid").or_else(|| field.get("gid")).is_some() { MODE } else { 0 };
     let mode = field.get("mode").and_then(|mode| amounts::mode(&mode)).unwrap_or(MODE) | readable;
-    Some(Mounted { field, target, read_only: true, source: Source::File(Content::single(bytes, mode)) })
+    Some(Mounted { field, target, read_only: true, source: Source::File(None, Content::single(bytes, mode)) })
 }
 
 fn content(declared: &Field<'_>) -> Option<Vec<u8>> {

@@ -11,6 +11,7 @@ use manifests::shared::Contents;
 use rear_proto::pod::{File, MAX_VOLUMES, Mount, Pod, Seed, SeedSource, Volume, VolumeSource};
 
 use crate::{
+    field::Field,
     mounts::{Mounted, Source, Start, Store},
     names,
     service::Service,
@@ -30,7 +31,7 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
     for Mounted { field, source, .. } in services.iter_mut().flat_map(|service| &mut service.mounts) {
         let Source::Kept { store: store @ Store::Folder(_), start, .. } = source else { continue };
         let Store::Folder(path) = &*store else { continue };
-        let shown = Path::new(".").join(field.cx.shown(path)).display().to_string();
+        let shown = shown(field, path);
         let is_around =
             |other: &Store| matches!(other, Store::Folder(outer) if outer != path && path.starts_with(outer));
         if written.iter().any(is_around) {
@@ -41,26 +42,62 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
         match (written.contains(store), start) {
             (true, Start::Files(_)) => field.cx.note(
                 &shown,
-                "its files are copied to a volume at the provider; later changes aren't synchronised in \
-                 either direction",
+                "its files are copied to a volume at the provider; each submission sends your changes, but those of \
+                 containers stay there",
             ),
-            (true, _) => {
-                field.cx.note(&shown, "an empty volume is mounted instead; files written to it stay at the provider")
-            }
-            (false, Start::Files(files)) => *source = Source::Folder(std::mem::take(files)),
+            (true, _) => field.cx.note(
+                &shown,
+                "it has no files, so a volume is mounted instead; any files in that volume stay at the provider",
+            ),
+            (false, Start::Files(files)) => *source = Source::Folder(path.clone(), std::mem::take(files)),
             (false, Start::Missing) => field.refuse(format!("{shown} doesn't exist: create it")),
-            (false, Start::Empty | Start::Image) => *source = Source::Folder(Vec::new()),
+            (false, Start::Empty | Start::Image) => *source = Source::Folder(path.clone(), Vec::new()),
         }
     }
+    resolve_files(services);
     services.iter_mut().for_each(|service| add_mount_points(&mut service.mounts));
+}
+
+/// Decides which single files are written data. They don't join services to a pod, since most of them are only ever read.
+fn resolve_files(services: &mut [Service<'_>]) {
+    let writable = services.iter().flat_map(|service| &service.mounts).filter(|mount| !mount.read_only);
+    let written: BTreeSet<_> = writable.filter_map(identity).collect();
+    for mount in services.iter_mut().flat_map(|service| &mut service.mounts) {
+        let name = identity(mount).filter(|name| written.contains(name));
+        let Source::File(path, _) = &mut mount.source else { continue };
+        match name {
+            Some(name) => mount.field.cx.note(
+                &name,
+                "each replica keeps its own writable copy, which ties it to its provider: add ':ro' if the file is only read",
+            ),
+            None => *path = None,
+        }
+    }
+}
+
+/// Returns the name of a mount's data in the whole application. Other mounts and ':ro' have no effect on it.
+fn identity(Mounted { field, source, .. }: &Mounted<'_>) -> Option<String> {
+    Some(match source {
+        Source::Kept { store: Store::Named(name, None), .. } => name.clone(),
+        Source::Kept { store: Store::Named(name, Some(folder)), .. } => format!("{name}/{folder}"),
+        Source::Kept { store: Store::Unnamed(service, path), .. } => format!("{service}:{path}"),
+        Source::Kept { store: Store::Folder(path), .. } | Source::Folder(path, _) | Source::File(Some(path), _) => {
+            shown(field, path)
+        }
+        Source::File(None, _) | Source::Memory(_) | Source::Library(_) => return None,
+    })
+}
+
+fn shown(field: &Field<'_>, path: &Path) -> String {
+    Path::new(".").join(field.cx.shown(path)).display().to_string()
 }
 
 /// Adds the paths of inner mounts to read-only folders: an engine cannot create them there, and empty folders don't travel.
 fn add_mount_points(mounts: &mut [Mounted<'_>]) {
-    let is_file = |mount: &Mounted<'_>| matches!(mount.source, Source::File(_));
+    let is_file = |mount: &Mounted<'_>| matches!(mount.source, Source::File(..));
     let points: Vec<_> = mounts.iter().take(MAX_VOLUMES).map(|it| (it.target.clone(), is_file(it))).collect();
     for Mounted { target, source, .. } in mounts {
-        let Source::Folder(files) = source else { continue };
+        let Source::Folder(_, files) = source else { continue };
         for (point, is_file) in &points {
             let Some(inner) = point.strip_prefix(&*target).and_then(|rest| rest.strip_prefix('/')) else { continue };
             if !files
@@ -100,7 +137,7 @@ fn inherited<'a>(service: &Service<'a>, services: &[Service<'a>]) -> Vec<Mounted
 pub(crate) const fn store<'a>(mount: &'a Mounted<'_>) -> Option<&'a Store> {
     match &mount.source {
         Source::Kept { store, .. } => Some(store),
-        Source::Folder(_) | Source::File(_) | Source::Memory(_) | Source::Library(_) => None,
+        Source::Folder(..) | Source::File(..) | Source::Memory(_) | Source::Library(_) => None,
     }
 }
 
@@ -109,7 +146,8 @@ pub(crate) const fn store<'a>(mount: &'a Mounted<'_>) -> Option<&'a Store> {
 pub(crate) struct Volumes {
     volumes: Vec<Volume>,
     seeds: Vec<Seed>,
-    kept: BTreeMap<Store, String>,
+    /// The [`identity`] of volumes, by their names.
+    identities: BTreeMap<String, String>,
 }
 
 impl Volumes {
@@ -121,7 +159,13 @@ impl Volumes {
             files.iter().map(file).collect()
         };
         let mut mount = Mount { path: target.clone(), read_only: *read_only, ..Mount::default() };
-        if let Some(known) = store(mounted).and_then(|store| self.kept.get(store)) {
+        if let Source::File(_, file) = source {
+            mount.sub_path = Some(file.path.clone());
+        }
+        let identity = identity(mounted);
+        // Each mount of a read-only folder has its own places for inner mounts.
+        let shared = identity.as_ref().filter(|_| !matches!(source, Source::Folder(..)));
+        if let Some((known, _)) = self.identities.iter().find(|(_, it)| Some(*it) == shared) {
             return Mount { volume: known.clone(), ..mount };
         }
         if self.volumes.len() == MAX_VOLUMES {
@@ -131,15 +175,15 @@ impl Volumes {
             field.cx.refuse("volumes", text);
             return mount;
         }
-        // The name leads to the data, so it must not depend on the other mounts.
+        // Volumes from before there were identities are recognised by this name.
         let wanted = match store(mounted) {
             Some(Store::Named(name, None)) => name,
             Some(Store::Named(_, Some(_)) | Store::Unnamed(..) | Store::Folder(_)) | None => target,
         };
         mount.volume = names::unused(wanted, |name| self.volumes.iter().any(|volume| volume.name == name));
+        self.identities.extend(identity.map(|identity| (mount.volume.clone(), identity)));
         let source = match source {
-            Source::Kept { store, size, start } => {
-                self.kept.insert(store.clone(), mount.volume.clone());
+            Source::Kept { size, start, .. } => {
                 let from = match start {
                     Start::Empty | Start::Missing => None,
                     Start::Image => Some(SeedSource::Image),
@@ -155,14 +199,11 @@ impl Volumes {
                 }
                 VolumeSource::Kept { size: size.unwrap_or(COMPOSE_VOLUME) }
             }
-            Source::Folder(all) => {
+            Source::Folder(_, all) => {
                 mount.read_only = true;
                 VolumeSource::Files { files: files(all) }
             }
-            Source::File(file) => {
-                (mount.sub_path, mount.read_only) = (Some(file.path.clone()), true);
-                VolumeSource::Files { files: files(std::slice::from_ref(file)) }
-            }
+            Source::File(_, file) => VolumeSource::Files { files: files(std::slice::from_ref(file)) },
             Source::Memory(size) => VolumeSource::Empty { memory: true, size: *size },
             Source::Library(reference) => {
                 mount.read_only = true;
@@ -173,8 +214,11 @@ impl Volumes {
         mount
     }
 
-    pub(crate) fn add_to(self, pod: &mut Pod) {
-        (pod.volumes, pod.seeds) = (self.volumes, self.seeds);
+    /// Adds the volumes to their pod, and returns their identities.
+    pub(crate) fn add_to(self, pod: &mut Pod) -> BTreeMap<String, String> {
+        pod.volumes = self.volumes;
+        pod.seeds = self.seeds;
+        self.identities
     }
 }
 
@@ -188,8 +232,8 @@ pub(crate) fn names_resolver(service: &Service<'_>) -> bool {
 /// Returns the files that a mount takes along.
 fn files<'a>(mount: &'a Mounted<'_>) -> &'a [Content] {
     match &mount.source {
-        Source::Kept { start: Start::Files(files), .. } | Source::Folder(files) => files,
-        Source::File(file) => std::slice::from_ref(file),
+        Source::Kept { start: Start::Files(files), .. } | Source::Folder(_, files) => files,
+        Source::File(_, file) => std::slice::from_ref(file),
         Source::Kept { .. } | Source::Memory(_) | Source::Library(_) => &[],
     }
 }

@@ -50,11 +50,12 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
             Role::Main => pod.containers.push(container),
         }
     }
-    volumes.add_to(&mut pod);
+    let volume_names = volumes.add_to(&mut pod);
     members().for_each(|service| read_pod_keys(service, &mut pod));
     let resources = with_memory_for_volumes(with_volumes(total, &pod), &pod);
     let workload = Workload::new(&group.first.container.name, Image::Pod(Box::new(pod)), resources);
     let mut component = Component::new(workload, group.first.replicas);
+    component.volume_names = volume_names;
     let restarts = [Restart::Always, Restart::OnFailure].into_iter();
     let mut wanted = restarts.filter(|restart| members().any(|service| service.restart == *restart));
     component.workload.restart = wanted.next().unwrap_or(Restart::Never);

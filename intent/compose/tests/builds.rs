@@ -69,14 +69,6 @@ fn shared_and_base_images_are_built_once_and_first() {
 }
 
 #[test]
-fn mount_that_hides_rebuilt_code_gets_a_note() {
-    for (mount, is_stale) in [(".:/app", true), ("./api:/app", true), (".:/app:ro", false), ("./empty:/app", false)] {
-        let notes = project(&format!("web: {{ build: ., volumes: ['{mount}'] }}")).runs().0.notes;
-        assert_eq!(notes.iter().any(|note| note.text.contains("won't update /app")), is_stale, "{mount}");
-    }
-}
-
-#[test]
 fn paths_are_relative_to_the_file_that_has_them() {
     let text = "web: { extends: { file: api/c.yaml, service: api }, build: { args: [A=1] } }\ninclude: [api/c.yaml]";
     let other = "services: { api: { build: . }, saved: { image: ./a.tar } }";
