@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, PodOptions};
+use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, PodOptions, VolumeAccess};
 use driver::logs::LogChunk;
 use driver::pod::PodSpec;
 use driver::spec::Spec;
@@ -68,6 +68,10 @@ impl Driver for Drivers {
 
     async fn with_data(&self) -> Result<BTreeSet<String>, BackendError> {
         self.containers.with_data().await
+    }
+
+    async fn volumes(&self, id: &str, access: VolumeAccess) -> Result<Box<dyn Stream>, CallError> {
+        self.containers.volumes(id, access).await
     }
 
     async fn remove_leftovers(&self, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {

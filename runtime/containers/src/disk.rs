@@ -7,6 +7,7 @@
 //! | `accounts.rs` | decides which pod must stop |
 //! | `overrun.rs` | how long a job's worker may be over its limit |
 //! | `meter.rs`, `stopped.rs` | measures a running pod; a stopped one |
+//! | `volume_use.rs` | the bytes in each volume |
 
 mod accounts;
 mod facts;
@@ -14,6 +15,7 @@ mod floor;
 mod meter;
 mod overrun;
 mod stopped;
+mod volume_use;
 
 use std::path::Path;
 use std::time::{Duration, Instant};

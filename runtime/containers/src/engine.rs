@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
+use super::access_locks::AccessLocks;
 use super::disk::{Disk, EngineFacts};
 use super::errors::{NO_DEVICES, is_missing, message, unless_missing};
 use super::finding;
@@ -41,6 +42,7 @@ pub(super) struct Engine {
     pub(super) docker: Docker,
     pub(super) images: Images,
     pub(super) disk: Arc<Disk>,
+    pub(super) locks: AccessLocks,
     pub(super) owner: String,
     /// The folder with the folders of all pods.
     pub(super) folder: PathBuf,
@@ -98,6 +100,7 @@ impl Engine {
             images: Images::open(docker.clone(), Arc::clone(&disk), folder),
             docker,
             disk,
+            locks: AccessLocks::default(),
             owner,
             // Containers that keep their files are recognised by their mounts, among other things.
             folder: folder.canonicalize().unwrap_or_else(|_| folder.to_owned()),
@@ -125,6 +128,9 @@ impl Engine {
 
     /// Runs once when the engine has responded, before any pod starts.
     pub(super) async fn prepare(&self) {
+        if let Err(error) = self.end_earlier_access().await {
+            tracing::warn!(%error, "cannot clean up after interrupted copies of volumes");
+        }
         if let Err(error) = self.remove_lone_folders().await {
             tracing::warn!(%error, "cannot remove the files of earlier pods");
         }
@@ -259,7 +265,8 @@ impl Engine {
             match self.inspect(name).await {
                 Ok(found) => {
                     let state = found.state.unwrap_or_default();
-                    if state.running != Some(true) {
+                    // Podman doesn't count a paused container as running.
+                    if state.running != Some(true) && state.paused != Some(true) {
                         let out_of_memory = state.oom_killed.unwrap_or_default();
                         let at = time(state.finished_at.as_deref());
                         return Ok(Exit::Ended { code: state.exit_code.unwrap_or_default(), out_of_memory, at });

@@ -32,11 +32,14 @@
 //! | `calls.rs` | commands, connections and logs for the pod's owner |
 //! | `requests.rs`, `one_off.rs`, `current.rs` | commands with options, and restarts; one-off containers; the runs that these use |
 //! | `files.rs`, `uploads.rs` | copies files from and into containers; checks the owner's archives |
+//! | `access.rs`, `access_locks.rs`, `volume_notes.rs` | streams to whole volumes; their locks; what is stored about volumes |
 //! | `disk.rs`, `disk/` | the engine's disk, and the limits of pods on it |
 //! | `usage.rs`, `cgroups.rs`, `memory_kills.rs` | the processor time and memory that a pod uses; kills for lack of memory |
 //! | `own_image.rs` | images that consist of this program |
 //! | `leftovers.rs` | removes the containers and volumes of earlier runs, or of deleted nodes |
 
+mod access;
+mod access_locks;
 mod admission;
 mod board;
 mod calls;
@@ -99,6 +102,7 @@ mod trial;
 mod uploads;
 mod usage;
 mod variables;
+mod volume_notes;
 mod volumes;
 mod workload;
 
@@ -111,7 +115,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bollard::errors::Error;
-use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, PodOptions};
+use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, PodOptions, VolumeAccess};
 use driver::library::{Library, NoLibrary};
 use driver::lifecycle::{Backoff, Lifecycle, Registry, Reports, stop_all};
 use driver::logs::{Clock, LogChunk, Logs};
@@ -367,7 +371,9 @@ impl Containers {
             None => self.engine.measure_volumes(id, &left.persistent, &self.program, &self.config.serve_args).await,
         };
         let mut report = DataReport::default();
-        report.bytes = in_volumes.saturating_add(self.engine.measure_containers(&left.members).await);
+        let in_containers = self.engine.measure_containers(&left.members).await;
+        report.bytes = in_volumes.values().copied().fold(in_containers, u64::saturating_add);
+        report.usage = self.engine.volume_usage(id, &in_volumes);
         report.volumes = left.persistent;
         Ok(Some(report))
     }
@@ -432,6 +438,7 @@ impl Driver for Containers {
             namespace: watch::Sender::new(self.engine.namespace(&id)),
             volumes: OnceLock::new(),
             kept_bytes: watch::Sender::default(),
+            volume_bytes: parking_lot::Mutex::default(),
             left: OnceLock::new(),
             reading: tokio::sync::Mutex::default(),
             needs_room: AtomicBool::new(false),
@@ -502,6 +509,10 @@ impl Driver for Containers {
         drop(self.reports.closing.run_until_cancelled(admission.wait_for(|it| *it > Admission::None)).await);
         let pods = self.engine.pods().await.map_err(failure)?;
         Ok(pods.into_iter().filter(|(_, parts)| parts.has_data()).map(|(id, _)| id).collect())
+    }
+
+    async fn volumes(&self, id: &str, access: VolumeAccess) -> Result<Box<dyn Stream>, CallError> {
+        access::Session::open(self, id, access)
     }
 
     async fn stop(&self, id: &str, grace: Duration) {

@@ -20,7 +20,7 @@ use driver::dns::{self, MAX_QUERY};
 use driver::pod::POD_ADDRESS;
 use parking_lot::Mutex;
 use rustix::fs::{MemfdFlags, memfd_create};
-use rustix::process::WaitOptions;
+use rustix::process::{Resource, Rlimit, WaitOptions, setrlimit};
 
 use super::packet_queue;
 use super::rules::{self, Protocol, REFUSED_MARK, Redirect};
@@ -44,6 +44,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const REAP_PAUSE: Duration = Duration::from_secs(5);
 /// Most files and folders to measure; volumes with more count as full.
 const MAX_MEASURED: usize = 1_000_000;
+/// Enough memory to copy a folder with that many long names.
+const MAX_COPY_MEMORY: u64 = 512 << 20;
 /// An empty file takes this much of the disk.
 const LEAST_FILE: u64 = 512;
 /// Size of a disk block in `st_blocks`.
@@ -152,6 +154,7 @@ impl Namespace {
             }
             Command::Measure(volumes) => Ok((measure(volumes.into_iter().map(folder_of).collect()), None)),
             Command::HoldHandshakes(own) => Ok((0, Some(packet_queue::start(&self.refusals(own))?))),
+            Command::ServeVolumes(volumes) => Ok((0, Some(serve_volumes(volumes)?))),
             Command::Reap => {
                 thread::Builder::new().spawn(reap)?;
                 Ok((0, None))
@@ -223,7 +226,18 @@ fn socket_for<S: AsFd>(
     }
 }
 
-fn folder_of(volume: usize) -> PathBuf {
+fn serve_volumes(volumes: volume_sync::Folders) -> io::Result<OwnedFd> {
+    // A limit on the container would also count the page cache, from which later passes read.
+    setrlimit(Resource::Data, Rlimit { current: Some(MAX_COPY_MEMORY), maximum: Some(MAX_COPY_MEMORY) })?;
+    let (near, far) = UnixStream::pair()?;
+    thread::Builder::new().spawn(move || {
+        volumes.serve(&near, &near);
+        std::process::exit(0)
+    })?;
+    Ok(far.into())
+}
+
+pub(super) fn folder_of(volume: usize) -> PathBuf {
     Path::new(VOLUMES).join(volume.to_string())
 }
 

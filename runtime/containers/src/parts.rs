@@ -12,6 +12,8 @@ use super::labels::{GPUS, KEPT, OWNER, WORKLOAD};
 use super::pod_folder::KEEPS_FILES;
 use super::responses::read;
 
+/// Follows the pod's name in the names of its [`Parts::helpers`].
+pub(super) const HELPER: &str = "access-";
 /// Length of the id of a container.
 const ID_LENGTH: usize = 64;
 
@@ -28,6 +30,8 @@ pub(super) struct Parts {
     pub(super) readers: BTreeSet<String>,
     /// Those of all these containers that may be running.
     pub(super) running: BTreeSet<String>,
+    /// The containers that serve its volumes to their owner. They outlast its starts and stops.
+    pub(super) helpers: BTreeSet<String>,
     pub(super) gpus: Vec<String>,
     /// The volumes that only a deletion removes.
     pub(super) persistent: BTreeSet<String>,
@@ -39,6 +43,10 @@ pub(super) struct Parts {
 impl Parts {
     pub(super) fn has_data(&self) -> bool {
         !self.persistent.is_empty() || self.keeps_files && !self.members.is_empty()
+    }
+
+    pub(super) fn runs(&self) -> bool {
+        !self.members.is_disjoint(&self.running)
     }
 
     /// Applies Docker's lifetimes.
@@ -93,6 +101,10 @@ impl Engine {
             let (Some(id), Some(name)) = (id_in(&labels), container.names.iter().flatten().next()) else { continue };
             let (name, prefix) = (name.trim_start_matches('/').to_owned(), format!("{}-", self.name(&id)));
             let parts = pods.entry(id).or_default();
+            if name.starts_with(&format!("{prefix}{HELPER}")) {
+                parts.helpers.insert(name);
+                continue;
+            }
             if !matches!(container.state, Some(State::CREATED | State::EXITED | State::DEAD)) {
                 parts.running.insert(name.clone());
             }

@@ -113,9 +113,22 @@ impl Probed<'_> {
         }
     }
 
+    /// Checks the container at a time when its pod is not paused for a copy.
+    async fn check(&self, probe: &Probe, running: &mut Option<RunningCommand>) -> Result<(), String> {
+        let locks = self.engine.locks.of(self.folder);
+        let mut is_paused = locks.is_paused.subscribe();
+        loop {
+            drop(is_paused.wait_for(|is_paused| !is_paused).await);
+            let result = self.check_once(probe, running).await;
+            if !is_paused.has_changed().unwrap_or_default() {
+                return result;
+            }
+        }
+    }
+
     /// Checks the container once. A command that runs longer than its time limit stays in `running`, and the next check
     /// waits for it, so that slow commands don't pile up.
-    async fn check(&self, probe: &Probe, running: &mut Option<RunningCommand>) -> Result<(), String> {
+    async fn check_once(&self, probe: &Probe, running: &mut Option<RunningCommand>) -> Result<(), String> {
         let limit = Duration::from_secs(probe.timeout.into());
         let checked = async {
             match &probe.check {

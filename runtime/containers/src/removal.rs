@@ -1,4 +1,4 @@
-//! Removes the parts of a pod from the engine. Only [`Engine::delete_data`] removes persistent volumes.
+//! Removes the parts of a pod from the engine. Of these methods, only [`Engine::delete_data`] removes persistent volumes.
 
 use std::mem::take;
 use std::time::Duration;
@@ -24,6 +24,7 @@ impl Engine {
     ) -> Result<Parts, Error> {
         let (folder, running) = (self.pod_folder(id), take(&mut parts.running));
         pod_folder::forget_start(&folder).await;
+        self.resume(id).await?;
         try_join_all(parts.members.intersection(&running).map(|name| self.stop(name, grace))).await?;
         for name in take(&mut parts.readers) {
             self.remove(&name).await?;
@@ -63,12 +64,18 @@ impl Engine {
 
     /// Deletes everything of a pod that has no task.
     pub(super) async fn delete_data(&self, id: &str, reason: Deletion) -> Result<(), Error> {
+        let locks = self.locks.of(&self.pod_folder(id));
+        let _turn = locks.volumes.lock().await;
         let parts = self.parts(id).await?;
+        for name in &parts.helpers {
+            self.remove_helper(name).await?;
+        }
         tracing::info!(id, ?reason, volumes = ?parts.persistent, "deleting the data of a workload");
         for name in self.release(id, parts, Duration::ZERO, ContainerFiles::Remove).await?.persistent {
             unless_missing(self.docker.remove_volume(&name, None::<RemoveVolumeOptions>).await)?;
         }
         let _ = tokio::fs::remove_dir_all(self.pod_folder(id)).await;
+        let _ = tokio::fs::remove_dir_all(self.notes_folder(id)).await;
         Ok(())
     }
 }

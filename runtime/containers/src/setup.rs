@@ -65,7 +65,7 @@ impl Setup {
 }
 
 /// Sends the first request to the helper in a namespace's container. If the helper has exited, the error has its output.
-async fn send_first(engine: &Engine, name: &str, folder: &Path, command: Command) -> io::Result<u64> {
+pub(super) async fn send_first(engine: &Engine, name: &str, folder: &Path, command: Command) -> io::Result<u64> {
     for _ in 0..ATTEMPTS {
         match sockets::send_first(folder, command.clone()).await {
             Err(_) if !engine.runs(name).await => {

@@ -78,6 +78,8 @@ pub(super) enum Command {
     Seed(Seed),
     /// Pass a socket on which the daemon decides about new connections to names. The address is that of [`MorePublished`].
     HoldHandshakes(Option<Ipv4Addr>),
+    /// Pass a socket on which the program serves these volumes, and exit when that is closed.
+    ServeVolumes(volume_sync::Folders),
 }
 
 /// The ports of names that may have a socket, also if they are not open now.
@@ -217,9 +219,17 @@ pub(super) async fn listen(folder: &Path, address: Ipv4Addr, port: u16) -> io::R
 
 /// Returns the socket of a new [queue](super::packet_queue) for the pod's connections to names.
 pub(super) async fn hold_handshakes(folder: &Path, own: Option<Ipv4Addr>) -> io::Result<tokio::net::UnixStream> {
-    let queue = UnixStream::from(passed(folder, Command::HoldHandshakes(own)).await?);
-    queue.set_nonblocking(true)?;
-    tokio::net::UnixStream::from_std(queue)
+    unix_stream(passed(folder, Command::HoldHandshakes(own)).await?)
+}
+
+pub(super) async fn serve_volumes(folder: &Path, volumes: volume_sync::Folders) -> io::Result<tokio::net::UnixStream> {
+    unix_stream(passed(folder, Command::ServeVolumes(volumes)).await?)
+}
+
+fn unix_stream(socket: OwnedFd) -> io::Result<tokio::net::UnixStream> {
+    let stream = UnixStream::from(socket);
+    stream.set_nonblocking(true)?;
+    tokio::net::UnixStream::from_std(stream)
 }
 
 /// Returns a socket that is connected to a UDP port of the pod.

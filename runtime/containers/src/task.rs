@@ -26,6 +26,7 @@ use super::parts::Parts;
 use super::planning::{Members, Planner};
 use super::setup::Setup;
 use super::supervisor::Supervisor;
+use super::volume_notes::Note;
 use super::volumes::Storage;
 use super::workload::Workload;
 use super::{interruptions, pod_folder, settings};
@@ -184,6 +185,7 @@ impl PodTask {
         let ((volumes, started_at), mut names) =
             tokio::try_join!(self.start_namespace(members, is_adopted), names.map(Ok))?;
         let volumes = Arc::new(volumes);
+        Box::pin(self.workload.measure_unmounted(&self.serve_args)).await;
         self.workload.open_account(is_adopted).await?;
         names.publish().await.map_err(|error| {
             tracing::warn!(id = spec.id, %error, "cannot set up the host names that a pod can resolve");
@@ -241,13 +243,23 @@ impl PodTask {
         Ok((volumes, started.unwrap_or_else(|error| Err(Ended::Final(error.to_string())))?))
     }
 
-    /// Creates the volumes that are new, unless an expected one is missing.
+    /// Creates the volumes that are new, unless an expected one is missing or incomplete.
     async fn create_volumes(&self) -> Result<(), Ended> {
         let workload @ Workload { spec, engine, data, logs, .. } = &*self.workload;
+        let locks = engine.locks.of(&workload.folder);
+        let _turn = locks.volumes.lock().await;
+        let with_note =
+            |note| workload.volume_names(|it| engine.has_note(&spec.id, &engine.volume(&spec.id, it), note));
+        if !with_note(Note::Incomplete).is_empty() {
+            let text = "a copy into one of its volumes has not finished: stop it, and then repeat the copy or delete the volume";
+            return Err(Ended::Failure(Reason::new(Cause::NotStarted, text)));
+        }
+        let deleted = with_note(Note::Deleted);
         if workload.planned().iter().any(|volume| workload.is_persistent(volume)) {
             let declared = workload.volume_names(|it| it.place == Storage::Kept);
             let of_images = workload.volume_names(|it| it.place == Storage::Disk && workload.is_persistent(it));
-            let existing = workload.parts().await.map_err(lost)?.persistent;
+            let mut existing = workload.parts().await.map_err(lost)?.persistent;
+            existing.extend(deleted.iter().cloned());
             data.check(&declared, &of_images, &existing)?;
             if existing.iter().any(|name| !declared.contains(name) && !of_images.contains(name)) {
                 logs.note(
@@ -259,12 +271,20 @@ impl PodTask {
         for volume in workload.planned() {
             engine.create_volume(&spec.id, volume, workload.is_persistent(volume)).await.map_err(lost)?;
         }
+        for name in &deleted {
+            engine.store_note(&spec.id, name, Note::Deleted, None).await.map_err(|error| lost(error.into()))?;
+        }
         self.report_volumes().await;
         Ok(())
     }
 
     async fn report_volumes(&self) {
-        let workload = &*self.workload;
+        let workload @ Workload { spec, engine, .. } = &*self.workload;
+        for volume in workload.planned().iter().filter(|volume| workload.is_persistent(volume)) {
+            if let Err(error) = engine.describe_volume(&spec.id, &volume.key, volume.size(&spec.pod)).await {
+                tracing::warn!(id = spec.id, %error, "cannot write a file of a pod");
+            }
+        }
         let volumes = workload.volume_names(|volume| workload.is_persistent(volume));
         workload.data.found(volumes.into_iter().collect(), &workload.lifecycle).await;
     }
@@ -415,6 +435,8 @@ impl PodTask {
     /// Asks all containers to stop, and waits at most for the grace period, which may become shorter meanwhile.
     async fn stop(&self) {
         let Workload { spec, engine, lifecycle, .. } = &*self.workload;
+        // Paused programs could not react. After a failure, the release tries again.
+        let _ = engine.resume(&spec.id).await;
         let mut order = lifecycle.stop_order();
         loop {
             let own = self.workload.grace;

@@ -12,7 +12,7 @@ use driver::pod::{PodSpec, content, memory_of};
 use kernel::Quantity;
 use rear_proto::pod::{Container, File, Pod, SeedSource, Volume, VolumeSource};
 use rustix::param::page_size;
-use sha2::{Digest as _, Sha256};
+use volume_sync::VolumeId;
 
 use super::engine::Engine;
 use super::images::Image;
@@ -109,6 +109,12 @@ impl PlannedVolume {
     /// Returns whether it holds one writable file.
     pub(super) fn is_single_file(&self) -> bool {
         self.place == Storage::Disk && self.seed.is_some()
+    }
+
+    /// Returns the size that the pod declares for it.
+    pub(super) fn size(&self, pod: &Pod) -> Option<u64> {
+        let declared = pod.volumes.iter().find(|volume| self.key.split('/').next() == Some(&volume.name))?;
+        if let VolumeSource::Kept { size } = declared.source { Some(size) } else { None }
     }
 
     pub(super) const fn is_on_disk(&self) -> bool {
@@ -300,7 +306,16 @@ impl Engine {
     }
 
     pub(super) fn volume_by_key(&self, id: &str, key: &str) -> String {
-        format!("{}-{}", self.name(id), &hex::encode(Sha256::digest(key))[..12])
+        self.volume_by_id(id, VolumeId::of(key))
+    }
+
+    pub(super) fn volume_by_id(&self, id: &str, volume: VolumeId) -> String {
+        format!("{}-{volume}", self.name(id))
+    }
+
+    /// Returns the id in the name of a pod's volume.
+    pub(super) fn volume_id(&self, id: &str, name: &str) -> Option<VolumeId> {
+        name.strip_prefix(&self.name(id))?.strip_prefix('-')?.parse().ok()
     }
 
     /// Creates a volume of a pod, unless it exists.

@@ -1,5 +1,6 @@
 //! The state of one pod, which the driver and the pod's task share.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
@@ -52,6 +53,8 @@ pub(super) struct Workload {
     pub(super) volumes: OnceLock<Volumes>,
     /// The bytes in its persistent volumes when it last started or ended.
     pub(super) kept_bytes: watch::Sender<Option<u64>>,
+    /// The latest measurement of each persistent volume, by its name in the engine.
+    pub(super) volume_bytes: parking_lot::Mutex<BTreeMap<String, u64>>,
     /// What its task has left in the engine; unset if that has failed to stop it.
     pub(super) left: OnceLock<Parts>,
     /// Whether it was stopped to make room on the engine's disk, and waits for room.

@@ -14,6 +14,19 @@ pub enum ContainerFiles {
     Remove,
 }
 
+/// What a stream from [`Driver::volumes`](crate::Driver::volumes) may do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum VolumeAccess {
+    /// Everything that needs no disk space: listing, reading, pausing the workload, and deleting volumes that are not in use.
+    Read,
+    /// Writing, too.
+    Write {
+        /// The most bytes in all volumes of the workload.
+        limit: u64,
+    },
+}
+
 /// The result of [`Driver::halt`](crate::Driver::halt).
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]

@@ -43,7 +43,7 @@ pub use rear_proto::workload::{Cause, Reason, Status};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 
-use crate::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, PodOptions};
+use crate::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, PodOptions, VolumeAccess};
 use crate::logs::LogChunk;
 use crate::pod::PodSpec;
 use crate::spec::{Digest, Spec};
@@ -129,6 +129,12 @@ pub trait Driver: Send + Sync {
     /// If the driver can't tell.
     async fn with_data(&self) -> Result<BTreeSet<String>, BackendError> {
         Ok(BTreeSet::new())
+    }
+
+    /// Opens a stream on which the owner copies or deletes the persistent volumes of a workload. That may be running, stopped, or
+    /// new to this node.
+    async fn volumes(&self, _id: &str, _access: VolumeAccess) -> Result<Box<dyn Stream>, CallError> {
+        Err(CallError::Unsupported)
     }
 
     /// Removes leftovers of the node's earlier runs if the workload is gone, unless it is among those

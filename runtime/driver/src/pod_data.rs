@@ -1,9 +1,10 @@
 //! What a driver knows about the data of one pod: its options, the volumes that must exist, and the latest report.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use rear_proto::data::VolumeUsage;
 use tokio::sync::watch;
 
 use crate::clock::now;
@@ -115,6 +116,11 @@ impl PodData {
         if has_changed {
             lifecycle.report(lifecycle.status()).await;
         }
+    }
+
+    /// Notes how full each persistent volume is.
+    pub fn measured_volumes(&self, usage: BTreeMap<String, VolumeUsage>) {
+        self.report.lock().get_or_insert_default().usage = usage;
     }
 
     /// Notes the size of the pod's volumes and containers.

@@ -9,6 +9,7 @@
 //! | `messages.rs` | frames, messages, bundles and tokens of other nodes |
 //! | `library.rs` | messages between libraries, and the manifests of images and files |
 //! | `archives.rs` | tar archives, with their seeds |
+//! | `volumes.rs` | requests to volumes, and imports into them |
 //! | `stored.rs` | ledgers |
 //! | `texts.rs` | selectors, quantities, prices, intents, manifests and compose files of users |
 //! | `seeds.rs` | valid inputs for the others |
@@ -19,6 +20,7 @@ mod messages;
 mod seeds;
 mod stored;
 mod texts;
+mod volumes;
 
 /// A check of one or several parsers.
 pub struct Check {
@@ -37,6 +39,8 @@ pub const CHECKS: &[Check] = &[
     Check { name: "library", run: library::messages, seeds: seeds::library },
     Check { name: "images", run: library::manifests, seeds: seeds::images },
     Check { name: "archives", run: archives::entries, seeds: archives::seeds },
+    Check { name: "volumes", run: volumes::requests, seeds: volumes::seeds },
+    Check { name: "imports", run: volumes::imports, seeds: archives::seeds },
     Check { name: "tokens", run: messages::tokens, seeds: seeds::tokens },
     Check { name: "ledger", run: stored::ledger, seeds: seeds::ledger },
     Check { name: "selectors", run: texts::selectors, seeds: seeds::selectors },

@@ -8,7 +8,7 @@ use std::{
 
 use tar::EntryType;
 
-use crate::paths::inside;
+use crate::{details::Details, paths::inside};
 
 /// The most bytes between the contents of two entries, which `tar` keeps in memory. Two paths and the largest extended attribute fit.
 pub const MAX_HEADERS: u64 = 128 << 10;
@@ -21,6 +21,7 @@ pub struct Entry<'a> {
     pub mode: Option<u32>,
     /// Seconds since 1970.
     pub modified: Option<i64>,
+    pub details: Details,
     /// The length of the content, which only files have.
     pub size: u64,
     /// Fails instead of ending early.
@@ -68,7 +69,8 @@ pub fn read<E: From<Unreadable>>(
     let header_bytes = Cell::new(Some(MAX_HEADERS));
     let mut archive = tar::Archive::new(Limited { input: &mut input, header_bytes: &header_bytes });
     for entry in archive.entries().map_err(cause)? {
-        let entry = entry.map_err(cause)?;
+        let mut entry = entry.map_err(cause)?;
+        let details = Details::read(&mut entry).map_err(cause)?;
         let (path, kind) = classify(&entry).map_err(cause)?;
         let mode = entry.header().mode().ok().map(|mode| mode & 0o777);
         let modified = entry.header().mtime().ok().map(u64::cast_signed);
@@ -77,7 +79,7 @@ pub fn read<E: From<Unreadable>>(
         let size = if kind == Kind::File { stored } else { 0 };
         let mut rest = entry.take(stored);
         header_bytes.set(None);
-        take(Entry { path, kind, mode, modified, size, content: &mut (&mut rest).take(size) })?;
+        take(Entry { path, kind, mode, modified, details, size, content: &mut (&mut rest).take(size) })?;
         io::copy(&mut rest, &mut io::sink()).map_err(cause)?;
         header_bytes.set(Some(MAX_HEADERS));
     }

@@ -1,6 +1,6 @@
 //! Measures one pod until it must stop: regularly, and at once when the engine's disk has lost as much space as the pod has left.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -12,7 +12,6 @@ use kernel::Quantity;
 use super::accounts::{Excess, NOTABLE};
 use super::floor::Level;
 use super::overrun::Overrun;
-use crate::sockets::{self, Command};
 use crate::volumes::PlannedVolume;
 use crate::workload::Workload;
 
@@ -100,24 +99,25 @@ impl Workload {
         self.volume_numbers(|volume| self.is_frozen.load(Ordering::Relaxed) && self.is_persistent(volume))
     }
 
-    /// Returns the bytes in the persistent volumes at the pod's last start or end, if it has mounted just these.
-    pub(crate) fn bytes_in(&self, volumes: &BTreeSet<String>) -> Option<u64> {
-        let mounted = BTreeSet::from_iter(self.volume_names(|volume| self.is_persistent(volume)));
-        self.kept_bytes.borrow().filter(|bytes| mounted == *volumes && *bytes < UNMEASURABLE)
+    /// Returns the bytes in the persistent volumes at the pod's last start or end, if it has measured just these.
+    pub(crate) fn bytes_in(&self, volumes: &BTreeSet<String>) -> Option<BTreeMap<String, u64>> {
+        self.kept_bytes.borrow().filter(|bytes| *bytes < UNMEASURABLE)?;
+        Some(self.volume_bytes.lock().clone()).filter(|measured| measured.keys().eq(volumes))
     }
 
     /// Notes and returns the bytes that survive a restart. Only the program in the namespace can read the volumes.
     async fn measure_data(&self) -> u64 {
         let volumes = self.volume_numbers(|volume| self.is_persistent(volume));
         if !volumes.is_empty() {
-            let measured = sockets::send(&self.folder, Command::Measure(volumes));
+            let measured = self.measure_mounted(&volumes);
             if let Ok(Ok(bytes)) = tokio::time::timeout(MEASURE_INTERVAL, measured).await {
                 self.kept_bytes.send_replace(Some(bytes.min(UNMEASURABLE)));
             }
         }
         let containers = self.container_names().filter(|_| self.keeps_files()).collect();
         let in_containers = self.engine.measure_containers(&containers).await;
-        let bytes = in_containers.saturating_add(self.kept_bytes.borrow().unwrap_or_default());
+        let in_volumes = self.unmounted_bytes().saturating_add(self.kept_bytes.borrow().unwrap_or_default());
+        let bytes = in_containers.saturating_add(in_volumes);
         self.report_size(bytes);
         bytes
     }
@@ -154,11 +154,10 @@ impl Workload {
             for (name, layer) in self.container_names().zip(&mut layers) {
                 *layer = self.engine.disk_use(&name).await.unwrap_or(*layer);
             }
-            if !volumes.is_empty() {
-                in_volumes = sockets::send(&self.folder, Command::Measure(volumes.clone())).await.unwrap_or(in_volumes);
-            }
+            in_volumes = self.measure_mounted(&volumes).await.unwrap_or(in_volumes);
             pause = ((now() - began) * REST).clamp(LEAST_PAUSE, MEASURE_INTERVAL);
-            let bytes = layers.iter().copied().fold(fixed.saturating_add(in_volumes), u64::saturating_add);
+            let bytes =
+                layers.iter().copied().chain([in_volumes, self.unmounted_bytes()]).fold(fixed, u64::saturating_add);
             self.report_size(bytes);
             let Some(excess) = disk.judge(id, bytes) else {
                 overrun = None;

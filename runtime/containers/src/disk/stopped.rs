@@ -1,6 +1,6 @@
 //! Measures the data of a pod that doesn't run. A part that can't be measured counts as empty.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use bollard::models::ContainerCreateBody;
@@ -8,6 +8,7 @@ use bollard::models::ContainerCreateBody;
 use crate::engine::Engine;
 use crate::program::Program;
 use crate::sockets::{self, Command};
+use crate::volume_notes::Note;
 use crate::{pod_folder, settings};
 
 impl Engine {
@@ -27,25 +28,35 @@ impl Engine {
         volumes: &BTreeSet<String>,
         program: &Program,
         args: &[String],
-    ) -> u64 {
+    ) -> BTreeMap<String, u64> {
+        let mut measured: BTreeMap<_, _> = volumes.iter().map(|name| (name.clone(), 0)).collect();
         if volumes.is_empty() {
-            return 0;
+            return measured;
         }
+        let locks = self.locks.of(&self.pod_folder(id));
+        let _turn = locks.volumes.lock().await;
+        // The engine would create a volume that was deleted in the meantime.
+        measured.retain(|name, _| !self.has_note(id, name, Note::Deleted));
         let name = format!("{}-meter", self.name(id));
         let folder = self.folder.join(&name);
         let measuring = async {
             pod_folder::create(&folder)?;
-            let server = settings::server(program, args, &folder, &Vec::from_iter(volumes.iter().cloned()));
+            let server = settings::server(program, args, &folder, &Vec::from_iter(measured.keys().cloned()));
             let settings = ContainerCreateBody { labels: Some(self.labels(id, "")), ..server };
             self.create_empty(&name, settings).await.map_err(io::Error::other)?;
             self.start(&name, false).await.map_err(io::Error::other)?;
-            sockets::send_first(&folder, Command::Measure((0..volumes.len()).collect())).await
+            for (number, bytes) in measured.values_mut().enumerate() {
+                let found = sockets::send_first(&folder, Command::Measure(vec![number])).await?;
+                *bytes = if found < u64::MAX { found } else { 0 };
+            }
+            io::Result::Ok(())
         };
-        let measured =
-            measuring.await.inspect_err(|error| tracing::warn!(id, %error, "cannot measure the volumes of a pod"));
+        if let Err(error) = measuring.await {
+            tracing::warn!(id, %error, "cannot measure the volumes of a pod");
+        }
         // Otherwise it goes with the pod's next start or deletion.
         let _ = self.remove(&name).await;
         let _ = tokio::fs::remove_dir_all(folder).await;
-        measured.ok().filter(|bytes| *bytes < u64::MAX).unwrap_or_default()
+        measured
     }
 }

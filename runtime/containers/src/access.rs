@@ -1,0 +1,15 @@
+//! The owner's access to the volumes of a pod, whether that runs or not.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `session.rs` | responds to the requests of one stream |
+//! | `helper.rs` | the container that reads and writes the files |
+//! | `changes.rs` | creates and deletes volumes |
+//! | `pause.rs` | pauses a pod for a consistent copy |
+
+mod changes;
+mod helper;
+mod pause;
+mod session;
+
+pub(crate) use self::session::Session;

@@ -1,0 +1,72 @@
+//! What only an exact copy of an entry needs, such as its owner.
+
+use std::io::{self, Read};
+
+use tar::EntryType;
+
+#[derive(Debug, Default)]
+pub struct Details {
+    pub user: u64,
+    pub group: u64,
+    /// The setuid, setgid and sticky bits.
+    pub special_bits: u32,
+    /// Seconds since 1970 and nanoseconds, if the archive has an exact time.
+    pub modified: Option<(i64, u32)>,
+    /// The names and values of extended attributes.
+    pub extended: Vec<(Vec<u8>, Vec<u8>)>,
+    /// Whether some attributes can't be read. `tar` fails on values that contain a line break.
+    pub is_partial: bool,
+    pub special: Option<Special>,
+}
+
+/// An entry whose content can't be read as a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Special {
+    DeviceOrPipe,
+    Sparse,
+    /// A global header, as `git archive` writes.
+    Comment,
+    Unknown,
+}
+
+impl Details {
+    pub(crate) fn read(entry: &mut tar::Entry<'_, impl Read>) -> io::Result<Self> {
+        let header = entry.header();
+        let mut details = Self {
+            user: header.uid().unwrap_or_default(),
+            group: header.gid().unwrap_or_default(),
+            special_bits: header.mode().unwrap_or_default() & 0o7000,
+            special: match header.entry_type() {
+                EntryType::Regular | EntryType::Directory | EntryType::Symlink | EntryType::Link => None,
+                EntryType::Char | EntryType::Block | EntryType::Fifo => Some(Special::DeviceOrPipe),
+                EntryType::GNUSparse => Some(Special::Sparse),
+                EntryType::XGlobalHeader => Some(Special::Comment),
+                _ => Some(Special::Unknown),
+            },
+            ..Self::default()
+        };
+        if details.special.is_some() {
+            return Ok(details);
+        }
+        for record in entry.pax_extensions()?.into_iter().flatten() {
+            let Ok(record) = record else {
+                details.is_partial = true;
+                continue;
+            };
+            let key = record.key_bytes();
+            if let Some(name) = key.strip_prefix(b"SCHILY.xattr.") {
+                details.extended.push((name.to_vec(), record.value_bytes().to_vec()));
+            } else if key.starts_with(b"GNU.sparse.") {
+                details.special = Some(Special::Sparse);
+            } else if key == b"mtime" {
+                details.modified = record.value().ok().and_then(time);
+            }
+        }
+        Ok(details)
+    }
+}
+
+fn time(text: &str) -> Option<(i64, u32)> {
+    let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
+    Some((seconds.parse().ok()?, format!("{fraction:0<9.9}").parse().ok()?))
+}

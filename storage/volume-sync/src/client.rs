@@ -1,0 +1,126 @@
+//! Sends requests to one end of a copy, without waiting for earlier responses.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    sync::{mpsc, oneshot},
+    time::timeout,
+};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::{
+    Error, Folders, Listing, VolumeId, frames,
+    protocol::{Reply, Request, Response},
+    server::Server,
+};
+
+/// Well within the idle timeout of providers.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// More than one copy ever has in flight. Further requests fail.
+const MAX_QUEUED: usize = 64;
+
+type Call = (Request, oneshot::Sender<Response>);
+
+/// The source or the sink of one copy at a time. Dropping it closes its stream.
+pub struct Volumes {
+    calls: mpsc::Sender<Call>,
+    /// The task with the stream, or the local server.
+    _backend: Box<dyn Send + Sync>,
+    pub(crate) below: PathBuf,
+    pub(crate) owner: Option<(u32, u32)>,
+}
+
+impl Volumes {
+    /// Uses the volumes that a provider serves on this stream.
+    pub fn connect(stream: impl AsyncRead + AsyncWrite + Send + 'static) -> Self {
+        let (calls, queue) = mpsc::channel(MAX_QUEUED);
+        let task = AbortOnDropHandle::new(tokio::spawn(exchange(stream, queue)));
+        Self { calls, _backend: Box::new(task), below: PathBuf::new(), owner: None }
+    }
+
+    /// Reads a folder of this machine, as [`VolumeId::ONLY`].
+    pub fn folder(path: &Path) -> Self {
+        let roots = [(VolumeId::ONLY, path.to_owned())].into();
+        Self::local(Folders { roots, write_limit: None, settled_before: None }.server())
+    }
+
+    pub(crate) fn local(server: Server) -> Self {
+        let (calls, mut queue) = mpsc::channel::<Call>(MAX_QUEUED);
+        let server = Arc::new(Mutex::new(server));
+        // An idle thread must not keep a store locked.
+        let weak = Arc::downgrade(&server);
+        // Without the thread, the queue is closed and all requests fail.
+        let _ = std::thread::Builder::new().spawn(move || {
+            while let Some((request, caller)) = queue.blocking_recv() {
+                let response = weak.upgrade().map_or(Err(Error::Disconnected), |server| server.lock().respond(request));
+                let _ = caller.send(response);
+            }
+        });
+        Self { calls, _backend: Box::new(server), below: PathBuf::new(), owner: None }
+    }
+
+    /// Limits a provider or a folder to one relative path, with its contents and the folders above it.
+    #[must_use]
+    pub fn below(self, path: &Path) -> Self {
+        Self { below: archive::inside(path).unwrap_or_else(|| path.to_owned()), ..self }
+    }
+
+    /// Gives all files that are copied from here this owner.
+    #[must_use]
+    pub fn with_owner(self, user: u32, group: u32) -> Self {
+        Self { owner: Some((user, group)), ..self }
+    }
+
+    pub async fn list(&self) -> Result<Listing, Error> {
+        let Reply::Listing(listing) = self.call(Request::List).await? else { return Err(Error::Protocol) };
+        Ok(listing)
+    }
+
+    /// Deletes a provider's volume. A missing one is no error.
+    pub async fn delete(&self, volume: VolumeId) -> Result<(), Error> {
+        self.call(Request::Delete(volume)).await.map(drop)
+    }
+
+    /// Queues the request at once, so requests keep their order however their futures are polled.
+    pub(crate) fn call(&self, request: Request) -> impl Future<Output = Response> + use<> {
+        let (caller, response) = oneshot::channel();
+        let _ = self.calls.try_send((request, caller));
+        async { response.await.unwrap_or(Err(Error::Disconnected)) }
+    }
+}
+
+/// Runs until the stream fails.
+async fn exchange(stream: impl AsyncRead + AsyncWrite, mut queue: mpsc::Receiver<Call>) {
+    let (mut input, mut output) = tokio::io::split(stream);
+    let (sent, mut pending) = mpsc::channel(MAX_QUEUED);
+    let sending = async {
+        let keep_alive = |_| Some((Request::KeepAlive, oneshot::channel().0));
+        while let Some((request, caller)) = timeout(KEEP_ALIVE_INTERVAL, queue.recv()).await.unwrap_or_else(keep_alive)
+        {
+            if sent.send((request.timeout(), caller)).await.is_err()
+                || frames::send(&mut output, &request).await.is_err()
+            {
+                return;
+            }
+        }
+    };
+    let receiving = async {
+        while let Some((limit, caller)) = pending.recv().await {
+            let received = timeout(limit, frames::receive::<Response>(&mut input)).await;
+            match received.unwrap_or(Err(Error::Disconnected)) {
+                Ok(response) => drop(caller.send(response)),
+                Err(error) => return drop(caller.send(Err(error))),
+            }
+        }
+    };
+    tokio::select! {
+        () = sending => {}
+        () = receiving => {}
+    }
+}

@@ -1,0 +1,55 @@
+//! Volumes in a file system.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `source.rs`, `sink.rs` | reads a volume that may be changing; writes one that nothing else uses |
+//! | `root.rs`, `walk.rs` | opens paths without following links; visits all of them |
+//! | `attributes.rs`, `contents.rs` | the owner, mode and time of a file; its data |
+//! | `cache.rs` | the digests of files that have not changed |
+
+mod attributes;
+mod cache;
+mod contents;
+mod root;
+mod sink;
+mod source;
+mod walk;
+
+use std::{
+    collections::BTreeMap,
+    io::{Read, Write},
+    path::PathBuf,
+};
+
+use serde::{Deserialize, Serialize};
+
+use self::{sink::FolderSink, source::FolderSource};
+use crate::{
+    VolumeId, frames,
+    server::{Server, Sink},
+};
+
+/// The folders with the volumes of one workload.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Folders {
+    pub roots: BTreeMap<VolumeId, PathBuf>,
+    /// The most bytes in all of them; `None` if they may only be read.
+    pub write_limit: Option<u64>,
+    /// A time well in the past, in seconds since 1970. Files that have not changed since then are hashed only once.
+    pub settled_before: Option<i64>,
+}
+
+impl Folders {
+    /// Responds to requests until the input ends or is invalid. This blocks.
+    pub fn serve(self, mut input: impl Read, mut output: impl Write) {
+        let mut server = self.server();
+        while let Ok(request) = frames::read(&mut input)
+            && frames::write(&mut output, &server.respond(request)).is_ok()
+        {}
+    }
+
+    pub(crate) fn server(self) -> Server {
+        let sink = self.write_limit.map(|limit| Box::new(FolderSink::new(self.roots.clone(), limit)) as Box<dyn Sink>);
+        Server { source: Box::new(FolderSource::new(self.roots, self.settled_before)), sink }
+    }
+}

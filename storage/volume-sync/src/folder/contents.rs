@@ -1,0 +1,53 @@
+//! The data and the holes of a file.
+
+use std::{fs::File, io, os::unix::fs::FileExt as _};
+
+use rustix::{
+    fs::{FallocateFlags, SeekFrom, fallocate, seek},
+    io::Errno,
+};
+
+use crate::blocks::{CHUNK, Digests, padded};
+
+/// Reads as much as the file has, and leaves the rest of the buffer as it is.
+pub(super) fn read(file: &File, mut offset: u64, mut buffer: &mut [u8]) -> io::Result<()> {
+    while !buffer.is_empty()
+        && let count @ 1.. = file.read_at(buffer, offset)?
+    {
+        offset += count as u64;
+        buffer = &mut buffer[count..];
+    }
+    Ok(())
+}
+
+pub(super) fn digests(file: &File, start: u64, length: u64) -> io::Result<Digests> {
+    let mut chunk = padded(length);
+    read(file, start, &mut chunk[..length as usize])?;
+    Ok(Digests::of(&chunk))
+}
+
+/// Returns the start of the first chunk from `start` on that may have data, or else `end`.
+pub(super) fn skip_hole(file: &File, start: u64, end: u64) -> u64 {
+    match seek(file, SeekFrom::Data(start)) {
+        Ok(data) => (data / CHUNK * CHUNK).clamp(start, end),
+        Err(Errno::NXIO) => end,
+        Err(_) => start,
+    }
+}
+
+/// Fills a range with zeros, as a hole if the file system can.
+pub(super) fn clear(file: &File, mut start: u64, end: u64) -> io::Result<()> {
+    loop {
+        start = skip_hole(file, start, end);
+        if start == end
+            || fallocate(file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, start, end - start).is_ok()
+        {
+            return Ok(());
+        }
+        let length = CHUNK.min(end - start);
+        if digests(file, start, length)?.non_zero().count() > 0 {
+            file.write_all_at(&vec![0; length as usize], start)?;
+        }
+        start += length;
+    }
+}

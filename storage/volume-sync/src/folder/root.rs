@@ -1,0 +1,57 @@
+//! Opens the paths of a volume one name at a time, so that no link leads out of it, even while a workload changes it.
+
+use std::{
+    ffi::OsStr,
+    fs::{File, Metadata},
+    io,
+    path::Path,
+    sync::Arc,
+};
+
+use rustix::{
+    fs::{Mode, OFlags, openat},
+    io::Errno,
+};
+
+#[derive(Clone)]
+pub(super) struct Root(pub(super) Arc<File>);
+
+impl Root {
+    pub(super) fn new(path: &Path) -> io::Result<Self> {
+        Ok(Self(Arc::new(rustix::fs::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?.into())))
+    }
+
+    /// Returns the folder that contains a path, and the name in it.
+    pub(super) fn locate<'a>(&self, path: &'a Path) -> io::Result<(Arc<File>, &'a OsStr)> {
+        let mut folder = Arc::clone(&self.0);
+        for name in path.parent().into_iter().flatten() {
+            folder = Arc::new(open_in(&folder, name, OFlags::DIRECTORY)?);
+        }
+        Ok((folder, path.file_name().unwrap_or(".".as_ref())))
+    }
+
+    pub(super) fn open(&self, path: &Path, flags: OFlags) -> io::Result<File> {
+        let (folder, name) = self.locate(path)?;
+        open_in(&folder, name, flags)
+    }
+
+    /// Returns `None` if the path is gone, or no longer has a type that suits the flags.
+    pub(super) fn find(&self, path: &Path, flags: OFlags) -> io::Result<Option<(File, Metadata)>> {
+        let is_gone = |errno| matches!(errno, Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::NXIO);
+        match self.open(path, flags) {
+            Ok(file) => file.metadata().map(|metadata| Some((file, metadata))),
+            Err(error) if Errno::from_io_error(&error).is_some_and(is_gone) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(super) fn metadata(&self, path: &Path) -> io::Result<Option<Metadata>> {
+        Ok(self.find(path, OFlags::PATH)?.map(|(_, metadata)| metadata))
+    }
+}
+
+fn open_in(folder: &File, name: &OsStr, flags: OFlags) -> io::Result<File> {
+    // Opening a pipe would wait for its other end.
+    let flags = flags | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+    Ok(openat(folder, name, flags, Mode::RUSR | Mode::WUSR)?.into())
+}

@@ -1,0 +1,243 @@
+//! Changes volumes in place. Nothing else may write to them meanwhile.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, Metadata},
+    os::unix::fs::FileExt as _,
+    path::{Path, PathBuf},
+};
+
+use rustix::fs::{AtFlags, Mode, OFlags, linkat, mkdirat, symlinkat, syncfs, unlinkat};
+
+use super::{
+    attributes::{self, keeping_time},
+    contents,
+    root::Root,
+    walk::{Found, Walk, allocated, has_other_names, inode, measure},
+};
+use crate::{
+    Error, VolumeId,
+    blocks::{BLOCK, Blocks, Mask},
+    outline::{LEAST_FILE, Outline},
+    piece::{Kind, KnownChunks, Piece, RelativePath, Span},
+    server::Sink,
+};
+
+/// The same files take more space in some file systems, so a copy may exceed the limit by one of this many parts.
+const TOLERANCE: u64 = 16;
+
+pub(super) struct FolderSink {
+    roots: BTreeMap<VolumeId, PathBuf>,
+    limit: u64,
+    /// The bytes in each volume, including those that are not written.
+    used: BTreeMap<VolumeId, u64>,
+    /// The volumes to write, each with its chunks if its latest pass has ended.
+    prepared: BTreeMap<VolumeId, Option<KnownChunks>>,
+    pass: Option<Pass>,
+}
+
+struct Pass {
+    volume: VolumeId,
+    folder: PathBuf,
+    root: Root,
+    outline: Outline,
+    /// The inodes with several names that already hold an offered file.
+    claimed: BTreeSet<(u64, u64)>,
+    /// The chunks after the previous pass, and after this one.
+    before: KnownChunks,
+    after: KnownChunks,
+    /// Whether this pass has created the current file, so that `before` doesn't apply.
+    is_new: bool,
+    /// The number of blocks that were asked for, but have not arrived.
+    missing: u64,
+}
+
+impl FolderSink {
+    pub(super) const fn new(roots: BTreeMap<VolumeId, PathBuf>, limit: u64) -> Self {
+        Self { roots, limit, used: BTreeMap::new(), prepared: BTreeMap::new(), pass: None }
+    }
+
+    fn check_use(&self, excess: u64) -> Result<(), Error> {
+        let needed = self.used.values().sum::<u64>();
+        let most = self.limit.saturating_add(self.limit / TOLERANCE).saturating_add(excess);
+        if needed > most { Err(Error::TooLarge { needed, limit: self.limit }) } else { Ok(()) }
+    }
+
+    /// Makes a change to one path, and accounts for its space. A failure ends the pass.
+    fn change<T>(&mut self, piece: &Piece, change: impl FnOnce(&mut Pass) -> Result<T, Error>) -> Result<T, Error> {
+        let mut pass = self.pass.take().ok_or(Error::Protocol)?;
+        let before = pass.root.metadata(&piece.path)?;
+        let result = change(&mut pass);
+        let growth = match (before, pass.root.metadata(&piece.path)?) {
+            (_, None) => 0,
+            (Some(old), Some(new)) if inode(&old) == inode(&new) => allocated(&new).saturating_sub(allocated(&old)),
+            (_, Some(new)) if has_other_names(&new) => LEAST_FILE,
+            (_, Some(new)) => allocated(&new),
+        };
+        if growth > 0 {
+            *self.used.entry(pass.volume).or_default() += growth;
+            // Files that the copy replaces stay until the end of the pass.
+            self.check_use(self.limit)?;
+        }
+        self.pass = result.is_ok().then_some(pass);
+        result
+    }
+}
+
+impl Sink for FolderSink {
+    fn prepare(&mut self, volumes: Vec<VolumeId>) -> Result<(), Error> {
+        for (id, root) in &self.roots {
+            self.used.insert(*id, measure(root)?);
+        }
+        self.pass = None;
+        self.prepared = volumes.into_iter().map(|id| (id, self.prepared.remove(&id).flatten())).collect();
+        Ok(())
+    }
+
+    fn start_pass(&mut self, volume: VolumeId) -> Result<(), Error> {
+        let folder = self.roots.get(&volume).ok_or(Error::NotFound)?;
+        // Each failed pass may have added a little.
+        self.check_use(self.limit.saturating_add(self.limit / 2))?;
+        self.pass = Some(Pass {
+            volume,
+            folder: folder.clone(),
+            root: Root::new(folder)?,
+            outline: Outline::default(),
+            claimed: BTreeSet::new(),
+            before: self.prepared.get_mut(&volume).ok_or(Error::Protocol)?.take().unwrap_or_default(),
+            after: KnownChunks::default(),
+            is_new: false,
+            missing: 0,
+        });
+        Ok(())
+    }
+
+    fn offer(&mut self, piece: &Piece) -> Result<Mask, Error> {
+        self.change(piece, |pass| pass.offer(piece))
+    }
+
+    fn write(&mut self, piece: &Piece, span: &Span, blocks: Blocks) -> Result<(), Error> {
+        self.change(piece, |pass| {
+            if pass.outline.is_folder(&piece.path) != Some(false) {
+                return Err(Error::Protocol);
+            }
+            pass.missing = pass.missing.checked_sub(blocks.mask.count().into()).ok_or(Error::Protocol)?;
+            let file = pass.root.open(&piece.path, OFlags::WRONLY)?;
+            blocks.unpack(|offset, block| {
+                let length = BLOCK.min(span.length() as usize - offset);
+                Ok(file.write_all_at(&block[..length], span.start + offset as u64)?)
+            })?;
+            pass.after.insert(&piece.path, span, blocks.digests.id());
+            attributes::apply(&file, &piece.attributes)
+        })
+    }
+
+    fn end_pass(&mut self) -> Result<(), Error> {
+        let pass = self.pass.take().ok_or(Error::Protocol)?;
+        pass.outline.finish()?;
+        let mut walk = Walk::new(&pass.root, RelativePath::default());
+        while let Some(Found { path, metadata, .. }) = walk.next()? {
+            if pass.outline.is_folder(&path).is_none() {
+                pass.remove(&path, &metadata).map_err(|error| error.at(&path))?;
+            }
+        }
+        // After every pass, so that the last one has little to wait for.
+        syncfs(&pass.root.0)?;
+        self.used.insert(pass.volume, measure(&pass.folder)?);
+        self.prepared.insert(pass.volume, (pass.missing == 0).then_some(pass.after));
+        Ok(())
+    }
+
+    fn commit(&mut self) -> Result<(), Error> {
+        if self.prepared.values().any(Option::is_none) {
+            return Err(Error::Protocol);
+        }
+        self.check_use(0)?;
+        self.prepared.clear();
+        Ok(())
+    }
+}
+
+impl Pass {
+    fn offer(&mut self, piece: &Piece) -> Result<Mask, Error> {
+        self.outline.add(piece)?;
+        if self.volume.is_single_file && piece.span().is_none() && piece.path.parent().is_some() {
+            return Err(Error::Failed("the volume of a mounted file can only hold regular files".to_owned()));
+        }
+        if piece.kind != Kind::Special && piece.span().is_none_or(|span| span.start == 0) {
+            self.create(piece)?;
+        }
+        match &piece.kind {
+            Kind::File(span) => return self.compare(piece, span),
+            Kind::Folder => attributes::apply(&self.root.open(&piece.path, OFlags::DIRECTORY)?, &piece.attributes)?,
+            Kind::Symlink(_) | Kind::HardLink(_) | Kind::Special => {}
+        }
+        Ok(Mask::default())
+    }
+
+    /// Keeps the file or folder at the piece's path, or replaces whatever else is there.
+    fn create(&mut self, Piece { path, attributes, kind }: &Piece) -> Result<(), Error> {
+        let present = self.root.metadata(path)?;
+        self.is_new = !present.as_ref().is_some_and(|present| match kind {
+            Kind::Folder => present.is_dir(),
+            Kind::File(_) => present.is_file() && (!has_other_names(present) || self.claimed.insert(inode(present))),
+            Kind::Symlink(_) | Kind::HardLink(_) | Kind::Special => false,
+        });
+        if !self.is_new {
+            return Ok(());
+        }
+        if let Some(present) = present {
+            self.remove(path, &present)?;
+        }
+        let (folder, name) = self.root.locate(path)?;
+        keeping_time(&folder, || match kind {
+            Kind::Folder => Ok(mkdirat(&folder, name, Mode::RWXU)?),
+            Kind::File(_) => Ok(self.root.open(path, OFlags::CREATE | OFlags::EXCL).map(drop)?),
+            Kind::Symlink(target) => {
+                symlinkat(target.as_slice(), &folder, name)?;
+                attributes::apply_to_link(&folder, name, attributes)
+            }
+            Kind::HardLink(target) => {
+                let (target_folder, target) = self.root.locate(target)?;
+                Ok(linkat(target_folder, target, &folder, name, AtFlags::empty())?)
+            }
+            Kind::Special => Ok(()),
+        })
+    }
+
+    fn compare(&mut self, Piece { path, attributes, .. }: &Piece, span: &Span) -> Result<Mask, Error> {
+        let file = self.root.open(path, OFlags::RDWR)?;
+        if file.metadata()?.len() != span.file_size {
+            file.set_len(span.file_size)?;
+        }
+        let id = span.digests.id();
+        let missing = if self.is_new {
+            span.digests.non_zero()
+        } else if span.is_zero() {
+            contents::clear(&file, span.start, span.end)?;
+            Mask::default()
+        } else if self.before.get(path, span) == Some(id) {
+            Mask::default()
+        } else {
+            span.digests.missing_in(&contents::digests(&file, span.start, span.length())?)
+        };
+        self.missing += u64::from(missing.count());
+        if missing.count() == 0 {
+            self.after.insert(path, span, id);
+            attributes::apply(&file, attributes)?;
+        }
+        Ok(missing)
+    }
+
+    fn remove(&self, path: &Path, metadata: &Metadata) -> Result<(), Error> {
+        // This also shows that there is no link on the way.
+        let (folder, name) = self.root.locate(path)?;
+        keeping_time(&folder, || {
+            if metadata.is_dir() {
+                Ok(fs::remove_dir_all(self.folder.join(path))?)
+            } else {
+                Ok(unlinkat(&folder, name, AtFlags::empty())?)
+            }
+        })
+    }
+}

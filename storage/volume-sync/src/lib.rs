@@ -1,0 +1,36 @@
+//! Copies volumes between providers, folders, snapshots and archives.
+//!
+//! In each *pass*, the source describes its files with a digest for every block, the sink says which blocks it lacks, and only
+//! those travel. So a copy resumes by running again. Neither end trusts the other.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `transfer.rs` | the copy |
+//! | `client.rs`, `server.rs` | sends requests to a source or a sink; carries them out |
+//! | `protocol.rs`, `frames.rs`, `error.rs` | the messages; their encoding; failures |
+//! | `piece.rs`, `blocks.rs` | the description of files, and of their contents |
+//! | `outline.rs` | checks that a description is a tree |
+//! | `folder.rs`, `folder/` | volumes in a file system |
+//! | `store.rs`, `store/` | snapshots, and tar archives of them |
+
+mod blocks;
+mod client;
+mod error;
+mod folder;
+pub mod frames;
+mod outline;
+mod piece;
+pub mod protocol;
+mod server;
+mod store;
+#[cfg(test)]
+mod tests;
+mod transfer;
+
+pub use client::Volumes;
+pub use error::Error;
+pub use folder::Folders;
+pub use outline::{Skipped, Summary};
+pub use protocol::{Listing, VolumeId, VolumeInfo};
+pub use store::Store;
+pub use transfer::{Progress, Transfer};

@@ -1,0 +1,102 @@
+//! A folder of named snapshots, which share the data that they have in common.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `chunks.rs`, `snapshot.rs` | the two kinds of files in a store |
+//! | `source.rs`, `sink.rs` | reads a snapshot; writes one |
+//! | `import.rs`, `export.rs` | turns a tar archive into a snapshot; the reverse |
+
+mod chunks;
+mod export;
+mod import;
+mod sink;
+mod snapshot;
+mod source;
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, DirBuilder, File, TryLockError},
+    io::{Read, Write},
+    os::unix::fs::DirBuilderExt as _,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use self::{chunks::Chunks, sink::StoreSink, snapshot::Snapshot, source::StoreSource};
+use crate::{Error, Summary, VolumeId, Volumes, server::Server};
+
+/// Its methods block, except for those that return [`Volumes`].
+#[derive(Clone)]
+pub struct Store {
+    snapshots: PathBuf,
+    chunks: Chunks,
+}
+
+impl Store {
+    /// Opens or creates a store, which leaves `keep_free` bytes of its disk free. It is locked until its last user is dropped.
+    pub fn open(folder: &Path, keep_free: u64) -> Result<Self, Error> {
+        let snapshots = folder.join("snapshots");
+        let chunks = folder.join("chunks");
+        for folder in [&snapshots, &chunks] {
+            DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+        }
+        let lock = File::create(folder.join("lock"))?;
+        lock.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => Error::Busy,
+            TryLockError::Error(error) => error.into(),
+        })?;
+        Ok(Self { snapshots, chunks: Chunks { folder: chunks, keep_free, lock: Arc::new(lock) } })
+    }
+
+    /// Returns a sink whose commit creates or replaces a snapshot.
+    pub fn sink(&self, name: &str) -> Volumes {
+        let sink = StoreSink::new(self.chunks.clone(), self.snapshots.join(name));
+        Volumes::local(Server { source: Box::new(self.reader(name)), sink: Some(Box::new(sink)) })
+    }
+
+    /// Listing this source verifies the whole snapshot, so a damaged one never reaches a sink.
+    pub fn source(&self, name: &str) -> Volumes {
+        Volumes::local(Server { source: Box::new(self.reader(name)), sink: None })
+    }
+
+    /// Returns the names of all snapshots, sorted.
+    pub fn snapshots(&self) -> Result<Vec<String>, Error> {
+        let mut names = Vec::new();
+        for entry in fs::read_dir(&self.snapshots)? {
+            names.extend(entry?.file_name().into_string());
+        }
+        names.sort();
+        Ok(names)
+    }
+
+    /// Removes the other snapshots, and all data that no snapshot needs. No copy into the store may be running.
+    pub fn retain(&self, keep: impl Fn(&str) -> bool) -> Result<(), Error> {
+        for name in self.snapshots()?.iter().filter(|name| !keep(name)) {
+            fs::remove_file(self.snapshots.join(name))?;
+        }
+        File::open(&self.snapshots)?.sync_all()?;
+        let mut needed = BTreeSet::new();
+        for name in self.snapshots()? {
+            let mut snapshot = Snapshot::open(&self.snapshots.join(name))?;
+            while let Some(id) = snapshot.next_chunk()? {
+                self.chunks.mark(id, &mut needed)?;
+            }
+        }
+        self.chunks.sweep(&needed)
+    }
+
+    /// Stores a tar archive, which may be compressed with gzip, as a snapshot of [`VolumeId::ONLY`].
+    /// The first `strip` parts of each path are removed.
+    pub fn read_tar(&self, name: &str, mut input: impl Read, strip: usize) -> Result<Summary, Error> {
+        import::read(StoreSink::new(self.chunks.clone(), self.snapshots.join(name)), &mut input, strip)
+    }
+
+    /// Writes one volume of a snapshot as a tar archive. After a failure, the archive has no end marker.
+    pub fn write_tar(&self, name: &str, volume: VolumeId, mut output: impl Write) -> Result<(), Error> {
+        export::write(self.reader(name), volume, &mut output)
+    }
+
+    fn reader(&self, name: &str) -> StoreSource {
+        StoreSource::new(self.chunks.clone(), self.snapshots.join(name))
+    }
+}

@@ -1,0 +1,115 @@
+//! Writes a snapshot. It gets its name only when all of its data has been read back and is on the disk.
+
+use std::{collections::BTreeMap, fs, io, path::PathBuf};
+
+use tempfile::NamedTempFile;
+
+use super::{
+    chunks::{Chunks, Header},
+    snapshot::{Draft, Snapshot},
+};
+use crate::{
+    Error, VolumeId,
+    blocks::{Blocks, Mask},
+    outline::space_of,
+    piece::{KnownChunks, Piece, Span},
+    server::Sink,
+};
+
+/// Its caller checks that the pieces form a tree.
+pub(super) struct StoreSink {
+    chunks: Chunks,
+    path: PathBuf,
+    /// The latest chunk at each place, from an earlier pass or the newest snapshot.
+    bases: BTreeMap<VolumeId, KnownChunks>,
+    /// The volumes to write, each with its latest finished pass.
+    prepared: BTreeMap<VolumeId, Option<Draft>>,
+    pass: Option<Draft>,
+}
+
+impl StoreSink {
+    pub(super) const fn new(chunks: Chunks, path: PathBuf) -> Self {
+        Self { chunks, path, bases: BTreeMap::new(), prepared: BTreeMap::new(), pass: None }
+    }
+
+    fn load_bases(&mut self) -> Option<()> {
+        let snapshots = fs::read_dir(self.path.parent()?).ok()?.flatten();
+        let newest = snapshots.max_by_key(|entry| entry.metadata().and_then(|metadata| metadata.modified()).ok())?;
+        let mut snapshot = Snapshot::open(&newest.path()).ok()?;
+        while let Some((volume, piece)) = snapshot.next().ok()? {
+            // A base must not appear between the offer of a chunk and its blocks.
+            if let Some(span) = piece.span().filter(|span| self.chunks.header(span.digests.id()).is_some()) {
+                self.bases.entry(volume).or_default().insert(&piece.path, span, span.digests.id());
+            }
+        }
+        Some(())
+    }
+
+    fn bases(&mut self) -> Result<&mut KnownChunks, Error> {
+        Ok(self.bases.entry(self.pass.as_ref().ok_or(Error::Protocol)?.volume.id).or_default())
+    }
+
+    fn base(&mut self, piece: &Piece, span: &Span) -> Result<Option<Header>, Error> {
+        Ok(self.bases()?.get(&piece.path, span).and_then(|id| self.chunks.header(id)))
+    }
+}
+
+impl Sink for StoreSink {
+    fn prepare(&mut self, volumes: Vec<VolumeId>) -> Result<(), Error> {
+        if self.bases.is_empty() {
+            // Without them, the copy only takes longer.
+            self.load_bases();
+        }
+        self.prepared = volumes.into_iter().map(|id| (id, None)).collect();
+        Ok(())
+    }
+
+    fn start_pass(&mut self, volume: VolumeId) -> Result<(), Error> {
+        self.pass = Some(Draft::new(volume, &self.chunks.folder)?);
+        Ok(())
+    }
+
+    fn offer(&mut self, piece: &Piece) -> Result<Mask, Error> {
+        self.chunks.check_space()?;
+        let draft = self.pass.as_mut().ok_or(Error::Protocol)?;
+        draft.push(piece)?;
+        draft.volume.bytes += space_of(piece);
+        let Some(span) = piece.span().filter(|span| !span.is_zero()) else { return Ok(Mask::default()) };
+        let id = span.digests.id();
+        if self.chunks.header(id).is_some() {
+            self.bases()?.insert(&piece.path, span, id);
+            return Ok(Mask::default());
+        }
+        Ok(span.digests.missing_in(&self.base(piece, span)?.map(|base| base.digests).unwrap_or_default()))
+    }
+
+    fn write(&mut self, piece: &Piece, span: &Span, blocks: Blocks) -> Result<(), Error> {
+        let id = blocks.digests.id();
+        let base = self.base(piece, span)?;
+        self.chunks.add(blocks, base)?;
+        self.bases()?.insert(&piece.path, span, id);
+        Ok(())
+    }
+
+    fn end_pass(&mut self) -> Result<(), Error> {
+        let draft = self.pass.take().ok_or(Error::Protocol)?;
+        self.prepared.insert(draft.volume.id, Some(draft));
+        Ok(())
+    }
+
+    fn commit(&mut self) -> Result<(), Error> {
+        let drafts = std::mem::take(&mut self.prepared).into_values().collect::<Option<_>>().ok_or(Error::Protocol)?;
+        let file = NamedTempFile::new_in(&self.chunks.folder)?;
+        Snapshot::write(file.as_file(), drafts)?;
+        let mut snapshot = Snapshot::open(file.path())?;
+        // It goes on after a damaged chunk, so that one more copy repairs all of them.
+        let mut verified = Ok(());
+        while let Some(id) = snapshot.next_chunk()? {
+            verified = verified.and(self.chunks.load_or_discard(id).map(drop));
+        }
+        verified?;
+        rustix::fs::syncfs(&file)?;
+        file.persist(&self.path).map_err(io::Error::from)?;
+        Ok(durable::atomic::sync_parent(&self.path)?)
+    }
+}

@@ -1,0 +1,95 @@
+//! What a copy sends, stores and leaves out.
+
+use super::*;
+use crate::{blocks::BLOCK, protocol::Request};
+
+#[tokio::test]
+async fn only_changed_blocks_are_sent_and_stored() {
+    let [source, target, stored] = folders();
+    let store = Store::open(stored.path(), 0).unwrap();
+    let table = source.path().join("table");
+    fs::write(&table, noise(0, 1 << 20)).unwrap();
+    // More rounds than a chunk can have bases.
+    for round in 0..20 {
+        write_at(&table, round * BLOCK as u64, b"changed").unwrap();
+        let expected = Ok(if round == 0 { 1 << 20 } else { BLOCK as u64 });
+        assert_eq!(copy(&local(&source), &store.sink("latest")).await, expected);
+        store.retain(|_| true).unwrap();
+        assert_eq!(copy(&store.source("latest"), &local(&target)).await, expected);
+    }
+    assert_eq!(describe(&target), describe(&source));
+    assert!(local(&stored).list().await.unwrap().volumes[0].bytes < 3 << 19);
+}
+
+#[tokio::test]
+async fn holes_stay_holes_and_sockets_are_named() {
+    let [source, target] = folders();
+    write_at(&source.path().join("sparse"), 1 << 40, b"end").unwrap();
+    std::os::unix::net::UnixListener::bind(source.path().join("socket\x1b")).unwrap();
+    let sink = local(&target);
+    let transfer =
+        Transfer { source: &local(&source), sink: &sink, volumes: &[(ONLY, ONLY)], progress: &Progress::default() };
+    assert_eq!(transfer.run().await.unwrap().skipped.names, ["socket?"]);
+    assert_eq!(target.path().join("sparse").metadata().unwrap().len(), (1 << 40) + 3);
+}
+
+#[tokio::test]
+async fn source_can_be_limited_to_one_path() {
+    let [source, target] = folders();
+    for path in ["a/b/c", "a/bb", "d"] {
+        fs::create_dir_all(source.path().join(path)).unwrap();
+    }
+    copy(&local(&source).below("./a/b/".as_ref()), &local(&target)).await.unwrap();
+    assert_eq!(paths(target.path()), ["", "a", "a/b", "a/b/c"].map(|path| target.path().join(path)));
+    assert_eq!(copy(&local(&source).below("e".as_ref()), &local(&target)).await, Err(Error::NotFound));
+}
+
+#[tokio::test]
+async fn file_that_changes_in_the_last_pass_prevents_the_commit() {
+    let [source, stored] = folders();
+    let file = source.path().join("file");
+    fs::write(&file, "old").unwrap();
+    let mut server = writable(&source).server();
+    let (changing, _) = remote(move |mut stream| {
+        while let Ok(request) = frames::read(&mut stream) {
+            if matches!(request, Request::Read(_)) {
+                fs::write(&file, "new").unwrap();
+            }
+            let _ = frames::write(&mut stream, &server.respond(request));
+        }
+    });
+    let store = Store::open(stored.path(), 0).unwrap();
+    assert_eq!(copy(&changing, &store.sink("backup")).await, Err(Error::Changed));
+    assert_eq!(store.snapshots(), Ok(Vec::new()));
+}
+
+#[tokio::test]
+async fn limits_of_volumes_and_disks_hold() {
+    let [source, target, stored] = folders();
+    fs::write(source.path().join("large"), vec![1; 3 << 20]).unwrap();
+    for limit in [1 << 20, 2 << 20] {
+        let sink = Volumes::local(Folders { write_limit: Some(limit), ..writable(&target) }.server());
+        assert!(matches!(copy(&local(&source), &sink).await, Err(Error::TooLarge { .. })));
+        assert!(sink.list().await.unwrap().volumes[0].bytes < limit * 5 / 2);
+    }
+    assert_eq!(copy(&local(&source), &Volumes::folder(target.path())).await, Err(Error::ReadOnly));
+    let full = Store::open(stored.path(), u64::MAX).unwrap();
+    assert_eq!(copy(&local(&source), &full.sink("backup")).await, Err(Error::DiskFull));
+    assert_eq!(Store::open(stored.path(), 0).err(), Some(Error::Busy));
+}
+
+#[test]
+fn incoming_volumes_replace_their_old_contents_and_count_with_the_others() {
+    let volumes = [ONLY, VolumeId::of("other")].map(|id| VolumeInfo { id, bytes: 40, is_incomplete: false });
+    let listing = Listing { volumes: volumes.to_vec(), is_running: false };
+    assert_eq!(listing.check_room(&[(ONLY, 60)], 100, 21), Ok(()));
+    assert_eq!(listing.check_room(&[(ONLY, 60)], 100, 20), Err(Error::DiskFull));
+    assert_eq!(listing.check_room(&[(ONLY, 61)], 100, 99), Err(Error::TooLarge { needed: 101, limit: 100 }));
+    assert_eq!(Listing::default().check_room(&[(ONLY, 0)], 0, 99), Err(Error::NoStorage));
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_provider_times_out() {
+    let (near, _far) = tokio::io::duplex(1);
+    assert_eq!(Volumes::connect(near).list().await, Err(Error::Disconnected));
+}

@@ -1,0 +1,206 @@
+//! The copy: makes the volumes of a sink equal to those of a source.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use futures::{
+    StreamExt as _, TryStreamExt as _,
+    future::{BoxFuture, ready},
+    stream,
+};
+
+use crate::{
+    Error, Summary, VolumeId, Volumes,
+    blocks::{BLOCK, Blocks, Mask},
+    outline::Outline,
+    piece::{Piece, RelativePath},
+    protocol::{MAX_BLOCKS, Reply, Request},
+};
+
+/// The requests in flight at each of a pass's four stages: up to 80 MiB/s with a round trip of 100 ms.
+const WINDOW: usize = 8;
+/// The most passes while the source runs. Later ones gain little.
+const MAX_LIVE_PASSES: usize = 5;
+/// Sending this many bytes takes too little time for another pass to be worthwhile.
+const FEW_BYTES: u64 = 8 << 20;
+
+/// After a failure, connect again before the next attempt.
+pub struct Transfer<'a> {
+    pub source: &'a Volumes,
+    pub sink: &'a Volumes,
+    /// The id of each volume in the source, and in the sink.
+    pub volumes: &'a [(VolumeId, VolumeId)],
+    pub progress: &'a Progress,
+}
+
+/// All numbers are bytes before compression.
+#[derive(Debug, Default)]
+pub struct Progress {
+    /// An estimate of the size of all volumes.
+    pub total: AtomicU64,
+    /// Starts from zero in each pass.
+    pub compared: AtomicU64,
+    pub sent: AtomicU64,
+}
+
+#[derive(Default)]
+struct Pass {
+    summary: Summary,
+    /// Whether a file has changed between its scan and the reading of its blocks.
+    is_torn: bool,
+}
+
+type Wanted = Vec<(Piece, Mask)>;
+
+impl Transfer<'_> {
+    /// Copies while the source runs, so that [`run`](Self::run) has little left to send. The sink stays incomplete.
+    pub fn precopy(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            self.prepare().await?;
+            self.converge().await
+        })
+    }
+
+    /// Copies all volumes as they are at one moment, and commits them. A running source is paused for the last pass.
+    pub fn run(&self) -> BoxFuture<'_, Result<Summary, Error>> {
+        Box::pin(async move {
+            if self.prepare().await?.is_running {
+                self.converge().await?;
+            }
+            self.source.call(Request::Pause).await?;
+            let pass = self.pass().await;
+            let resumed = self.source.call(Request::Resume).await;
+            let pass = pass?;
+            resumed?;
+            if pass.is_torn {
+                return Err(Error::Changed);
+            }
+            self.sink.call(Request::Commit).await?;
+            Ok(pass.summary)
+        })
+    }
+
+    /// Checks the source before the sink is touched.
+    async fn prepare(&self) -> Result<crate::Listing, Error> {
+        let listing = self.source.list().await?;
+        let mut sizes = Vec::new();
+        for (from, to) in self.volumes {
+            let volume = listing.volumes.iter().find(|volume| volume.id == *from).ok_or(Error::NotFound)?;
+            if volume.is_incomplete {
+                return Err(Error::Incomplete);
+            }
+            sizes.push((*to, volume.bytes));
+        }
+        self.progress.total.store(sizes.iter().map(|(_, bytes)| *bytes).fold(0, u64::saturating_add), Relaxed);
+        self.sink.call(Request::Prepare(sizes)).await?;
+        Ok(listing)
+    }
+
+    /// Repeats passes for as long as they get clearly shorter.
+    async fn converge(&self) -> Result<(), Error> {
+        let mut previous = u64::MAX;
+        for _ in 0..MAX_LIVE_PASSES {
+            let before = self.progress.sent.load(Relaxed);
+            self.pass().await?;
+            let sent = self.progress.sent.load(Relaxed).saturating_sub(before);
+            if sent < FEW_BYTES || sent > previous / 4 * 3 {
+                break;
+            }
+            previous = sent;
+        }
+        Ok(())
+    }
+
+    async fn pass(&self) -> Result<Pass, Error> {
+        let mut pass = Pass::default();
+        for (from, to) in self.volumes {
+            let scan = self.source.call(Request::StartScan(*from, RelativePath::new(&self.source.below)?));
+            tokio::try_join!(scan, self.sink.call(Request::StartPass(*to)))?;
+            self.send_differences(&mut pass).await?;
+            self.sink.call(Request::EndPass).await?;
+        }
+        Ok(pass)
+    }
+
+    async fn send_differences(&self, pass: &mut Pass) -> Result<(), Error> {
+        let mut outline = Outline::default();
+        outline.summary = pass.summary.clone();
+        stream::repeat_with(|| self.source.call(Request::Scan))
+            .buffered(WINDOW)
+            .map(|response| self.check(response?, &mut outline))
+            .try_take_while(|pieces| ready(Ok(!pieces.is_empty())))
+            .boxed()
+            .map_ok(|pieces| self.offer(pieces))
+            .try_buffered(WINDOW)
+            .map_ok(|wanted| stream::iter(batches(wanted)).map(Ok))
+            .try_flatten()
+            .map_ok(|wanted| self.read(wanted))
+            .try_buffered(WINDOW)
+            .map_ok(|(changes, is_torn)| {
+                pass.is_torn |= is_torn;
+                self.sink.call(Request::Write(changes))
+            })
+            .try_buffered(WINDOW)
+            .boxed()
+            .try_for_each(|_| ready(Ok(())))
+            .await?;
+        pass.summary = outline.finish()?;
+        Ok(())
+    }
+
+    fn check(&self, reply: Reply, outline: &mut Outline) -> Result<Vec<Piece>, Error> {
+        let Reply::Pieces(mut pieces) = reply else { return Err(Error::Protocol) };
+        for piece in &mut pieces {
+            if let Some((user, group)) = self.source.owner {
+                piece.attributes.user = user;
+                piece.attributes.group = group;
+            }
+            outline.add(piece)?;
+        }
+        self.progress.compared.store(outline.summary.bytes, Relaxed);
+        Ok(pieces)
+    }
+
+    fn offer(&self, pieces: Vec<Piece>) -> impl Future<Output = Result<Wanted, Error>> + use<> {
+        let response = self.sink.call(Request::Offer(pieces.clone()));
+        async move {
+            let Reply::Missing(masks) = response.await? else { return Err(Error::Protocol) };
+            Ok(paired(pieces, masks)?.filter(|(_, mask)| mask.count() > 0).collect())
+        }
+    }
+
+    /// Returns the blocks, and whether any differ from their scan.
+    async fn read(&self, wanted: Wanted) -> Result<(Vec<(Piece, Blocks)>, bool), Error> {
+        let reply = self.source.call(Request::Read(wanted.clone())).await?;
+        let Reply::Blocks(found) = reply else { return Err(Error::Protocol) };
+        let mut changes = Vec::new();
+        let mut is_torn = false;
+        for ((piece, mask), blocks) in paired(wanted, found)? {
+            let span = piece.checked_span()?;
+            let blocks = blocks.filter(|blocks| blocks.mask == mask);
+            is_torn |= blocks.as_ref().is_none_or(|blocks| blocks.digests != span.digests);
+            self.progress.sent.fetch_add(span.length().min(u64::from(mask.count()) * BLOCK as u64), Relaxed);
+            changes.extend(blocks.map(|blocks| (piece, blocks)));
+        }
+        Ok((changes, is_torn))
+    }
+}
+
+fn paired<A, B>(asked: Vec<A>, answers: Vec<B>) -> Result<impl Iterator<Item = (A, B)>, Error> {
+    if asked.len() == answers.len() { Ok(asked.into_iter().zip(answers)) } else { Err(Error::Protocol) }
+}
+
+/// Splits a list into requests of at most [`MAX_BLOCKS`].
+fn batches(wanted: Wanted) -> Vec<Wanted> {
+    let mut batches: Vec<Wanted> = Vec::new();
+    let mut blocks = 0;
+    for (piece, mask) in wanted {
+        blocks += mask.count();
+        if let Some(batch) = batches.last_mut().filter(|_| blocks <= MAX_BLOCKS) {
+            batch.push((piece, mask));
+        } else {
+            blocks = mask.count();
+            batches.push(vec![(piece, mask)]);
+        }
+    }
+    batches
+}
