@@ -68,6 +68,19 @@ impl Component {
 }
 
 impl Constraints {
+    /// Returns whether every provider that meets these constraints also meets `new`.
+    pub fn implies(&self, new: &Self) -> bool {
+        let includes = |all: &[String], part: &[String]| part.iter().all(|word| all.contains(word));
+        let Self { location, latency_ms, domains, not_domains, architecture, tags, gpu } = new;
+        (location.is_none() || *location == self.location)
+            && (architecture.is_none() || *architecture == self.architecture)
+            && latency_ms.is_none_or(|most| self.latency_ms.is_some_and(|own| own <= most))
+            && (domains.is_empty() || !self.domains.is_empty() && includes(domains, &self.domains))
+            && includes(&self.not_domains, not_domains)
+            && includes(&self.tags, tags)
+            && (gpu.is_empty() || *gpu == self.gpu)
+    }
+
     /// Returns whether a workload needs another place when its intent gets the constraints `new`. Conditions on GPUs move only
     /// workloads that have some, and not if they just add the vendor that `nvidia.com/gpu` has always meant.
     pub fn moves(&self, new: &Self, has_gpus: bool) -> bool {

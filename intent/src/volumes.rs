@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::Quantity;
-use rear_proto::pod::{Pod, VolumeSource};
+use rear_proto::pod::{Pod, Seed, SeedSource, VolumeSource};
 
 use super::{Component, Image};
 
@@ -51,6 +51,22 @@ impl Component {
         let storage = &mut self.workload.resources.storage;
         *storage = storage.saturating_sub(Quantity::bytes(old)).saturating_add(Quantity::bytes(new));
         self.resized_from.entry(name.to_owned()).or_insert(old);
+    }
+
+    /// Turns a folder that is only read into a persistent volume, so that it also shows what containers have written earlier.
+    pub fn keep_folder(&mut self, name: &str, size: u64) {
+        let Image::Pod(pod) = &mut self.workload.image else { return };
+        if pod.all_containers().flat_map(|it| &it.mounts).any(|it| it.volume == name && it.sub_path.is_some()) {
+            return;
+        }
+        let Some(volume) = pod.volumes.iter_mut().find(|it| it.name == name) else { return };
+        let VolumeSource::Files { files } = &mut volume.source else { return };
+        if !files.is_empty() {
+            pod.seeds.push(Seed { volume: name.to_owned(), from: SeedSource::Files(std::mem::take(files)) });
+        }
+        volume.source = VolumeSource::Kept { size };
+        let storage = &mut self.workload.resources.storage;
+        *storage = storage.saturating_add(Quantity::bytes(size));
     }
 
     /// Gives a volume another name in the pod, which must be unused.

@@ -39,6 +39,7 @@ impl TimerKey for Timer {
             TimerKind::Replica(_) => "next search for a place",
             TimerKind::Stable(_) => "check whether a replica is stable",
             TimerKind::IdleData => "end of kept data, or next order for it",
+            TimerKind::Move => "next step of a move",
             TimerKind::Visits => "next order for access to volumes",
             TimerKind::Proposal => "end of the wait for providers to agree to a change",
             TimerKind::Schedules => "next run of a schedule",
@@ -62,6 +63,8 @@ pub(crate) enum TimerKind {
     Stable(usize),
     /// The time of idle data is over, or another order for it is due.
     IdleData,
+    /// A move needs another order, or has waited for too long.
+    Move,
     /// An access to volumes needs another order, or has waited for too long.
     Visits,
     /// The providers have not said in time whether they can grant a change.

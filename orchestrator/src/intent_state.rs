@@ -1,5 +1,6 @@
 //! The life of one intent, from its arrival until everything is released.
 
+mod moves;
 mod responses;
 mod rows;
 mod updates;
@@ -15,7 +16,7 @@ use crate::{
     endpoints::addresses::Endpoints,
     intent::Intent,
     messages::{Effect, Repair},
-    replica::{placer::Placer, set::ReplicaSet},
+    replica::{placer::Placer, relocation::Relocation, set::ReplicaSet},
     rollout::{proposal::Proposal, submissions::Submissions},
     schedule_times::ScheduleTimes,
     view::Phase,
@@ -33,6 +34,8 @@ pub(crate) struct IntentState {
     pub(crate) schedules: ScheduleTimes,
     pub(crate) submissions: Submissions,
     pub(crate) proposal: Option<Box<Proposal>>,
+    pub(crate) relocation: Option<Box<Relocation>>,
+    pub(crate) move_failure: Option<String>,
 }
 
 impl IntentState {
@@ -46,11 +49,14 @@ impl IntentState {
             accounts: Accounts::default(),
             submissions: Submissions::default(),
             proposal: None,
+            relocation: None,
+            move_failure: None,
         }
     }
 
     /// Writes and reports the changes made while handling one event.
     pub(crate) fn close(&mut self, cx: &mut Context<'_>) {
+        self.tend_move(cx);
         self.placer.follow_order(cx, &mut self.set);
         self.placer.queue.leave_line(&self.set);
         if let Some(batch) = &mut self.batch {
@@ -86,10 +92,16 @@ impl IntentState {
         self.set.intent()
     }
 
+    /// Returns the versions whose images and files must stay available.
+    pub(crate) fn versions(&self) -> impl Iterator<Item = &Intent> {
+        std::iter::once(self.set.full_intent()).chain(self.relocation.as_ref().map(|it| &it.intent))
+    }
+
     pub(crate) fn follow_clock(&mut self, cx: &mut Context<'_>, correction: &ClockCorrection) {
         self.set.rebase_times(cx, correction);
         self.placer.queue.rebase(correction);
         self.batch.rebase(correction);
+        self.relocation.iter_mut().for_each(|it| it.rebase(correction));
         self.accounts.rebase(correction);
     }
 

@@ -394,9 +394,8 @@ impl kernel::Manager for Manager {
                     self.with(cx, intent, |state, cx| state.set.clear_restart_reason(cx, replica));
                 }
                 TimerKind::Proposal => self.with(cx, intent, IntentState::probes_overdue),
-                TimerKind::IdleData | TimerKind::Visits => {
-                    self.with(cx, intent, |state, cx| state.set.tend_idle_data(cx))
-                }
+                // Closing the event takes the next step.
+                TimerKind::IdleData | TimerKind::Visits | TimerKind::Move => self.with(cx, intent, |_, _| {}),
                 TimerKind::Starts => self.with(cx, intent, IntentState::check_starts),
                 TimerKind::Schedules => self.follow_schedules(cx, intent),
                 TimerKind::Drained => self.with(cx, intent, |state, cx| state.set.stop_removed(cx)),

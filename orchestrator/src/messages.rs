@@ -171,6 +171,10 @@ pub enum Control {
     Stop(Vec<String>),
     /// Start these stopped services with those that they depend on, or all of them.
     Start(Vec<String>),
+    /// Move the intent, with its volumes, to the domain with this name.
+    Move(String),
+    /// Take the result of a [copy](crate::volumes::DataCopy). A failure cancels the move.
+    Copied { id: u64, result: Result<(), String> },
     /// Change the size of a volume, until a submission changes it.
     ResizeVolume { place: PlaceId, key: String, size: u64 },
     /// Note that a volume has been deleted at its provider.

@@ -25,6 +25,7 @@ mod pinned;
 pub(crate) mod placer;
 mod placing;
 pub(crate) mod ports;
+pub(crate) mod relocation;
 mod replaced;
 mod replacing;
 mod responses;

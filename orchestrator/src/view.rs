@@ -121,6 +121,9 @@ pub struct IntentView {
     /// Whether some of them may still be shutting down.
     #[serde(skip)]
     pub is_stopping: bool,
+    /// Why its latest move has failed.
+    #[serde(skip)]
+    pub move_failure: Option<String>,
     /// The counts of its tasks, if it has some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tasks: Option<TasksView>,

@@ -71,3 +71,15 @@ pub enum DataAccess {
     Ready { on: Placement, workload: String },
     Failed(Refusal),
 }
+
+/// A copy of all volumes of a replica that a move needs. Each end is a placement, and the provider's name of the replica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DataCopy {
+    pub intent: IntentId,
+    /// It changes whenever another field does.
+    pub id: u64,
+    pub from: (Placement, String),
+    pub to: (Placement, String),
+    /// Whether the source has stopped. The copy must then be exact, and on disk.
+    pub is_final: bool,
+}

@@ -27,6 +27,8 @@ impl IntentState {
         }
         let mut state = Self::new(id, intent, progress.arrived, progress.contract);
         state.endpoints.restore_addresses(&progress.addresses);
+        state.relocation.clone_from(&progress.relocation);
+        state.move_failure.clone_from(&progress.move_failure);
         state.schedules.restore(&progress);
         state.placer.restore_accounts(&progress.accounts);
         state.submissions = Submissions::restored(state.intent(), &progress);
@@ -41,6 +43,8 @@ impl IntentState {
             scheduled: self.schedules.stored(),
             accounts: self.placer.stored_accounts(&self.set),
             implied_restarts: self.submissions.stored(),
+            relocation: self.relocation.clone(),
+            move_failure: self.move_failure.clone(),
             ..self.set.progress()
         };
         IntentRow(IntentRecord { intent: self.set.intent().clone(), progress })

@@ -14,6 +14,13 @@ use crate::{
 impl IntentState {
     /// Checks that a command may change the intent.
     pub(crate) fn check_live(&self) -> Result<(), Refusal> {
+        if self.relocation.is_some() {
+            let text = format!(
+                "'{}' is moving: wait until it has finished, or cancel the move by submitting it with its previous `where`",
+                self.intent().name
+            );
+            return Err(Refusal::new(Code::Unavailable, text));
+        }
         // Beside a workload without replicas, jobs that have succeeded decide the phase.
         let is_paused = self.set.is_live() && self.intent().workloads.iter().any(|it| it.replicas == 0);
         if self.phase().has_ended() && !is_paused || self.set.is_deleting() {

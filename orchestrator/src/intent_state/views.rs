@@ -24,7 +24,7 @@ impl IntentState {
                 let slots = self.set.slots().map(|index| of(&self.set[index])).max();
                 let slots = slots.map(|phase| if self.has_working_job() { phase.max(Phase::Running) } else { phase });
                 let phase = others.chain(slots).min().unwrap_or(Phase::Running);
-                let phase = if self.endpoints.address_trouble(&self.set).is_some() {
+                let phase = if self.endpoints.address_trouble(&self.set).is_some() || self.relocation.is_some() {
                     phase.min(Phase::Deploying)
                 } else {
                     phase
@@ -63,6 +63,7 @@ impl IntentState {
             steps,
             kept: self.set.custody.kept_data(),
             stopped: self.set.stopped().into_iter().filter(|_| self.set.is_live()).collect(),
+            move_failure: self.move_failure.clone(),
             is_stopping: self.set.has_stopped_parts() && self.set.is_releasing(),
             tasks: self.tasks(),
             position: None,
@@ -92,6 +93,7 @@ impl IntentState {
         let restart_reason = restart_reason.or(self.schedules.trouble()).filter(|_| is_live);
 
         self.job_wait()
+            .or(self.move_status().filter(|_| self.relocation.is_some()))
             .or(restart_reason)
             .or(self.set.own_reason())
             .or_else(|| self.endpoints.address_trouble(&self.set))
@@ -142,6 +144,7 @@ impl IntentState {
     /// Returns the state of the intent, without the cost of a sentence.
     pub(crate) fn condition(&self) -> Condition {
         match self.set.target() {
+            TargetState::Live if self.relocation.is_some() => Condition::Starting,
             TargetState::Live if self.is_stopped() => Condition::Stopped,
             TargetState::Live => {
                 let works = self.has_working_job();
@@ -170,9 +173,13 @@ impl IntentState {
                      delete it with `tombolo release --delete-data`"
                     .to_owned()
             }),
-            Condition::Stopped | Condition::Done | Condition::Restarting | Condition::Silent => None,
+            Condition::Stopped => self.set.custody.unconfirmed_stop().map(|name| format!("the provider of {name} hasn't confirmed the stop. If {name} is still running, it stops when the provider \
+                     can be reached")),
+Condition::Done | Condition::Restarting | Condition::Silent => None,
         });
         let restarts = self.set.restarts();
+        let moving = self.move_status().map(str::to_owned);
+        let problem = if self.relocation.is_some() { moving } else { problem.or(moving) };
         let problem = self.job_wait().map(str::to_owned).or(problem);
         Standing { condition, restarts, problem, deadline: self.placer.queue.queue_deadline(&self.set) }
     }

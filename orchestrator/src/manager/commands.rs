@@ -140,6 +140,7 @@ impl Manager {
         match control {
             Control::UpdateDeletingData(intent) => self.update(cx, ticket, id, *intent, true),
             Control::Scale(replicas) => self.revise(cx, ticket, id, |set| Revision::scale(set, &replicas)),
+            Control::Move(domain) => self.revise(cx, ticket, id, |set| Ok(Revision::move_to(set, domain))),
             Control::Stop(names) => self.revise(cx, ticket, id, |set| Revision::stop(set, &names)),
             Control::Start(names) => self.revise(cx, ticket, id, |set| Revision::start(set, &names)),
             Control::ResizeVolume { place, key, size } => {
@@ -167,6 +168,10 @@ impl Manager {
                     .placer
                     .restart_replicas(cx, &mut state.set, workload.as_deref())
                     .inspect(|()| state.submissions.renew()),
+                Control::Copied { id, result } => {
+                    state.copied(cx, id, result);
+                    Ok(())
+                }
                 Control::OpenData { access, place, writes } => state.set.open_data(cx, access, place, writes),
                 Control::CloseData { access } => {
                     state.set.close_data(cx, access);
@@ -187,6 +192,7 @@ impl Manager {
                 }
                 Control::UpdateDeletingData(_)
                 | Control::Scale(_)
+                | Control::Move(_)
                 | Control::Stop(_)
                 | Control::Start(_)
                 | Control::ResizeVolume { .. }

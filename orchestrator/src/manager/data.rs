@@ -13,7 +13,7 @@ use crate::{
     messages::Effect,
     replica::data_orders::OrderNews,
     view::DataRisk,
-    volumes::{DataAccess, VolumeView},
+    volumes::{DataAccess, DataCopy, VolumeView},
 };
 
 impl Manager {
@@ -47,6 +47,11 @@ impl Manager {
         self.intents.get(id).map(|state| state.set.volume_views()).unwrap_or_default()
     }
 
+    /// Returns the copies that moves are waiting for. One that leaves this list is no longer needed.
+    pub fn data_copies(&self) -> Vec<DataCopy> {
+        self.intents.values().flat_map(IntentState::data_copies).collect()
+    }
+
     pub fn data_access(&self, id: &IntentId, access: u64) -> DataAccess {
         let known = self.intents.get(id).and_then(|state| state.set.data_access(access));
         known.unwrap_or_else(|| DataAccess::Failed(Refusal::new(Code::NotFound, "the volume no longer exists")))
@@ -74,7 +79,7 @@ impl Manager {
         result
     }
 
-    /// Handles a message about an order for idle data; returns `None` if it is about something else.
+    /// Handles a message about an order for idle data, or for the target of a move; returns `None` if it is about something else.
     pub(super) fn follow_order(
         &mut self,
         cx: &mut kernel::Context<'_, Effect>,
@@ -89,6 +94,10 @@ impl Manager {
             return None;
         };
         let id = self.requests.owner(request)?.intent;
+        if self.intents.get(&id)?.orders_target(request) {
+            self.with(cx, id, |state, cx| state.target_news(cx, request, message));
+            return Some(());
+        }
         let is_local = matches!(self.intents.get(&id)?.set.custody.ordered_data(request)?, DataPlace::Local(_));
         let news = match message {
             ToOrchestrator::LookedUp { local: Some(allocation), .. } => OrderNews::Found(Placement::Local(*allocation)),

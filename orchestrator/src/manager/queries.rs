@@ -244,12 +244,12 @@ impl Manager {
     pub fn library_references(&self) -> impl Iterator<Item = Reference> {
         // Even a job that has succeeded needs its input again if a stored result is lost.
         let inputs = self.intents.values().filter_map(|state| state.intent().input());
-        self.intents.values().flat_map(|state| state.set.full_intent().library_references()).chain(inputs)
+        self.intents.values().flat_map(IntentState::versions).flat_map(Intent::library_references).chain(inputs)
     }
 
     /// Returns the digests of the bundles that all intents use.
     pub fn bundles(&self) -> BTreeSet<Digest> {
-        let intents = || self.intents.values().map(|state| state.intent());
+        let intents = || self.intents.values().flat_map(IntentState::versions);
         let logins = intents().flat_map(Intent::all_workloads).filter_map(|it| it.image_needs.logins);
         intents().flat_map(Intent::bundles).map(|(_, bundle)| bundle).chain(logins).collect()
     }

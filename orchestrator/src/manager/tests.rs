@@ -13,6 +13,7 @@ mod image_needs;
 mod image_volumes;
 mod jobs;
 mod local_images;
+mod moves;
 mod networks;
 mod order;
 mod ports;
@@ -22,11 +23,14 @@ mod running;
 mod scaling;
 mod schedules;
 mod standing;
+mod stops;
 mod stories;
 mod tasks;
 mod unstarted;
 mod updates;
 mod uses;
+mod volume_access;
+mod volume_changes;
 mod volumes;
 mod waiting;
 
@@ -219,6 +223,7 @@ fn short(effect: &Effect) -> Option<String> {
         Effect::Rear(ToRear::Acquire { request, mode, .. }) => format!("acquire {} {mode:?}", request.0),
         Effect::Rear(ToRear::Use { request, contract, .. }) => format!("use {} contract {}", request.0, contract.0[0]),
         Effect::Rear(ToRear::Adopt { request, on, .. }) => format!("adopt {} {}", request.0, place(on)),
+        Effect::Rear(ToRear::Probe { request, on, .. }) => format!("probe {} {}", request.0, place(on)),
         Effect::Rear(ToRear::Purchase { request }) => format!("purchase {}", request.0),
         Effect::Rear(ToRear::Avoid { request }) => format!("avoid {}", request.0),
         Effect::Rear(ToRear::Release { request }) => format!("release {}", request.0),

@@ -31,8 +31,17 @@ impl Manager {
         let Some(state) = self.intents.get(&id) else {
             return respond(ticket, id, Err(Refusal::new(Code::NotFound, format!("there is no live intent {id}"))), cx);
         };
+        let revision = Revision::submission(state.submissions.as_stored(&state.set, intent.clone()), deletes_data);
+        if !deletes_data
+            && state.relocation.as_ref().is_some_and(|it| it.intent == revision.intent && it.stopped.is_empty())
+        {
+            return respond(ticket, id, Ok(()), cx);
+        }
+        self.with(cx, id, |state, cx| {
+            state.cancel_move(cx, None);
+            cx.is_dirty |= state.move_failure.take().is_some();
+        });
         if !self.is_submitted(&id, &intent) {
-            let revision = Revision::submission(state.submissions.as_stored(&state.set, intent.clone()), deletes_data);
             return self.propose(cx, id, Proposal::new(ticket, revision, Some(intent)));
         }
         self.with(cx, id, |state, cx| {
@@ -51,6 +60,7 @@ impl Manager {
         id: IntentId,
         next: impl FnOnce(&ReplicaSet) -> Result<Revision, Refusal>,
     ) {
+        self.with(cx, id, |state, cx| cx.is_dirty |= state.move_failure.take().is_some());
         let state =
             self.intents.get(&id).ok_or_else(|| Refusal::new(Code::NotFound, format!("there is no intent {id}")));
         let revision = state.and_then(|state| {
@@ -78,8 +88,8 @@ impl Manager {
         let mut result = Ok(());
         self.with(cx, id, |state, cx| {
             proposal.end_probes(cx);
-            result = state.update(cx, &proposal.revision);
-            if let (Ok(()), Some(submitted)) = (&result, &proposal.submitted) {
+            result = state.apply(cx, &proposal.revision);
+            if let (Ok(()), Some(submitted), None) = (&result, &proposal.submitted, &state.relocation) {
                 state.submissions.renew_pulls(cx, &mut state.set, submitted);
             }
         });

@@ -10,6 +10,7 @@ use crate::{
     intent::{Intent, Kind},
     replica::{
         inventory::Inventory,
+        relocation::Relocation,
         set::{Stopped, TargetState},
         state::{Failures, ReplicaData},
     },
@@ -45,6 +46,8 @@ pub(crate) struct Progress {
     pub(crate) accounts: Vec<Placement>,
     pub(crate) idle: Vec<IdleRecord>,
     pub(crate) volumes: Inventory,
+    pub(crate) relocation: Option<Box<Relocation>>,
+    pub(crate) move_failure: Option<String>,
     pub(crate) stopped: Option<Box<Stopped>>,
     pub(crate) deletes_data: bool,
     pub(crate) implied_restarts: BTreeSet<String>,
@@ -93,6 +96,8 @@ pub(crate) struct IdleRecord {
     /// Where its replica is being stopped.
     pub(crate) stopping: Option<Placement>,
     pub(crate) is_confirmed: bool,
+    #[serde(default)]
+    pub(crate) is_stale: bool,
 }
 
 // The remaining types are also read without field names, so they must never change.

@@ -129,7 +129,17 @@ impl LegacyRecord {
             {
                 let data = restored_data(data);
 
-                progress.idle.push(IdleRecord { component, number, name, service, data, keep, stopping, is_confirmed });
+                progress.idle.push(IdleRecord {
+                    is_stale: false,
+                    component,
+                    number,
+                    name,
+                    service,
+                    data,
+                    keep,
+                    stopping,
+                    is_confirmed,
+                });
             }
         }
         progress

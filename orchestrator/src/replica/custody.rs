@@ -2,7 +2,12 @@
 
 use manager_messages::{DataPlace, Keep};
 
-use super::{idle::IdleData, inventory::Inventory, state::Replica, visit::Visit};
+use super::{
+    idle::{IdleData, Notice},
+    inventory::Inventory,
+    state::Replica,
+    visit::Visit,
+};
 use crate::{context::Context, view::KeptData};
 
 /// The data that providers keep for an intent while no replica uses it.
@@ -54,6 +59,11 @@ impl Custody {
             Some(KeptData { workload, node, until, becomes_overdue })
         };
         self.idle.iter().filter(|it| it.is_kept()).filter_map(view).collect()
+    }
+
+    /// Returns a replica whose provider has not confirmed that it has stopped.
+    pub(crate) fn unconfirmed_stop(&self) -> Option<&str> {
+        self.idle.iter().find(|it| it.keep == Keep::Wanted && it.notice == Notice::Due).map(|it| &*it.component)
     }
 
     pub(crate) fn has_data_to_delete(&self) -> bool {

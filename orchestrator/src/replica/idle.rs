@@ -30,6 +30,8 @@ pub(crate) struct IdleData {
     pub(super) failures: u32,
     /// Whether the time that its provider has stated is over.
     pub(super) is_late: bool,
+    /// Whether a move has left it behind, so that no replica may start on it.
+    pub(super) is_stale: bool,
 }
 
 kernel::rebase!(IdleData: data, next_order);
@@ -130,7 +132,7 @@ impl IdleData {
     /// Returns whether a replica that has yet to start would use it.
     pub(super) fn suits(&self, replica: &Replica) -> bool {
         let can_use = replica.has_volumes() || replica.policy.data.keeps_files() || replica.is_service();
-        self.is_of(replica) && !self.is_given_up() && self.service == service_of(replica) && can_use
+        self.is_of(replica) && !self.is_stale && !self.is_given_up() && self.service == service_of(replica) && can_use
     }
 }
 

@@ -43,6 +43,7 @@ impl ReplicaSet {
             next_order: cx.now,
             failures: 0,
             is_late: false,
+            is_stale: false,
         }));
         cx.mark_changed();
     }

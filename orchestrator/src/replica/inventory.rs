@@ -58,12 +58,18 @@ impl Contents {
             volume.position = declared.position;
             volume.resized_from = component.resized_from.get(declared.name).copied();
         }
+        // A single file has a volume only if its provider reports one.
+        for (key, name) in &component.volume_names {
+            if let Some(volume) = self.volumes.get_mut(&format!("{key}.file")) {
+                volume.name = Some(name.clone());
+            }
+        }
     }
 
     /// Takes the provider's list. Only declared volumes outlast it, so a provider can't make the row grow.
     pub(super) fn report(&mut self, used: BTreeMap<String, u64>) {
         self.is_reported = true;
-        self.volumes.retain(|_, volume| volume.size.is_some());
+        self.volumes.retain(|key, volume| volume.size.is_some() || used.contains_key(key));
         self.volumes.values_mut().for_each(|volume| volume.used = None);
         for (key, bytes) in used {
             let volume = self.volumes.entry(key).or_default();

@@ -125,13 +125,14 @@ impl From<&IdleData> for IdleRecord {
             },
             stopping: if let Notice::Stopping(on, _) = idle.notice { Some(on) } else { None },
             is_confirmed: idle.notice == Notice::Confirmed,
+            is_stale: idle.is_stale,
         }
     }
 }
 
 impl From<IdleRecord> for IdleData {
     fn from(idle: IdleRecord) -> Self {
-        let IdleRecord { component, number, name, service, data, keep, stopping, is_confirmed } = idle;
+        let IdleRecord { component, number, name, service, data, keep, stopping, is_confirmed, is_stale } = idle;
         let keep = match keep {
             StoredKeep::Nothing => Keep::Nothing(Deletion::Owner),
             StoredKeep::Data => Keep::Data,
@@ -153,6 +154,7 @@ impl From<IdleRecord> for IdleData {
             next_order: Time::default(),
             failures: 0,
             is_late: false,
+            is_stale,
         }
     }
 }

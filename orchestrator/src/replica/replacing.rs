@@ -135,7 +135,13 @@ impl ReplicaSet {
     pub(crate) fn probe(&self, cx: &mut Context<'_>, index: usize, on: Placement) -> RequestId {
         let request = cx.open(usize::MAX, 0);
         let selector = self.intent.selector(&self[index].component, &self[index].workload);
-        cx.emit(Effect::Rear(ToRear::Probe { request, on, selector, term: self.intent.term, ceiling: self.ceiling(index) }));
+        cx.emit(Effect::Rear(ToRear::Probe {
+            request,
+            on,
+            selector,
+            term: self.intent.term,
+            ceiling: self.ceiling(index),
+        }));
         request
     }
 

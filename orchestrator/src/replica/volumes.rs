@@ -52,8 +52,8 @@ impl ReplicaSet {
             }));
         }
         for idle in self.custody.idle.iter().rev().filter(|it| it.data.volumes != Volumes::None && !it.is_given_up()) {
-            let is_latest =
-                !all.iter().any(|it: &Holding<'_>| it.component == idle.component && it.number == idle.number);
+            let is_latest = !idle.is_stale
+                && !all.iter().any(|it: &Holding<'_>| it.component == idle.component && it.number == idle.number);
             all.push(Holding {
                 component: &idle.component,
                 number: idle.number,

@@ -23,8 +23,9 @@ pub(crate) fn heirs<'a>(set: &'a ReplicaSet, new: &Intent) -> Result<Vec<(Holdin
     let mut heirs = Vec::<(Holding<'_>, String)>::new();
     for holding in &holdings {
         let volumes = holding.contents.existing().filter(|_| holding.number == 1);
-        let mut users: BTreeSet<_> =
-            volumes.flat_map(|(key, volume)| users(&holdings, holding, key, volume, new)).collect();
+        let mut users: BTreeSet<_> = volumes
+            .flat_map(|(key, volume)| users(&holdings, holding, (key, volume), set.full_intent(), new))
+            .collect();
         // Earlier providers don't list the volumes of images.
         if holding.data.began_in_image && !holding.contents.is_reported && holding.number == 1 {
             let group = new.workloads.iter().find(|it| it.service_names().contains(&holding.component));
@@ -56,13 +57,22 @@ fn needs_copy(workload: &str, why: &str) -> Refusal {
 }
 
 /// Returns the workloads of a new version that expect to find a volume.
-fn users<'a>(all: &[Holding<'_>], holding: &Holding<'_>, key: &str, volume: &Volume, new: &'a Intent) -> Vec<&'a str> {
+fn users<'a>(
+    all: &[Holding<'_>],
+    holding: &Holding<'_>,
+    (key, volume): (&str, &Volume),
+    old: &Intent,
+    new: &'a Intent,
+) -> Vec<&'a str> {
     let is_own = |it: &Component| it.workload.name == holding.component;
+    // Unrelated workloads often use the same key, so it only counts if one takes the place of the other.
+    let replaces =
+        |it: &Component| old.component(holding.component).is_some() && old.component(&it.workload.name).is_none();
     let expects = |it: &&Component| match (&volume.name, volume.size) {
         (Some(name), _) => {
             it.declared_volumes().values().any(|declared| it.volume_names.get(declared.name) == Some(name))
         }
-        (None, Some(_)) => it.declared_volumes().contains_key(key),
+        (None, Some(_)) => (is_own(it) || replaces(it)) && it.declared_volumes().contains_key(key),
         (None, None) => key.contains(':') && (is_own(it) || it.workload.data.resumes) && !mounts(it, key).is_empty(),
     };
     let is_same = |(other_key, other): (&String, &Volume)| {
@@ -81,6 +91,7 @@ pub(crate) fn inherit_volumes(set: &ReplicaSet, new: &mut Intent) {
     for (holding, heir) in heirs(set, new).unwrap_or_default().into_iter().filter(|(it, _)| it.number == 1) {
         let Some(component) = new.workloads.iter_mut().find(|it| it.workload.name == heir) else { continue };
         keep_keys(component, holding.contents);
+        keep_folders(component, holding.contents);
         for (key, volume) in &holding.contents.volumes {
             let unchanged = component.declared_volumes().remove(key).filter(|it| Some(it.size) == volume.resized_from);
             if let Some((name, size)) = unchanged.map(|it| it.name.to_owned()).zip(volume.size) {
@@ -90,19 +101,36 @@ pub(crate) fn inherit_volumes(set: &ReplicaSet, new: &mut Intent) {
     }
 }
 
+/// Keeps the volumes of folders that have become read-only. Earlier providers wouldn't update the files in them.
+fn keep_folders(component: &mut Component, contents: &Contents) {
+    for (key, volume) in contents.existing().filter(|_| contents.is_reported) {
+        let is_same = |name: &String| volume.name.as_ref().is_none_or(|stored| stored == name);
+        if component.volume_names.get(key).is_some_and(is_same)
+            && let Some(size) = volume.resized_from.or(volume.size)
+        {
+            component.keep_folder(key, size);
+        }
+    }
+}
+
 fn keep_keys(component: &mut Component, contents: &Contents) {
     for (key, volume) in contents.existing() {
-        let stored = key.split('/').next().unwrap_or(key);
+        let stored = key.split(['/', '.']).next().unwrap_or(key);
         let mut names = component.volume_names.iter().filter(|(_, name)| Some(*name) == volume.name.as_ref());
         let is_right = names.clone().any(|(submitted, _)| submitted == stored);
-        let Some(submitted) = names.next().filter(|_| !is_right).map(|(name, _)| name.clone()) else { continue };
+        let submitted = names.next().map(|(name, _)| name.clone());
+        // Another source at the same path must not get this data.
+        let is_contested = volume.name.is_some() && component.volume_names.contains_key(stored);
+        if is_right || submitted.is_none() && !is_contested {
+            continue;
+        }
         let is_taken = |name: &String| {
-            contents.volumes.contains_key(name)
+            contents.volumes.keys().any(|key| key.split(['/', '.']).next() == Some(name))
                 || component.pod().is_some_and(|pod| pod.volumes.iter().any(|it| it.name == *name))
         };
         if let Some(free) = (2..u16::MAX).map(|number| format!("{stored}-{number}")).find(|name| !is_taken(name)) {
             component.rename_volume(stored, &free);
-            component.rename_volume(&submitted, stored);
+            submitted.iter().for_each(|name| component.rename_volume(name, stored));
         }
     }
 }

@@ -2,6 +2,7 @@
 //! needs another contract returns to them. An update is refused if a replica would have to start without them.
 
 use kernel::{Quantity, Span};
+use manager_messages::DataPlace;
 use rear_proto::{Code, Refusal};
 
 use super::revision::UpdateKind;
@@ -30,6 +31,8 @@ pub(super) struct Versions<'a> {
     pub(super) old: &'a ReplicaSet,
     pub(super) new: &'a ReplicaSet,
     pub(super) kind: UpdateKind,
+    /// The places of the volumes that suit the new `where`, or will be copied first.
+    pub(super) settled: Vec<DataPlace>,
 }
 
 impl Versions<'_> {
@@ -97,7 +100,17 @@ impl Versions<'_> {
         old.need().holds(&new.need()).is_err() || words.any(|word| !old.filters.contains(word))
     }
 
-    pub(super) fn moves(&self, replica: &Replica) -> bool {
+    /// Returns whether volumes can and should be copied to the provider that `next` needs.
+    pub(super) fn takes_along(&self, holding: &Holding<'_>, next: &Replica) -> bool {
+        let has_siblings = self.new.full_intent().component(next.component()).is_some_and(|it| it.replicas > 1);
+        let is_cut_off = holding.replica.is_some_and(|index| self.old[index].is_cut_off());
+        let is_dropped =
+            is_of_image(holding) && (has_siblings || self.deletes_data()) || is_cut_off && self.deletes_data();
+        let can_copy = holding.contents.is_reported && holding.data.kept_for > Span::ZERO && !holding.data.is_gone;
+        self.moves(next) && can_use_volumes(next) && can_copy && !is_dropped
+    }
+
+    fn moves(&self, replica: &Replica) -> bool {
         self.old.intent().place.moves(&self.new.intent().place, !replica.workload().resources.gpu.is_zero())
     }
 
@@ -111,8 +124,10 @@ impl Versions<'_> {
             let why = "its image's volume is only kept while the workload isn't ephemeral. Leave `ephemeral` as it is";
             return is_of_image.then(|| why.to_owned());
         }
-        if self.moves(next) {
-            return Some(IMMOVABLE.to_owned());
+        if self.moves(next) && !holding.is_some_and(|it| self.settled.contains(&it.data.place)) {
+            return Some(format!(
+                "it hasn't started yet, or its provider is a cluster or an earlier version, so {IMMOVABLE}"
+            ));
         }
         let after = self.new.intent().component(next.component())?;
         let before = self.old.full_intent().component(next.component()).map_or(0, |it| it.replicas);

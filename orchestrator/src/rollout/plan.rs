@@ -23,9 +23,11 @@ use crate::{
     intent::Intent,
     replica::{
         keep::Stop,
+        relocation::Part,
         set::ReplicaSet,
         state::Replica,
         succession::{Claim, Fate},
+        volumes::Holding,
     },
 };
 
@@ -42,6 +44,10 @@ pub(crate) struct Rollout {
     deleted_idle: Vec<DataPlace>,
     /// The new replicas that need more from the provider with their data, each with its present place.
     growing: Vec<(usize, Placement)>,
+    /// The origins of the new replicas whose volumes suit the new `where`.
+    settled: Vec<kernel::Key>,
+    /// The volumes that must be copied before the update can be applied.
+    pub(crate) moves: Vec<Part>,
     keeps_job: bool,
 }
 
@@ -51,7 +57,7 @@ impl Rollout {
     /// # Errors
     /// If the intent is ending, runs on a contract made by hand, or would lose the data of a workload.
     pub(crate) fn plan(set: &ReplicaSet, revision: &Revision) -> Result<Self, Refusal> {
-        let &Revision { ref intent, ref stopped, kind } = revision;
+        let &Revision { ref intent, ref stopped, kind, .. } = revision;
         if !set.is_live() {
             return Err(Refusal::new(Code::Closed, format!("intent '{}' has ended or is ending", set.intent().name)));
         }
@@ -69,8 +75,25 @@ impl Rollout {
         let mut new = set.next_version(intent.clone(), stopped);
         keep_names(set, &mut new, kind);
         let successors = successors(set, &new);
-        let versions = Versions { old: set, new: &new, kind };
+        let mut versions = Versions { old: set, new: &new, kind, settled: Vec::new() };
         let heirs = heirs(set, intent)?;
+        // A stopped service must be able to start again.
+        let whole = set.next_version(intent.clone(), &Default::default());
+        let user = |holding: &Holding<'_>, heir: &str| {
+            whole.replicas().iter().find(|it| it.component() == heir && it.number() == holding.number)
+        };
+        let mut settled = Vec::new();
+        let mut moves = Vec::new();
+        for (holding, heir) in &heirs {
+            let place = holding.data.place;
+            let suits = set.intent().place.implies(&intent.place) || revision.settled.contains(&place);
+            let Some(next) = user(holding, heir).filter(|next| suits || versions.takes_along(holding, next)) else {
+                continue;
+            };
+            moves.extend((!suits).then(|| Part::new(place, holding.name, heir)));
+            versions.settled.push(place);
+            settled.push(next.origin());
+        }
         let find =
             |name: &str, number| new.replicas().iter().position(|it| it.component() == name && it.number() == number);
         let mut partings = BTreeMap::new();
@@ -83,13 +106,10 @@ impl Rollout {
             let grows = |next: &usize| parting == Some(Parting::Returns) && versions.needs_more(replica, &new[*next]);
             growing.extend(next.filter(grows).zip(replica.on()));
         }
-        // A stopped service must be able to start again.
-        let whole = set.next_version(intent.clone(), &Default::default());
-        let versions = Versions { new: &whole, ..versions };
+        versions.new = &whole;
         let mut deleted_idle = Vec::new();
         for (holding, heir) in heirs.iter().filter(|(holding, _)| holding.replica.is_none()) {
-            if let Some(next) =
-                whole.replicas().iter().find(|it| it.component() == heir && it.number() == holding.number)
+            if let Some(next) = user(holding, heir)
                 && versions.deletes_idle(holding, next)?
             {
                 deleted_idle.push(holding.data.place);
@@ -99,12 +119,24 @@ impl Rollout {
         let has_failed = kind.is_submission() && set.slots().any(|index| set[index].failure().is_some());
         let keeps_job =
             set.intent().job() == new.intent().job() && set.intent().place == new.intent().place && !has_failed;
-        Ok(Self { new, kind, successors, partings, fates: BTreeMap::new(), heirs, deleted_idle, growing, keeps_job })
+        Ok(Self {
+            new,
+            kind,
+            successors,
+            partings,
+            fates: BTreeMap::new(),
+            heirs,
+            deleted_idle,
+            growing,
+            settled,
+            moves,
+            keeps_job,
+        })
     }
 
     /// Asks the providers of the replicas that grow whether they have room.
     pub(crate) fn probe(&self, cx: &mut Context<'_>, proposal: &mut Proposal) {
-        for &(index, on) in &self.growing {
+        for &(index, on) in self.growing.iter().filter(|_| self.moves.is_empty()) {
             let request = self.new.probe(cx, index, on);
             proposal.await_probe(cx, request, self.new[index].component());
         }
@@ -177,7 +209,7 @@ impl Rollout {
         let has_protocols = old.workload().ports.iter().all(|port| {
             set.intent().protocol(old.component(), &port.name) == new.intent().protocol(old.component(), &port.name)
         });
-        let same_place = !set.intent().place.moves(&new.intent().place, !old.workload().resources.gpu.is_zero());
+        let same_place = self.may_stay(set, replacement);
         let is_same =
             old.workload() == replacement.workload() && has_protocols && has_images && same_place && !learns_names;
         // A submission gives a failed replica another try, and the others may need an ended service again.
@@ -193,13 +225,17 @@ impl Rollout {
         })
     }
 
+    /// Returns whether the new `where` lets a replica stay with its provider.
+    fn may_stay(&self, set: &ReplicaSet, next: &Replica) -> bool {
+        self.settled.contains(&next.origin())
+            || !set.intent().place.moves(&self.intent().place, !next.workload().resources.gpu.is_zero())
+    }
+
     /// Makes the new intent the current one. Returns the replicas that may claim the data that they have left.
     pub(crate) fn switch(self, cx: &mut Context<'_>, set: &mut ReplicaSet) -> BTreeMap<usize, Claim> {
         let may_claim = |index: &usize| {
-            let has_gpus = !self.new[*index].workload().resources.gpu.is_zero();
             let parting = self.partings.iter().find(|(old, _)| self.successors.get(old) == Some(index));
-            !set.intent().place.moves(&self.intent().place, has_gpus)
-                && parting.is_none_or(|(_, it)| *it == Parting::Returns)
+            self.may_stay(set, &self.new[*index]) && parting.is_none_or(|(_, it)| *it == Parting::Returns)
         };
         let claim = |index| {
             let was_stopped = set.intent().component(self.new[index].component()).is_some_and(|it| it.replicas == 0);

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use manager_messages::DataPlace;
 use rear_proto::{Code, Refusal};
 
 use crate::{
@@ -33,15 +34,17 @@ pub(crate) struct Revision {
     pub(crate) intent: Intent,
     pub(crate) stopped: BTreeSet<String>,
     pub(crate) kind: UpdateKind,
+    /// The places of volumes that are known to suit its `where`.
+    pub(crate) settled: Vec<DataPlace>,
 }
 
 impl Revision {
     pub(crate) const fn submission(intent: Intent, deletes_data: bool) -> Self {
-        Self { intent, stopped: BTreeSet::new(), kind: UpdateKind::Submission { deletes_data } }
+        Self { intent, stopped: BTreeSet::new(), kind: UpdateKind::Submission { deletes_data }, settled: Vec::new() }
     }
 
-    fn of(set: &ReplicaSet, kind: UpdateKind) -> Self {
-        Self { intent: set.full_intent().clone(), stopped: set.stopped(), kind }
+    pub(crate) fn of(set: &ReplicaSet, kind: UpdateKind) -> Self {
+        Self { intent: set.full_intent().clone(), stopped: set.stopped(), kind, settled: Vec::new() }
     }
 
     pub(crate) fn changes(&self, set: &ReplicaSet) -> bool {
@@ -62,6 +65,12 @@ impl Revision {
             next.stopped.retain(|name| !component.service_names().contains(&&**name));
         }
         Ok(next)
+    }
+
+    pub(crate) fn move_to(set: &ReplicaSet, domain: String) -> Self {
+        let mut next = Self::of(set, UpdateKind::Adjustment);
+        next.intent.place.domains = vec![domain];
+        next
     }
 
     pub(crate) fn resize(set: &ReplicaSet, place: PlaceId, key: &str, size: u64) -> Result<Self, Refusal> {

@@ -131,6 +131,7 @@ impl World {
         report.is_missing = self.node(node).running.without_volume.contains_key(instance);
         if self.volume(node, instance).is_some() {
             (report.volumes, report.bytes) = ([VOLUME.to_owned()].into(), VOLUME_BYTES);
+            report.usage.entry(VOLUME.to_owned()).or_default().bytes = VOLUME_BYTES;
         }
         report.state().map(|_| report)
     }

@@ -1,11 +1,20 @@
-//! The users of nodes, who submit the plan's intents and delete them later.
+//! The users of nodes, who submit the plan's intents, change some, and delete them later.
 
 use agent::{Command, Event};
 use kernel::{Digest, Span, Ticket};
-use orchestrator::intent::{Image, Intent};
+use orchestrator::{
+    intent::{Image, Intent},
+    messages::Control,
+};
 
 use super::{ScheduledEvent, World, observe::WorldEvent, retries::PendingStep};
-use crate::plan::NodeNo;
+use crate::{
+    plan::NodeNo,
+    scenario::{Program, Range},
+};
+
+/// The time between two commands for a database: some arrive before the previous one has taken effect.
+const CHANGE_INTERVAL: Range<Span> = Range { least: Span::ZERO, most: Span::secs(40) };
 
 impl World {
     /// Passes a command to a node; returns `None` if the node is down.
@@ -22,6 +31,7 @@ impl World {
         let Some(arrival) = self.plan.arrivals.get(number as usize) else { return };
         let (node, lives, id) = (arrival.node, arrival.lives, Self::intent(number));
         let intent = arrival.intent(&format!("intent-{number}"), self.plan.domain_of(node));
+        let is_changed = arrival.program == Program::Database && number % 3 == 1;
         let taken = self.node(node).agent.is_some();
         self.notify_observers(&WorldEvent::Submitted { node, arrival: number, intent: id, taken });
         if taken {
@@ -29,7 +39,36 @@ impl World {
             self.command(node, Command::Submit { id, intent, contract: None }, None);
             let remaining = self.plan.length.minus(self.age());
             self.schedule_after(lives.min(remaining.plus(Span::secs(5))), ScheduledEvent::Delete { number });
+            if is_changed {
+                self.plan_change(number);
+            }
         }
+    }
+
+    fn plan_change(&mut self, number: u32) {
+        let pause = CHANGE_INTERVAL.draw(&mut self.rng);
+        let arrival = &self.plan.arrivals[number as usize];
+        if self.age().plus(pause) < arrival.at.plus(arrival.lives).min(self.plan.length) {
+            self.schedule_after(pause, ScheduledEvent::Change { number });
+        }
+    }
+
+    /// Stops a database, starts it, or enlarges its volume.
+    pub(super) fn change_database(&mut self, number: u32) {
+        let node = self.plan.arrivals[number as usize].node;
+        let id = Self::intent(number);
+        let volume = self.managers(node).and_then(|it| it.orchestrator.volumes_of(&id).pop());
+        let control = match (self.rng.below(4), volume) {
+            (0, _) => Control::Stop(Vec::new()),
+            (1, Some(it)) => {
+                Control::ResizeVolume { place: it.place, key: it.key, size: it.size.unwrap_or(0) + (1 << 20) }
+            }
+            _ => Control::Start(Vec::new()),
+        };
+        if !self.is_asleep(node) {
+            self.command(node, Command::Control(id, control), None);
+        }
+        self.plan_change(number);
     }
 
     /// Deletes an intent for its user; retries while the node is down, or if it crashed before it responded.

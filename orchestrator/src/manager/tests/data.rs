@@ -98,6 +98,15 @@ pub(super) fn update(harness: &mut Harness, intent: Intent) -> Vec<Effect> {
     harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent })
 }
 
+pub(super) fn control(harness: &mut Harness, control: Control) -> Vec<Effect> {
+    harness.handle(Input::Control { ticket: Ticket(2), id: ID, control })
+}
+
+/// Confirms that a provider has room for a change.
+pub(super) fn grant(harness: &mut Harness, request: u64) -> Vec<Effect> {
+    send(harness, ToOrchestrator::Held { request: RequestId(request) })
+}
+
 /// Returns what stays of each stopped replica.
 pub(super) fn keeps(out: &[Effect]) -> Vec<Keep> {
     out.iter()

@@ -20,10 +20,6 @@ fn with_volume(intent: Intent) -> Harness {
     harness
 }
 
-fn control(harness: &mut Harness, control: Control) -> Vec<Effect> {
-    harness.handle(Input::Control { ticket: Ticket(2), id: ID, control })
-}
-
 fn scale(harness: &mut Harness, replicas: u16) -> Vec<Effect> {
     control(harness, Control::Scale([("db".to_owned(), replicas)].into()))
 }
@@ -31,7 +27,7 @@ fn scale(harness: &mut Harness, replicas: u16) -> Vec<Effect> {
 #[test]
 fn scaling_up_finds_the_volume_of_a_removed_replica_under_its_name() {
     let mut harness = with_volume(service());
-    assert_eq!(keeps(&scale(&mut harness, 0)), [Keep::Data]);
+    assert_eq!(keeps(&scale(&mut harness, 0)), [Keep::Wanted]);
     assert_eq!(requests_in(&harness.restart()), ["adopt 1 contract 5", "undeploy 1 db contract 5"]);
     release(&mut harness, 1);
     assert_eq!(requests_in(&scale(&mut harness, 2)), ["acquire 2 Direct", "look up 3", "respond 2"]);
@@ -53,17 +49,18 @@ fn other_resources_get_a_new_contract_at_the_same_place() {
     let mut harness = with_volume(service());
     let mut larger = service();
     larger.workloads[0].workload.resources.cpu = Quantity::units(2);
-    let out = update(&mut harness, larger);
+    update(&mut harness, larger);
+    let out = grant(&mut harness, 2);
     assert_eq!((keeps(&out), asked(&out)), (vec![Keep::Wanted], None));
     // `submit --delete-data` for another workload must not hit it on its way.
     assert!(requests_in(&harness.handle(Input::DeleteData { ticket: Ticket(2), id: ID }))[0].contains("NotFound"));
     release(&mut harness, 1);
-    assert_eq!(asked(&harness.wake()), Some((RequestId(2), 5)));
-    // There is no room, so its owner goes back.
-    send(&mut harness, ToOrchestrator::Failed { request: RequestId(2), refusal: no_capacity() });
+    assert_eq!(asked(&harness.wake()), Some((RequestId(3), 5)));
+    // Somebody has taken the room meanwhile, so its owner goes back.
+    send(&mut harness, ToOrchestrator::Failed { request: RequestId(3), refusal: no_capacity() });
     let problem = harness.view().standing.problem.unwrap();
     assert!(problem.contains("with the previous amounts") && problem.contains("which deletes"), "{problem}");
-    assert_eq!(asked(&update(&mut harness, service())), Some((RequestId(3), 5)));
+    assert_eq!(asked(&update(&mut harness, service())), Some((RequestId(4), 5)));
 }
 
 #[test]

@@ -162,7 +162,7 @@ fn refused_scaling_changes_nothing() {
     wanted.workloads[1].workload.image = Image::Pod(Box::new(pod));
     let mut harness = Harness::serving(wanted);
     for (workload, replicas, why) in [
-        ("db", 1, "a removed one would lose it"),
+        ("db", 1, "tombolo stop"),
         ("db", 3, "a new one would lack the data"),
         ("shop", 2, "has no workload 'shop'; it has web, db"),
         ("web", 65, "it must be from 0 to 64"),

@@ -172,16 +172,13 @@ fn changes_that_endanger_the_data_are_refused_with_their_obstacle() {
         Volume { name: "scratch".into(), source: VolumeSource::Empty { memory: false, size: 0 } }
     }
     type Edit = fn(&mut Intent);
-    let edits: [(Edit, &str); 9] = [
+    let edits: [(Edit, &str); 6] = [
         (|it| it.workloads[0].replicas = 2, "Keep the number of replicas at 1"),
-        (|it| it.workloads[0].workload.name = "other".into(), "Keep the workload"),
-        (|it| it.workloads[0].workload.resources.cpu = Quantity::units(2), "Keep these resources"),
         (|it| it.workloads[0].workload.restart = Restart::Never, "it is a job"),
         (|it| it.place.domains = vec!["elsewhere".into()], "another provider"),
         (|it| pod_of(it).volumes[0].source = VolumeSource::Kept { size: 2 }, "changing its persistent volumes"),
         (|it| pod_of(it).volumes.insert(0, scratch()), "changing its persistent volumes"),
         (|it| pod_of(it).containers[0].mounts[0].sub_path = Some("new".into()), "changing its persistent volumes"),
-        (|it| pod_of(it).containers[0].mounts[0].path = "/new".into(), "changing its persistent volumes"),
     ];
     let refuses = |harness: &mut Harness, intent, obstacle: &str| {
         let out = change(harness, intent);
@@ -235,16 +232,13 @@ fn a_newer_image_reaches_a_workload_with_a_volume() {
 }
 
 #[test]
-fn a_volume_keeps_its_position_until_an_engine_has_run_it() {
+fn a_volume_keeps_its_position_until_an_engine_has_reported_it() {
     let mut harness = running(version("a"));
     let mut intent = version("b");
-    pod_of(&mut intent).open_unready = true;
-    change(&mut harness, intent.clone());
-    stopped(&mut harness, true);
     let scratch = Volume { name: "scratch".into(), source: VolumeSource::Empty { memory: false, size: 0 } };
     pod_of(&mut intent).volumes.insert(0, scratch);
     assert!(change(&mut harness, intent.clone())[0].contains("changing its persistent volumes"));
-    status(&mut harness, 1, Status::Running);
+    send(&mut harness, ToOrchestrator::VolumeUse { request: RequestId(1), used: [("data".into(), 0)].into() });
     assert_eq!(change(&mut harness, intent), [STOP]);
 }
 

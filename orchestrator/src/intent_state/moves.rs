@@ -1,0 +1,173 @@
+//! Applies a change of `where` that takes volumes to other providers.
+//!
+//! ```text
+//!  buy the new places ──► copy while it runs ──► stop ──► copy the rest ──► switch, in one write of the row ──► start
+//! ```
+//! Until the switch, the old version and the old places apply, and a failure returns to them.
+
+use kernel::{RequestId, Span};
+use manager_messages::ToOrchestrator;
+use rear_proto::{Code, Refusal};
+
+use super::IntentState;
+use crate::{
+    context::{Context, TimerKind},
+    replica::{
+        relocation::{Copied, ORDER_RETRY_PAUSE, Part, Relocation},
+        set::ReplicaSet,
+    },
+    rollout::{
+        plan::Rollout,
+        revision::{Revision, UpdateKind},
+    },
+    volumes::DataCopy,
+};
+
+/// How long a move looks for providers: as long as a new server does.
+const SEARCH_TIMEOUT: Span = Span::secs(60);
+/// How long it then waits for either provider to come back: enough for a reboot.
+const OUTAGE_TIMEOUT: Span = Span::secs(300);
+
+impl IntentState {
+    /// Applies a change, or begins the move that it needs first.
+    pub(crate) fn apply(&mut self, cx: &mut Context<'_>, revision: &Revision) -> Result<(), Refusal> {
+        let parts = Rollout::plan(&self.set, revision)?.moves;
+
+        if parts.is_empty() {
+            return self.update(cx, revision);
+        }
+        stop_of(&self.set, &parts)?;
+        let Revision { intent, stopped, .. } = revision.clone();
+        self.relocation = Some(Box::new(Relocation {
+            intent,
+            stopped,
+            stopped_before: self.set.stopped(),
+            parts,
+            blocked_since: None,
+        }));
+        cx.mark_changed();
+        Ok(())
+    }
+
+    pub(super) fn tend_move(&mut self, cx: &mut Context<'_>) {
+        if let Err(refusal) = self.advance_move(cx) {
+            self.cancel_move(cx, Some(&refusal.text()));
+        }
+    }
+
+    fn advance_move(&mut self, cx: &mut Context<'_>) -> Result<(), Refusal> {
+        let Some(Relocation { intent, parts, blocked_since, .. }) = self.relocation.as_deref_mut() else {
+            return Ok(());
+        };
+        if !self.set.is_live() {
+            return Err(Refusal::new(Code::Closed, "the application has ended"));
+        }
+        for part in parts.iter_mut() {
+            if self.set.holding(part.from.into())?.data.is_gone {
+                return Err(Refusal::new(Code::NotFound, "the old provider no longer has the data"));
+            }
+            part.tend(cx, &mut self.set, intent);
+        }
+        cx.set_timer(TimerKind::Move, cx.now + ORDER_RETRY_PAUSE);
+        if let Some(blocked) = parts.iter().find(|it| it.progress < Copied::All && it.copy(&self.set).is_none()) {
+            let timeout = if blocked.target.is_some() { OUTAGE_TIMEOUT } else { SEARCH_TIMEOUT };
+            let is_late = cx.now.since(*blocked_since.get_or_insert(cx.now)) >= timeout;
+            let why = blocked.obstacle.as_deref().unwrap_or("a provider does not respond");
+            return if is_late { Err(Refusal::new(Code::Timeout, why)) } else { Ok(()) };
+        }
+        *blocked_since = None;
+        match parts.iter().map(|it| it.progress).min().unwrap_or(Copied::All) {
+            Copied::Nothing => Ok(()),
+            Copied::Most => stop_of(&self.set, parts)?.map_or(Ok(()), |stop| self.update(cx, &stop)),
+            Copied::All | Copied::Needless => self.finish_move(cx),
+        }
+    }
+
+    fn finish_move(&mut self, cx: &mut Context<'_>) -> Result<(), Refusal> {
+        let Some(Relocation { intent, stopped, parts, .. }) = self.relocation.as_deref().cloned() else {
+            return Ok(());
+        };
+        let settled = parts.iter().flat_map(|it| it.target.map(|it| it.place).into_iter().chain([it.from])).collect();
+        let revision = Revision { stopped, settled, ..Revision::submission(intent, false) };
+        if !Rollout::plan(&self.set, &revision)?.moves.is_empty() {
+            return Err(Refusal::new(Code::Unavailable, "another workload has created volumes meanwhile: try again"));
+        }
+        self.relocation = None;
+        cx.cancel_timer(TimerKind::Move);
+        parts.into_iter().for_each(|part| part.switch(cx, &mut self.set));
+        self.update(cx, &revision)
+    }
+
+    /// Gives up a move, and starts the services that it has stopped.
+    pub(crate) fn cancel_move(&mut self, cx: &mut Context<'_>, failure: Option<&str>) {
+        let Some(relocation) = self.relocation.take() else { return };
+        let Relocation { parts, stopped_before, .. } = *relocation;
+        cx.cancel_timer(TimerKind::Move);
+        cx.mark_changed();
+        parts.into_iter().for_each(|part| part.discard(cx, &mut self.set));
+        self.move_failure = failure.map(|why| format!("the move has failed, so the data stays where it was: {why}"));
+        let back = Revision { stopped: stopped_before, ..Revision::of(&self.set, UpdateKind::Adjustment) };
+        if back.changes(&self.set)
+            && let Err(refusal) = self.update(cx, &back)
+        {
+            self.move_failure.get_or_insert(refusal.text());
+        }
+    }
+
+    pub(crate) fn data_copies(&self) -> impl Iterator<Item = DataCopy> {
+        let parts = self.relocation.iter().flat_map(|it| &it.parts);
+        parts.filter_map(|part| part.copy(&self.set).filter(|copy| part.progress < result_of(copy)))
+    }
+
+    pub(crate) fn copied(&mut self, cx: &mut Context<'_>, id: u64, result: Result<(), String>) {
+        let mut parts = self.relocation.iter_mut().flat_map(|it| &mut it.parts);
+        let Some((copy, part)) = parts.find_map(|it| Some((it.copy(&self.set).filter(|copy| copy.id == id)?, it)))
+        else {
+            return;
+        };
+        cx.changed = true;
+        match result {
+            Ok(()) => part.progress = result_of(&copy),
+            Err(why) => self.cancel_move(cx, Some(&why)),
+        }
+    }
+
+    pub(crate) fn orders_target(&self, request: RequestId) -> bool {
+        self.relocation.iter().flat_map(|it| &it.parts).any(|it| it.has_ordered(request))
+    }
+
+    pub(crate) fn target_news(&mut self, cx: &mut Context<'_>, request: RequestId, message: &ToOrchestrator) {
+        let Some(Relocation { intent, parts, .. }) = self.relocation.as_deref_mut() else { return };
+        parts
+            .iter_mut()
+            .filter(|it| it.has_ordered(request))
+            .for_each(|it| it.order_news(cx, &self.set, intent, message));
+    }
+
+    /// Returns the present step of a move, or why the latest one has failed.
+    pub(super) fn move_status(&self) -> Option<&str> {
+        let Some(relocation) = &self.relocation else {
+            return self.move_failure.as_deref().filter(|_| self.set.is_live());
+        };
+        let obstacle = relocation.blocked_since.and(relocation.parts.iter().find_map(|it| it.obstacle.as_deref()));
+        obstacle.or(Some(if relocation.parts.iter().all(|it| it.target.is_none()) {
+            "looking for a provider to move to"
+        } else if self.set.stopped() == relocation.stopped_before {
+            "copying the volumes to the new provider"
+        } else {
+            "stopped to copy the latest changes to the new provider"
+        }))
+    }
+}
+
+const fn result_of(copy: &DataCopy) -> Copied {
+    if copy.is_final { Copied::All } else { Copied::Most }
+}
+
+/// Returns the stop of the services that still use the volumes, if any do.
+fn stop_of(set: &ReplicaSet, parts: &[Part]) -> Result<Option<Revision>, Refusal> {
+    let sources = parts.iter().filter(|it| it.progress < Copied::All).filter_map(|it| set.holding(it.from.into()).ok());
+    let users = sources.filter(|it| it.replica.is_some()).filter_map(|it| set.user_of(&it));
+    let names: Vec<_> = users.flat_map(|it| it.service_names()).map(str::to_owned).collect();
+    (!names.is_empty()).then(|| Revision::stop(set, &names)).transpose()
+}

@@ -1,0 +1,85 @@
+//! Moves of volumes to another provider.
+
+use manager_messages::Keep;
+
+use super::{data::*, volume_changes::*, *};
+
+fn finish_copy(harness: &mut Harness, is_final: bool, result: Result<(), String>) -> Vec<Effect> {
+    let [copy] = &harness.manager.data_copies()[..] else { panic!("expected one copy") };
+    assert_eq!([copy.from.0, copy.to.0], [5, 6].map(|it| Placement::Remote(contract(it))));
+    assert_eq!(copy.is_final, is_final);
+    control(harness, Control::Copied { id: copy.id, result })
+}
+
+fn searching() -> Harness {
+    let mut harness = at_engine(shop());
+    assert_eq!(requests_in(&control(&mut harness, Control::Move("second".into()))), ["look up 2", "respond 2"]);
+    harness
+}
+
+/// Takes a move from provider 5 to provider 6 as far as its last copy.
+fn almost_moved() -> Harness {
+    let mut harness = searching();
+    assert_eq!(requests_in(&place(&mut harness, 2, 6)), [""; 0]);
+    let first = harness.manager.data_copies()[0].id;
+    assert_eq!(keeps(&finish_copy(&mut harness, false, Ok(()))), [Keep::Wanted]);
+    assert_eq!(harness.manager.data_copies(), []);
+    assert_eq!(asked(&release(&mut harness, 1)), Some((RequestId(3), 5)));
+    sell(&mut harness, 3, 5);
+    // A repeated report doesn't count for the last copy.
+    control(&mut harness, Control::Copied { id: first, result: Ok(()) });
+    harness
+}
+
+#[test]
+fn a_move_starts_on_the_copy_and_keeps_the_original() {
+    let mut harness = almost_moved();
+    assert_eq!(keeps(&finish_copy(&mut harness, true, Ok(()))), [Keep::Wanted]);
+    harness.restart();
+    release(&mut harness, 1);
+    assert_eq!(asked(&harness.wake()), Some((RequestId(2), 6)));
+    sell(&mut harness, 2, 6);
+    assert!(options(&confirm(&mut harness, 2)).expects_data);
+    let volumes: Vec<_> = harness.manager.volumes().into_iter().map(|it| (it.name, it.node.0[0])).collect();
+    assert_eq!(volumes, [("data".into(), 6), ("data.old".into(), 5)]);
+    // The file allows any provider.
+    assert_eq!(requests_in(&update(&mut harness, shop())), ["respond 2"]);
+}
+
+#[test]
+fn a_move_continues_after_a_restart() {
+    let mut harness = almost_moved();
+    assert_eq!(asked(&harness.restart()), Some((RequestId(1), 6)));
+    sell(&mut harness, 1, 6);
+    sell(&mut harness, 2, 5);
+    finish_copy(&mut harness, true, Ok(()));
+    assert_eq!(volume(&harness).node.0[0], 6);
+}
+
+#[test]
+fn a_failed_or_cancelled_move_returns_to_the_original() {
+    for fails in [true, false] {
+        let mut harness = almost_moved();
+        let out =
+            if fails { finish_copy(&mut harness, true, Err("full".into())) } else { update(&mut harness, shop()) };
+        assert_eq!((keeps(&out), asked(&out)), (vec![DELETED], Some((RequestId(4), 5))));
+        assert!(requests_in(&out).contains(&"undeploy 2 db contract 6".to_owned()));
+        assert_eq!(harness.view().move_failure.is_some(), fails);
+    }
+}
+
+#[test]
+fn a_move_without_a_target_stops_nothing() {
+    let mut harness = searching();
+    while harness.view().move_failure.is_none() {
+        assert_eq!(keeps(&harness.wake()), []);
+    }
+    assert_eq!(harness.view().phase, Phase::Running);
+}
+
+#[test]
+fn a_move_to_the_present_provider_copies_nothing() {
+    let mut harness = searching();
+    assert_eq!(requests_in(&place(&mut harness, 2, 5)), ["release 2"]);
+    assert_eq!(harness.view().phase, Phase::Running);
+}

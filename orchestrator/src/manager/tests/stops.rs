@@ -1,0 +1,67 @@
+//! Stopping and starting services.
+
+use manager_messages::Keep;
+use rear_proto::{
+    pod::Pod,
+    workload::{Image, Restart},
+};
+
+use super::{data::*, volume_changes::*, *};
+use crate::view::Condition;
+
+pub(super) fn stopped(intent: Intent) -> Harness {
+    let mut harness = at_engine(intent);
+    assert_eq!(keeps(&control(&mut harness, Control::Stop(Vec::new()))), [Keep::Wanted]);
+    assert!(harness.view().is_stopping);
+    release(&mut harness, 1);
+    harness
+}
+
+#[test]
+fn a_stop_survives_a_restart_and_leads_back_to_volumes_and_files() {
+    for intent in [shop(), application(&[(&["web"], &[])])] {
+        for submits in [false, true] {
+            let mut harness = stopped(intent.clone());
+            assert_eq!(requests_in(&harness.restart()), [""; 0]);
+            assert_eq!((harness.view().standing.condition, harness.view().is_stopping), (Condition::Stopped, false));
+            let out = if submits {
+                update(&mut harness, intent.clone())
+            } else {
+                control(&mut harness, Control::Start(Vec::new()))
+            };
+            assert_eq!(asked(&out), Some((RequestId(1), 5)));
+            assert!(harness.manager.is_submitted(&ID, &intent));
+        }
+    }
+}
+
+#[test]
+fn one_service_of_a_shared_pod_stops_alone() {
+    let mut harness = at_engine(application(&[(&["db", "backup"], &["data"])]));
+    control(&mut harness, Control::Stop(vec!["db".into()]));
+    let deployed = confirm(&mut harness, 1).into_iter().find_map(|it| {
+        if let Effect::Vfabric(ToVfabric::Deploy { workload, .. }) = it { Some(workload.image) } else { None }
+    });
+    let Some(Image::Pod(text)) = deployed else { panic!("expected a pod") };
+    assert!(Pod::from_json(&text).unwrap().all_containers().map(|it| &it.name).eq(["backup"]));
+}
+
+#[test]
+fn an_application_that_was_deleted_while_stopped_can_be_restored() {
+    let mut harness = stopped(shop());
+    harness.handle(Input::Delete { ticket: Ticket(2), id: ID, deletes_data: false });
+    assert_eq!(asked(&harness.handle(Input::Restore { ticket: Ticket(2), id: ID })), Some((RequestId(2), 5)));
+}
+
+#[test]
+fn a_stop_is_refused_if_the_start_would_fail() {
+    let refusal = |mut harness: Harness| requests_in(&control(&mut harness, Control::Stop(Vec::new()))).remove(0);
+    let mut once = database();
+    once.workloads[0].workload.restart = Restart::Never;
+    assert!(refusal(running(once)).contains("restart: never"));
+    let mut harness = Harness::new();
+    harness.submit_intent(shop());
+    send(&mut harness, ToOrchestrator::LookedUp { request: RequestId(1), local: None });
+    harness.handle(ready(RequestId(1), 5));
+    assert!(refusal(harness).contains("may remove the data"));
+}

@@ -1,0 +1,162 @@
+//! Changes of compose services whose volumes are at a container engine.
+
+use kernel::Quantity;
+use manager_messages::Keep;
+use rear_proto::pod::{Container, Mount, Pod, Volume, VolumeSource};
+
+use super::{data::*, *};
+use crate::{
+    intent::{DataRules, Image},
+    volumes::{VolumeUse, VolumeView},
+};
+
+/// Returns an application with a workload for each entry: its services, and its volumes as `NAME` or `KEY=NAME`.
+pub(super) fn application(workloads: &[(&[&str], &[&str])]) -> Intent {
+    let component = |(services, volumes): &(&[&str], &[&str])| {
+        let mut component = database().workloads.remove(0);
+        let names = volumes.iter().map(|it| it.split_once('=').unwrap_or((it, it)));
+        component.volume_names = names.map(|(key, name)| (key.into(), name.into())).collect();
+        let keys = || component.volume_names.keys();
+        let mount = |key: &String| Mount { volume: key.clone(), path: format!("/{key}"), ..Mount::default() };
+        let container = |name: &&str| Container {
+            name: (*name).into(),
+            image: "postgres:17".into(),
+            mounts: keys().map(mount).collect(),
+            ..Container::default()
+        };
+        let volumes =
+            keys().map(|key| Volume { name: key.clone(), source: VolumeSource::Kept { size: 100 } }).collect();
+        let pod = Pod { containers: services.iter().map(container).collect(), volumes, ..Pod::default() };
+        component.workload.image = Image::Pod(Box::new(pod));
+        component.workload.name = services[0].into();
+        component.workload.data = DataRules::COMPOSE;
+        component
+    };
+    Intent { workloads: workloads.iter().map(component).collect(), ..database() }
+}
+
+pub(super) fn shop() -> Intent {
+    application(&[(&["db"], &["data"])])
+}
+
+/// Runs a single workload, whose provider reports 50 bytes in each volume.
+pub(super) fn at_engine(intent: Intent) -> Harness {
+    let used = intent.workloads[0].volume_names.keys().map(|key| (key.clone(), 50)).collect();
+    let mut harness = running(intent);
+    send(&mut harness, ToOrchestrator::VolumeUse { request: RequestId(1), used });
+    harness
+}
+
+pub(super) fn volume(harness: &Harness) -> VolumeView {
+    harness.manager.volumes().remove(0)
+}
+
+fn larger(mut intent: Intent) -> Intent {
+    intent.workloads[0].workload.resources.cpu = Quantity::units(2);
+    intent
+}
+
+#[test]
+fn a_change_that_the_provider_refuses_or_ignores_stops_nothing() {
+    for responds in [true, false] {
+        let mut harness = at_engine(shop());
+        assert_eq!(requests_in(&update(&mut harness, larger(shop()))), ["probe 2 contract 5"]);
+        let refusal = ToOrchestrator::Failed { request: RequestId(2), refusal: no_capacity() };
+        let out = requests_in(&if responds { send(&mut harness, refusal) } else { harness.wake() });
+        assert!(out.len() == 2 && out[0] == "release 2" && out[1].contains("cannot change 'db'"), "{out:?}");
+        assert!(harness.manager.is_submitted(&ID, &shop()));
+    }
+}
+
+#[test]
+fn a_service_without_volumes_only_makes_room_for_a_version_that_fits() {
+    let web = || application(&[(&["web"], &[])]);
+    let mut harness = running(web());
+    update(&mut harness, larger(web()));
+    let fail = |harness: &mut Harness, request| {
+        requests_in(&send(harness, ToOrchestrator::Failed { request: RequestId(request), refusal: no_capacity() }))
+    };
+    for request in 2..4 {
+        fail(&mut harness, request);
+        harness.wake();
+    }
+    assert_eq!(fail(&mut harness, 4), ["probe 5 contract 5"]);
+    assert_eq!(fail(&mut harness, 5), ["release 5"]);
+    assert!(harness.view().standing.problem.unwrap().contains("still running"));
+    harness.wake();
+    fail(&mut harness, 6);
+    assert_eq!(keeps(&grant(&mut harness, 7)), [Keep::Data]);
+}
+
+#[test]
+fn a_new_service_does_not_take_the_room_of_a_growing_one() {
+    let mut harness = at_engine(shop());
+    update(&mut harness, larger(application(&[(&["db"], &["data"]), (&["web"], &[])])));
+    assert_eq!(requests_in(&grant(&mut harness, 2)), ["release 2", "undeploy 1 db contract 5", "respond 2"]);
+    release(&mut harness, 1);
+    assert_eq!(requests_in(&harness.wake()), ["acquire 3 Direct"]);
+    sell(&mut harness, 3, 5);
+    assert_eq!(requests_in(&harness.wake()), ["look up 4"]);
+}
+
+#[test]
+fn a_removed_service_gets_its_data_back() {
+    let mut harness = at_engine(shop());
+    assert_eq!(keeps(&update(&mut harness, application(&[(&["web"], &[])]))), [Keep::Wanted]);
+    release(&mut harness, 1);
+    harness.restart();
+    assert_eq!(volume(&harness).state, VolumeUse::Unused);
+    assert_eq!(asked(&update(&mut harness, shop())), Some((RequestId(2), 5)));
+}
+
+#[test]
+fn data_follows_its_name_to_a_renamed_or_regrouped_service() {
+    for services in [&["postgres"][..], &["backup", "db"]] {
+        let mut harness = at_engine(shop());
+        let out = update(&mut harness, application(&[(services, &["data"])]));
+        assert_eq!(requests_in(&out), ["undeploy 1 db contract 5", "respond 2"]);
+        assert_eq!(keeps(&harness.restart()), [Keep::Wanted]);
+        release(&mut harness, 1);
+        assert_eq!(asked(&harness.wake()), Some((RequestId(2), 5)));
+        sell(&mut harness, 2, 5);
+        assert_eq!(requests_in(&confirm(&mut harness, 2)), ["deploy 2 db contract 5"]);
+    }
+}
+
+#[test]
+fn folders_keep_their_data_when_they_swap_their_targets() {
+    let mut harness = at_engine(application(&[(&["db"], &["a=./one", "b=./two"])]));
+    let swapped = application(&[(&["db"], &["a=./two", "b=./one"])]);
+    update(&mut harness, swapped.clone());
+    assert_eq!((&*volume(&harness).key, &*volume(&harness).mounts[0].path), ("a", "/b"));
+    assert!(harness.manager.is_submitted(&ID, &swapped));
+}
+
+#[test]
+fn volumes_are_neither_separated_nor_joined_without_a_copy() {
+    let apart = application(&[(&["db"], &["a"]), (&["web"], &["b"])]);
+    let together = application(&[(&["db", "web"], &["a", "b"])]);
+    assert!(requests_in(&update(&mut at_engine(together.clone()), apart.clone()))[0].contains("stored together"));
+    let mut harness = at_engine(application(&[(&["db"], &["a"])]));
+    update(&mut harness, apart);
+    place(&mut harness, 2, 6);
+    assert!(requests_in(&update(&mut harness, together))[0].contains("stored separately"));
+}
+
+#[test]
+fn a_new_size_lasts_until_the_file_has_another_one() {
+    let mut harness = at_engine(shop());
+    let place = volume(&harness).place;
+    let resize = |size| Control::ResizeVolume { place, key: "data".into(), size };
+    assert!(requests_in(&control(&mut harness, resize(10)))[0].contains("Choose a larger size"));
+    control(&mut harness, resize(300));
+    grant(&mut harness, 2);
+    harness.restart();
+    assert_eq!(volume(&harness).size, Some(300));
+    assert!(harness.manager.is_submitted(&ID, &shop()));
+    let mut edited = shop();
+    edited.workloads[0].resize_volume("data", 200);
+    edited.workloads[0].resized_from.clear();
+    update(&mut harness, edited);
+    assert_eq!(volume(&harness).size, Some(200));
+}
