@@ -20,7 +20,7 @@ pub use containers::{
     remove_image, serve_sockets, serve_trial, start_remedy, try_engine,
 };
 pub use driver::data::{
-    BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, Lifetimes, PodOptions,
+    BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, Lifetimes, PodOptions, VolumeAccess,
 };
 pub use driver::datagrams::Senders;
 pub use driver::library::{Library, NoLibrary, RegistryAccess, StoredImage};

@@ -130,6 +130,14 @@ impl HostedAllocation {
         }
     }
 
+    /// Returns the customer's partition, if there is one.
+    pub(crate) const fn partition(&self) -> Option<Resources> {
+        match &self.user {
+            AllocationUser::Own => None,
+            AllocationUser::Tenant(tenant) => Some(tenant.partition),
+        }
+    }
+
     /// Returns the number of its workloads that may write beyond their storage.
     pub(crate) fn with_allowance(&self) -> u64 {
         self.workloads.values().filter(|hosted| hosted.data.options.allowance > 0).count() as u64

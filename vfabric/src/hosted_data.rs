@@ -1,13 +1,16 @@
 //! What a provider knows about the data of a workload that it hosts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rear_proto::{
     data::{DataOptions, DataReport, VolumeState},
     workload::{Image, LogLine, Workload},
 };
 
-use crate::record::WorkloadRecord;
+use crate::{
+    data_status::DataStatus,
+    record::{VolumeRecord, WorkloadRecord},
+};
 
 #[derive(Debug, Default)]
 pub(crate) struct HostedData {
@@ -17,7 +20,10 @@ pub(crate) struct HostedData {
     pub(crate) granted: Option<DataOptions>,
     /// All persistent volumes that it has had here. One that disappears stays in the list, so that it is missed.
     pub(crate) volumes: BTreeSet<String>,
-    pub(crate) state: Option<VolumeState>,
+    /// Those that exist, by their keys.
+    pub(crate) usage: BTreeMap<String, VolumeRecord>,
+    /// What its owner is told.
+    pub(crate) status: DataStatus,
     pub(crate) bytes: u64,
     /// The last lines of a run that was stopped while its owner was away, until the runtime has them again.
     pub(crate) unread_log: Vec<LogLine>,
@@ -31,18 +37,29 @@ impl HostedData {
             options,
             granted: None,
             volumes: record.volumes.clone(),
-            state: (!record.volumes.is_empty()).then_some(VolumeState::Present),
+            usage: record.usage.clone(),
+            status: DataStatus {
+                state: (!record.volumes.is_empty()).then_some(VolumeState::Present),
+                ..DataStatus::default()
+            },
             bytes: record.data.unwrap_or_default(),
             unread_log: record.lines.iter().filter(|_| record.end.is_none()).cloned().map(Into::into).collect(),
         }
     }
 
-    /// Takes a report of the runtime; returns whether it names new volumes.
+    /// Takes a report of the runtime; returns whether it names other volumes than before.
     pub(crate) fn note(&mut self, report: DataReport) -> bool {
         let known = self.volumes.len();
         self.volumes.extend(report.volumes);
         self.bytes = report.bytes;
-        self.volumes.len() > known
+        let are_same = report.usage.keys().eq(self.usage.keys());
+        let before = std::mem::take(&mut self.usage);
+        for (key, usage) in report.usage {
+            // The runtime knows the sizes only while it has the pod.
+            let size = usage.size.or_else(|| before.get(&key)?.size);
+            self.usage.insert(key, VolumeRecord { bytes: usage.bytes, size });
+        }
+        self.volumes.len() > known || !are_same
     }
 
     /// Returns the options with an allowance of at most `room`.

@@ -28,9 +28,11 @@
 //! | hosted workloads at the provider | `manager/serve.rs`, `manager/hosting.rs` |
 //! | workloads that must not run again | `manager/ended.rs` |
 //! | stopped workloads whose data is kept | `manager/dormant.rs` |
+//! | streams that copy or delete volumes | `manager/volume_streams.rs` |
 
 mod check;
 pub mod config;
+mod data_status;
 mod hosted_allocation;
 mod hosted_data;
 mod images;
@@ -49,4 +51,4 @@ mod view;
 pub use config::Config;
 pub use manager::Manager;
 pub use messages::{Effect, Input};
-pub use view::{PeeringState, PeeringView, UnclearedView, WorkloadView};
+pub use view::{HostedVolume, PeeringState, PeeringView, UnclearedView, WorkloadView};

@@ -18,6 +18,7 @@ mod serve;
 mod status_reports;
 mod stopping;
 mod vacating;
+mod volume_streams;
 
 use std::collections::BTreeMap;
 
@@ -30,6 +31,7 @@ use rear_proto::{
 
 use self::{
     dormant::Dormant, logs::Reader, restart_notice::RestartNotice, serve::ContractLookup, stopping::StoppingReplica,
+    volume_streams::VolumeStreams,
 };
 use crate::{
     config::Config,
@@ -72,6 +74,7 @@ pub struct Manager {
     pub(crate) restart_notices: BTreeMap<ContractId, RestartNotice>,
     /// Stored workloads that this node does not run.
     pub(crate) dormant: BTreeMap<Instance, Dormant>,
+    volume_streams: BTreeMap<Instance, VolumeStreams>,
 }
 
 impl Manager {
@@ -93,6 +96,7 @@ impl Manager {
             allocations: BTreeMap::new(),
             restart_notices: BTreeMap::new(),
             dormant: BTreeMap::new(),
+            volume_streams: BTreeMap::new(),
         }
     }
 
@@ -207,6 +211,10 @@ impl kernel::Manager for Manager {
             Input::Runtime(RuntimeEvent::Gone { instance, data }) => self.instance_gone(cx, &instance, data),
             Input::Runtime(RuntimeEvent::LastLines { instance, lines }) => self.keep_unread_log(&instance, lines),
             Input::Runtime(RuntimeEvent::Data { instance, report }) => self.data_reported(cx, &instance, report),
+            Input::Runtime(RuntimeEvent::VolumesOpened { instance, may_write }) => {
+                self.volumes_opened(cx, &instance, may_write);
+            }
+            Input::Runtime(RuntimeEvent::VolumesClosed { instance }) => self.volumes_closed(cx, &instance),
             Input::Runtime(RuntimeEvent::Stored { instances }) => self.adopt_unknown(cx, instances),
             Input::Runtime(RuntimeEvent::LogsRead { inquiry, lines, next }) => self.logs_read(cx, inquiry, lines, next),
             Input::Runtime(RuntimeEvent::EngineDisk { .. } | RuntimeEvent::Engine(_)) => {}

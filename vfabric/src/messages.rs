@@ -153,6 +153,10 @@ pub enum RuntimeEvent {
     Data { instance: Instance, report: DataReport },
     /// The runtime has persistent data of these instances. It reports them after `Sweep`.
     Stored { instances: Vec<Instance> },
+    /// A stream to the volumes of an instance is about to open.
+    VolumesOpened { instance: Instance, may_write: bool },
+    /// Such a stream has ended, or has failed to open.
+    VolumesClosed { instance: Instance },
     /// Lines of an instance's log.
     LogsRead {
         /// The number of the inquiry.

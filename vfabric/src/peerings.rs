@@ -24,6 +24,8 @@ pub(crate) struct Peering {
     pub(crate) remembers_ends: bool,
     /// Whether the remote party knows containers whose standard input stays open.
     pub(crate) knows_stdin: bool,
+    /// Whether the remote party knows streams to volumes; `None` until it has responded.
+    pub(crate) serves_volumes: Option<bool>,
     /// How the remote party treats data; `None` if it is an earlier version.
     pub(crate) data: Option<DataTerms>,
     /// The longest grace period there; `None` if it is an earlier version.
@@ -100,6 +102,7 @@ impl Peering {
             start_count: None,
             remembers_ends: false,
             knows_stdin: false,
+            serves_volumes: None,
             data: None,
             longest_grace: None,
             restart_request_at: None,

@@ -3,7 +3,7 @@
 //! The record has types of its own, so a new field in Deploy does not change it. To store such a field, raise the
 //! record's version.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::AllocationId;
 use manager_messages::Keep;
@@ -40,19 +40,29 @@ pub(crate) struct WorkloadRecord {
     pub(crate) lifetimes: Lifetimes,
     /// Whether it runs again after a restart of this node, whatever its restart policy.
     pub(crate) resumes: bool,
+    /// The persistent volumes that exist, by their keys.
+    pub(crate) usage: BTreeMap<String, VolumeRecord>,
+}
+
+/// The last measurement of a volume, and its limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct VolumeRecord {
+    pub(crate) bytes: u64,
+    pub(crate) size: Option<u64>,
 }
 
 impl Record for WorkloadRecord {
-    const VERSION: u16 = 4;
+    const VERSION: u16 = 5;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         let added = [
             codec::encode(&None::<Cause>),
             codec::encode(&(None::<u64>, false)),
             codec::encode(&(false, BTreeSet::<String>::new(), Lifetimes::Kubernetes, false)),
+            codec::encode(&BTreeMap::<String, VolumeRecord>::new()),
         ];
         let lacking = match version {
-            1..=3 => added[usize::from(version) - 1..].concat(),
+            1..=4 => added[usize::from(version) - 1..].concat(),
             _ => return Err(format!("unknown version {version}")),
         };
         codec::decode(&[bytes, &lacking].concat()).map_err(|error| error.to_string())
@@ -84,6 +94,7 @@ impl WorkloadRecord {
             volumes: BTreeSet::new(),
             lifetimes: Lifetimes::Docker,
             resumes: false,
+            usage: BTreeMap::new(),
         }
     }
 

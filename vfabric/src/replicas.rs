@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 
 use kernel::RequestId;
+use manager_messages::ToOrchestrator;
 use rear_proto::{
     Epoch,
-    data::{DataOptions, VolumeState},
+    data::DataOptions,
     local::Placement,
     workload::{Status, Workload},
 };
 
 use crate::{
+    data_status::DataStatus,
     last_lines::LogTail,
     messages::{Context, Effect, Instance, Target},
     timers::Tries,
@@ -29,8 +31,8 @@ pub(crate) struct Replica {
     pub(crate) on: Placement,
     pub(crate) workload: Box<Workload>,
     pub(crate) options: DataOptions,
-    /// The state of its volumes last reported to the orchestrator.
-    pub(crate) volumes: Option<VolumeState>,
+    /// The state of its data last reported to the orchestrator.
+    pub(crate) data: DataStatus,
     /// The status last reported to the orchestrator.
     pub(crate) status: Option<Status>,
     /// The version of the latest status that was accepted.
@@ -105,7 +107,7 @@ impl Replica {
             on,
             workload,
             options,
-            volumes: None,
+            data: DataStatus::default(),
             status: None,
             status_version,
             deploy_version,
@@ -116,6 +118,23 @@ impl Replica {
             shipments: 0,
             log: LogTail::Open,
             deployed_at_start: None,
+        }
+    }
+
+    /// Tells the orchestrator what has changed about its data.
+    pub(crate) fn report_data(&mut self, cx: &mut Context<'_>, request: RequestId, data: DataStatus) {
+        let DataStatus { state, used, warnings } = data;
+        if let Some(state) = state.filter(|state| self.data.state != Some(*state)) {
+            self.data.state = Some(state);
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Volumes { request, state }));
+        }
+        if !used.is_empty() && used != self.data.used {
+            self.data.used.clone_from(&used);
+            cx.emit(Effect::Orchestrator(ToOrchestrator::VolumeUse { request, used }));
+        }
+        if warnings != self.data.warnings {
+            self.data.warnings.clone_from(&warnings);
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Warnings { request, warnings }));
         }
     }
 

@@ -2,6 +2,7 @@
 
 use kernel::{AllocationId, ContractId, NodeId, RequestId, Time};
 use rear_proto::{
+    data::VolumeUsage,
     local::{Placement, Side},
     workload::Status,
 };
@@ -46,6 +47,17 @@ pub struct WorkloadView {
     pub status: Option<Status>,
     /// Whether it is being stopped.
     pub stopping: bool,
+}
+
+/// A persistent volume on this node, as a table row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HostedVolume {
+    pub instance: Instance,
+    /// Its key in the pod.
+    pub key: String,
+    pub usage: VolumeUsage,
+    /// Whether its workload may be running.
+    pub is_in_use: bool,
 }
 
 /// An allocation that can't be cleared, because the runtime does not report its workloads as gone.
@@ -151,6 +163,24 @@ impl Manager {
             let with_data =
                 hosted.workloads.values().filter(|it| !it.data.volumes.is_empty() || it.workload.image.keeps_data());
             with_data.map(move |hosted| Instance { allocation, workload: hosted.workload.name.clone() })
+        })
+    }
+
+    /// Returns the persistent volumes on this node, as far as the runtime reports them one by one.
+    pub fn volumes(&self) -> impl Iterator<Item = HostedVolume> {
+        let hosted = self.hosted_allocations.iter().flat_map(|(&allocation, hosted)| {
+            hosted.workloads.iter().map(move |(name, it)| {
+                (Instance { allocation, workload: name.clone() }, &it.data.usage, !it.log.is_closed())
+            })
+        });
+        let dormant = self.dormant.iter().map(|(instance, it)| (instance.clone(), &it.record.usage, false));
+        hosted.chain(dormant).flat_map(|(instance, volumes, is_in_use)| {
+            volumes.iter().map(move |(key, volume)| {
+                let mut usage = VolumeUsage::default();
+                usage.bytes = volume.bytes;
+                usage.size = volume.size;
+                HostedVolume { instance: instance.clone(), key: key.clone(), usage, is_in_use }
+            })
         })
     }
 

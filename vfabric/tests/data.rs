@@ -113,7 +113,7 @@ fn contract_without_capacity_deletes_data_and_runs_nothing() {
     test.effects_of(Input::Manager(ToVfabric::Activated { allocation, kept_for, becomes_overdue: false, trace }));
     let unlimited = Workload { resources: resources(0), ..pod(None) };
     assert!(
-        test.effects_of_request(FabricRequest::Deploy(unlimited)).concat().contains("can only be used to delete data")
+        test.effects_of_request(FabricRequest::Deploy(unlimited)).concat().contains("can only be used to read or delete data")
     );
     test.receives(FabricRequest::Undeploy { workload: "web".to_owned() }, &["stop web in 10s"]);
     assert_eq!(stopped(&test), Some(DELETE));
@@ -241,4 +241,73 @@ fn consumer_reports_the_limit_and_waits_for_a_long_stop() {
     test.effects_of(undeploy(THERE));
     assert!(!test.advance(limit).contains(&"undeployed 7".to_owned()));
     assert!(test.advance(Span::secs(5)).contains(&"undeployed 7".to_owned()));
+}
+
+fn using(bytes: u64) -> DataReport {
+    let mut report = report(&["a"], bytes);
+    report.usage.entry("a".to_owned()).or_default().bytes = bytes;
+    report
+}
+
+fn stream_opened(may_write: bool) -> Input {
+    Input::Runtime(RuntimeEvent::VolumesOpened { instance: instance("web"), may_write })
+}
+
+fn stream_closed() -> Input {
+    Input::Runtime(RuntimeEvent::VolumesClosed { instance: instance("web") })
+}
+
+fn measured(bytes: u64) -> Input {
+    Input::Runtime(RuntimeEvent::Gone { instance: instance("web"), data: Some(using(bytes)) })
+}
+
+#[test]
+fn notable_use_and_warnings_reach_the_owner() {
+    let mut provider = ManagerTest::provider_with(with_containers());
+    provider.effects_of_request(FabricRequest::Deploy(pod(None)));
+    provider.effects_of(status("web", Status::Running));
+    provider.on(data(using(1000)), &["store web", "send Status web Running"]).on(data(using(1005)), &[]);
+    let mut warned = using(1005);
+    warned.warnings = vec!["x".repeat(512); 9];
+    provider.on(data(warned), &["send Status web Running"]);
+    let message = effect!(provider, Effect::Send { message, .. } => (**message).clone()).unwrap();
+    message.validate().unwrap();
+
+    let mut consumer = ManagerTest::consumer();
+    consumer.on(deploy_with(THERE, pod(None), docker(0)), &["send Deploy web"]);
+    let report = consumer.request_input(message.request, message.extensions);
+    assert_eq!(consumer.effects_of(report)[..3], ["volumes Present", "used [1005]", "7 warnings"]);
+}
+
+#[test]
+fn data_that_is_written_before_any_deploy_is_counted_and_kept() {
+    let mut test = ManagerTest::provider_with(with_containers());
+    test.on(stream_opened(false), &[]).on(stream_opened(true), &["store web"]).on(stream_closed(), &[]);
+    assert_eq!(stopped(test.on(stream_closed(), &["stop web in 10s"])), Some(Keep::Wanted));
+    test.on(measured(70), &["store web", "written 70"]);
+    let limit =
+        |name: &str| test.manager.admit_to_volumes(THERE, name.to_owned(), |_| 100).map(|(_, limit)| limit).ok();
+    assert_eq!(["web", "other", "../web"].map(limit), [Some(100), Some(30), None]);
+    test.effects_of(closed());
+    assert_eq!(left(&test), Some(LeftData { bytes: 70, is_wanted: true }));
+    assert!(test.manager.admit_to_volumes(THERE, "web".to_owned(), |_| 100).is_err());
+    assert!(test.restart().manager.volumes().map(|it| it.usage.bytes).eq([70]));
+}
+
+#[test]
+fn a_stream_that_is_cut_with_its_contract_is_measured_too() {
+    let mut test = ManagerTest::provider_with(with_containers());
+    // The second stream opens while the result of the first one is measured.
+    for input in [stream_opened(true), stream_closed(), stream_opened(true), gone("web")] {
+        test.effects_of(input);
+    }
+    assert!(test.manager.admit_to_volumes(THERE, "other".to_owned(), |_| 100).is_err());
+    test.on(closed(), &["stop web in 10s"]).effects_of(measured(5));
+    assert_eq!(left(&test), Some(LeftData { bytes: 5, is_wanted: true }));
+    test.on(stream_closed(), &[]);
+}
+
+#[test]
+fn a_stream_stops_no_running_workload() {
+    hosting(&["a"]).on(stream_opened(true), &[]).on(stream_closed(), &[]);
 }

@@ -5,7 +5,7 @@
 //!     │  clear: magic, version, contract     │   closes the stream unless it has a virtual router for
 //!     │  Noise KK, first message       ────► │   the contract, and the peer is that router's
 //!     │  ◄────  Noise KK, second message     │   both ends have proven their keys
-//!     │  encrypted: opening            ────► │   Fabric · Module · Port · Services · Service · Pods · Refresh · Call · Library · Standby
+//!     │  encrypted: opening            ────► │   Fabric · Module · Port · Services · Service · Pods · Refresh · Call · Library · Volumes · Standby
 //!     │  ◄────  encrypted: the response      │
 //! ```
 //!
@@ -31,6 +31,7 @@
 //! | `accounts.rs` | accounts at offered services, for the workloads that use them |
 //! | `liqo.rs` | the agreement to use Liqo for a contract |
 //! | `pods.rs` | the state of a customer's pods, and calls to their containers |
+//! | `volumes.rs` | streams that copy or delete the volumes of a workload |
 //! | `messages.rs`, `secure.rs`, `metered.rs` | the layers of a stream: first messages, encryption, metering and cutting |
 //! | `meter.rs`, `limits.rs`, `openings.rs`, `shares.rs` | traffic counters; limits for one contract and for all contracts of a relay |
 //! | `remote.rs`, `retry.rs`, `failure.rs` | restarts of the remote end; retries; errors |
@@ -73,6 +74,7 @@ mod standby;
 #[cfg(test)]
 mod tests;
 mod usage;
+mod volumes;
 mod zero_rtt;
 
 use std::{

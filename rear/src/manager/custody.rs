@@ -9,7 +9,7 @@
 //! Only the time in which this node runs counts: it is subtracted in steps. It goes on under a contract without capacity.
 
 use kernel::{
-    AllocationId, Key, Span, Ticket, Time,
+    AllocationId, ContractId, Key, Span, Ticket, Time,
     planted::{self, Bug, Mutation},
 };
 use manager_messages::{Keep, LeftData, ToContract, ToVfabric};
@@ -46,6 +46,11 @@ impl Manager {
     /// Returns the limits on kept data that have been passed.
     pub fn excesses(&self) -> impl Iterator<Item = Excess> {
         self.capacity.excesses()
+    }
+
+    /// Returns whether a sold contract only lets its buyer read or delete kept data.
+    pub fn is_data_only(&self, contract: ContractId) -> bool {
+        self.living().any(|it| it.contract == Some(contract) && it.is_data_only())
     }
 
     /// Returns the most bytes that an allocation may have: its storage, and whatever is free in its offer and its loan.

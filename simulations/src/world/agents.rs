@@ -212,6 +212,7 @@ const fn name(event: &Event) -> &'static str {
         Event::Runtime(RuntimeEvent::LastLines { .. }) => "last lines",
         Event::Runtime(RuntimeEvent::Data { .. }) => "instance data",
         Event::Runtime(RuntimeEvent::Stored { .. }) => "stored data",
+        Event::Runtime(RuntimeEvent::VolumesOpened { .. } | RuntimeEvent::VolumesClosed { .. }) => "volume stream",
         Event::Runtime(RuntimeEvent::LogsRead { .. }) => "logs read",
         Event::Runtime(RuntimeEvent::EngineDisk { .. }) => "engine's disk",
         Event::Runtime(RuntimeEvent::Engine(_)) => "engine",

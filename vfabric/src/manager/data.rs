@@ -14,13 +14,13 @@ impl Manager {
     /// Handles the runtime's report on the data of an instance.
     pub(crate) fn data_reported(&mut self, cx: &mut Context<'_>, instance: &Instance, report: DataReport) {
         let Some(hosted) = self.hosted(instance).filter(|hosted| hosted.stopping.is_none()) else { return };
-        let changed = report.state().filter(|state| hosted.data.state.replace(*state) != Some(*state));
+        let changed = hosted.data.status.update(&report).then(|| hosted.data.status.clone());
         let (request, has_status) = (hosted.request, hosted.status.is_some());
         if hosted.data.note(report) {
             self.store_instance(cx, instance);
         }
         match (changed, request) {
-            (Some(state), Some(request)) => self.handle_volumes(cx, request, state),
+            (Some(data), Some(request)) => self.handle_data(cx, request, data),
             (Some(_), None) if has_status => self.report_status(cx, instance, false),
             _ => {}
         }
@@ -41,10 +41,11 @@ impl Manager {
     /// Tells REAR how much an allocation has written, if it may exceed its storage.
     pub(crate) fn report_written(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         let Some(hosted) = self.hosted_allocations.get(&allocation) else { return };
-        if hosted.written.is_none() && hosted.with_allowance() == 0 {
+        let stopped = self.left_on(allocation).map_or(0, |left| left.bytes);
+        let is_unreserved = hosted.partition().is_some_and(|it| stopped > it.storage.to_units());
+        if hosted.clearing.is_some() || hosted.written.is_none() && hosted.with_allowance() == 0 && !is_unreserved {
             return;
         }
-        let stopped = self.left_on(allocation).map_or(0, |left| left.bytes);
         let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
         let bytes = hosted.workloads.values().map(|it| it.data.bytes).fold(stopped, u64::saturating_add);
         if hosted.written.is_none_or(|before| before.abs_diff(bytes) >= NOTABLE) {

@@ -31,8 +31,9 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Dormant {
     pub(crate) record: WorkloadRecord,
-    /// Whether the runtime has removed its programs since the start of this node.
-    is_down: bool,
+    /// Whether the runtime has removed its programs and measured its data, since the start of this node and the last stream to
+    /// its volumes.
+    pub(super) is_down: bool,
 }
 
 impl Dormant {
@@ -125,15 +126,20 @@ impl Manager {
         for instance in instances {
             if self.hosted(&instance).is_none() && self.dormant.get(&instance).is_none_or(|it| it.record.data.is_none())
             {
-                let known = self.dormant.remove(&instance).map(|it| WorkloadRecord { data: Some(0), ..it.record });
-                let record = known.unwrap_or_else(|| WorkloadRecord::unknown(instance.workload.clone()));
-                let dormant = Dormant { record, is_down: false };
-                cx.emit(dormant.row(&instance));
                 allocations.insert(instance.allocation);
-                self.dormant.insert(instance, dormant);
+                self.adopt(cx, instance);
             }
         }
         cx.emit_all(allocations.into_iter().map(|allocation| Effect::Rear(ToRear::DataFound { allocation })));
+    }
+
+    /// Stores that an instance has data of an unknown size.
+    pub(super) fn adopt(&mut self, cx: &mut Context<'_>, instance: Instance) {
+        let known = self.dormant.remove(&instance).map(|it| WorkloadRecord { data: Some(0), ..it.record });
+        let record = known.unwrap_or_else(|| WorkloadRecord::unknown(instance.workload.clone()));
+        let dormant = Dormant { record, is_down: false };
+        cx.emit(dormant.row(&instance));
+        self.dormant.insert(instance, dormant);
     }
 
     /// Has the dormant workloads of an allocation removed, as far as they must not stay.

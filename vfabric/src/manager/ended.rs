@@ -24,6 +24,7 @@ use super::{
     logs::Reader,
 };
 use crate::{
+    data_status::DataStatus,
     hosted_allocation::{AllocationUser, HostedAllocation, HostedWorkload},
     hosted_data::HostedData,
     last_lines::{LogTail, Part},
@@ -55,7 +56,7 @@ impl Manager {
         let allocation = instance.allocation;
         let room = self.hosted_allocations.get(&allocation).map_or(0, |it| it.room);
         let Some(hosted) = self.hosted(&instance) else { return };
-        hosted.data = HostedData { options, state: None, ..before };
+        hosted.data = HostedData { options, status: DataStatus::default(), ..before };
         let (workload, mut options) = (hosted.workload.clone(), Box::<PodOptions>::default());
         options.data = *hosted.data.granted.insert(hosted.data.within(room));
         options.earlier_log.clone_from(&hosted.data.unread_log);
@@ -216,6 +217,7 @@ impl HostedWorkload {
             volumes: self.data.volumes.clone(),
             lifetimes: self.data.options.lifetimes,
             resumes: self.data.options.resumes,
+            usage: self.data.usage.clone(),
         }
     }
 

@@ -58,10 +58,11 @@ impl Manager {
                 LogTail::Read(lines) => Some(lines.clone()),
                 LogTail::Open | LogTail::Reading(_) => None,
             };
-            let (status, volumes) = (hosted.status.clone(), hosted.data.state);
+            let status = hosted.status.clone();
+            let data = hosted.data.status.clone();
             self.change_options(cx, instance, options);
             if let Some(status) = status {
-                self.handle_report(cx, request, status, volumes, None);
+                self.handle_report(cx, request, status, data, None);
             }
             if let Some(lines) = last {
                 self.report_last_lines(cx, request, lines);
@@ -130,12 +131,14 @@ impl Manager {
             let part = if hosted.request.is_some() { Part::ALL } else { Part::END };
             hosted.log = LogTail::Reading(TailReader::new(part));
         }
-        let (request, volumes, waiting) = (hosted.request, hosted.data.state, std::mem::take(&mut hosted.waiting));
+        let request = hosted.request;
+        let data = hosted.data.status.clone();
+        let waiting = std::mem::take(&mut hosted.waiting);
         match request {
             Some(request) => self.handle_status(cx, request, status),
             None => {
                 for ticket in &waiting {
-                    self.reply_deployed(cx, *ticket, status.clone(), volumes);
+                    self.reply_deployed(cx, *ticket, status.clone(), data.clone());
                 }
                 self.report_status(cx, instance, !waiting.is_empty());
             }
@@ -219,6 +222,8 @@ impl Manager {
                 None => {}
             }
         }
+        self.expect_changes(cx, instance);
+        self.report_written(cx, instance.allocation);
         self.remove_if_empty(cx, instance.allocation);
     }
 

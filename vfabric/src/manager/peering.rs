@@ -17,7 +17,7 @@ use kernel::{AllocationId, ContractId, NodeId, Span, Time};
 use manager_messages::{DataTerms, ToRear};
 use rear_proto::{
     Code, Refusal, Trace,
-    extensions::resource_offer::{DATA, KNOWS_STDIN, LONGEST_GRACE, OVERDUE, REMEMBERS_ENDS, VERSION},
+    extensions::resource_offer::{DATA, KNOWS_STDIN, LONGEST_GRACE, OVERDUE, REMEMBERS_ENDS, SERVES_VOLUMES, VERSION},
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse},
     local::Placement,
     story::Action,
@@ -118,6 +118,7 @@ impl Manager {
                 if let Some(peering) = self.peerings.get_mut(&contract) {
                     peering.remembers_ends = REMEMBERS_ENDS.read(&extensions).is_some();
                     peering.knows_stdin = KNOWS_STDIN.read(&extensions).is_some();
+                    peering.serves_volumes = Some(SERVES_VOLUMES.read(&extensions).is_some());
                     peering.longest_grace = LONGEST_GRACE.read(&extensions);
                     let becomes_overdue = OVERDUE.read(&extensions).is_some();
                     peering.data = DATA.read(&extensions).map(|(kept_for, is_there)| DataTerms {

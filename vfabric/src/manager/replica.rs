@@ -12,7 +12,7 @@ use kernel::{AllocationId, ContractId, Digest, RequestId, Span, Time};
 use manager_messages::{Keep, ToOrchestrator};
 use rear_proto::{
     Code, Epoch, Refusal, Trace,
-    data::{DataOptions, VolumeState},
+    data::DataOptions,
     extensions::{Extended as _, deployed, fabric_request},
     fabric::{FabricRequest, FabricResponse},
     local::Placement,
@@ -22,6 +22,7 @@ use rear_proto::{
 
 use super::Manager;
 use crate::{
+    data_status::DataStatus,
     last_lines::{LogTail, Part, TailReader},
     messages::{Context, Effect, Instance, Target},
     peerings::{Peering, Phase},
@@ -79,7 +80,8 @@ impl Manager {
     /// Handles a repeated Deploy of the orchestrator: reports the status again, and retries a failed deployment.
     fn deploy_again(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
-        cx.emit_all(replica.volumes.map(|state| Effect::Orchestrator(ToOrchestrator::Volumes { request, state })));
+        let data = std::mem::take(&mut replica.data);
+        replica.report_data(cx, request, data);
         if replica.log.is_closed() {
             cx.emit_all(
                 replica.status.clone().map(|status| Effect::Orchestrator(ToOrchestrator::Status { request, status })),
@@ -190,8 +192,8 @@ impl Manager {
             RequestResult::Answer(FabricResponse::Deployed(status), extensions) => {
                 self.mark_accepted(request);
                 let status = status.read_cause(&extensions);
-                let (volumes, version) = (deployed::VOLUMES.read(&extensions), deployed::VERSION.read(&extensions));
-                self.handle_report(cx, request, status, volumes, version);
+                let data = DataStatus::read(deployed::VOLUMES, &extensions);
+                self.handle_report(cx, request, status, data, deployed::VERSION.read(&extensions));
             }
             RequestResult::Answer(FabricResponse::Missing(digest), _) => {
                 self.send_component(cx, request, contract, digest)
@@ -294,7 +296,7 @@ impl Manager {
         cx: &mut Context<'_>,
         request: RequestId,
         status: Status,
-        volumes: Option<VolumeState>,
+        data: DataStatus,
         version: Option<Epoch>,
     ) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
@@ -309,15 +311,13 @@ impl Manager {
                 peering.latest_version = peering.latest_version.max(version);
             }
         }
-        if let Some(state) = volumes {
-            self.handle_volumes(cx, request, state);
-        }
+        self.handle_data(cx, request, data);
         self.handle_status(cx, request, status);
     }
 
-    pub(crate) fn handle_volumes(&mut self, cx: &mut Context<'_>, request: RequestId, state: VolumeState) {
-        if self.replicas.get_mut(&request).is_some_and(|replica| replica.volumes.replace(state) != Some(state)) {
-            cx.emit(Effect::Orchestrator(ToOrchestrator::Volumes { request, state }));
+    pub(crate) fn handle_data(&mut self, cx: &mut Context<'_>, request: RequestId, data: DataStatus) {
+        if let Some(replica) = self.replicas.get_mut(&request) {
+            replica.report_data(cx, request, data);
         }
     }
 

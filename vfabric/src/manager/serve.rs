@@ -6,7 +6,7 @@ use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Ticket};
 use manager_messages::{DataTerms, FoundContract, Keep, ToContract};
 use rear_proto::{
     Code, Epoch, Extensions, Refusal, Trace,
-    data::{DataOptions, Deletion, VolumeState},
+    data::{DataOptions, Deletion},
     extensions::{Extended as _, deployed, fabric_request, resource_offer},
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
     limits::MAX_LABEL,
@@ -18,6 +18,7 @@ use rear_proto::{
 use super::{Manager, ended, replica::without_stdin};
 use crate::{
     check,
+    data_status::DataStatus,
     hosted_allocation::{AllocationUser, HostedAllocation, HostedWorkload, Tenant, push_waiting},
     messages::{Context, Effect, Instance},
     responses::{plain, refuse, response},
@@ -144,6 +145,7 @@ impl Manager {
             let offer = self.offer(allocation, partition, terms);
             cx.emit(response(ticket, offer));
         }
+        self.report_written(cx, allocation);
     }
 
     /// Makes an offer. Its version contains this node's number of starts, and its extensions the abilities that earlier
@@ -161,6 +163,7 @@ impl Manager {
         offer.mark(resource_offer::REMEMBERS_ENDS);
         offer.mark(resource_offer::KNOWS_STDIN);
         offer.mark(resource_offer::GIVES_ACCOUNTS);
+        offer.mark(resource_offer::SERVES_VOLUMES);
         offer
     }
 
@@ -212,7 +215,7 @@ impl Manager {
         if partition.is_zero() {
             return Err(Refusal::new(
                 Code::TooLarge,
-                "the contract has no capacity, and can only be used to delete data",
+                "the contract has no capacity, and can only be used to read or delete data",
             ));
         }
         if hosted_allocation.undeployed_since(&name, version) {
@@ -233,9 +236,10 @@ impl Manager {
                 return Err(Refusal::new(Code::KeyReused, text));
             }
             hosted.deploy_version = hosted.deploy_version.max(version);
-            let (is_latest, volumes) = (hosted.deploy_version == version, hosted.data.state);
+            let is_latest = hosted.deploy_version == version;
+            let data = hosted.data.status.clone();
             match hosted.status.clone() {
-                Some(status) => self.reply_deployed(cx, ticket, status, volumes),
+                Some(status) => self.reply_deployed(cx, ticket, status, data),
                 None => add_waiting(cx, &mut hosted.waiting, ticket),
             }
             if is_latest {
@@ -259,22 +263,14 @@ impl Manager {
     }
 
     /// Responds to a Deploy with the instance's current status and a new version.
-    pub(crate) fn reply_deployed(
-        &mut self,
-        cx: &mut Context<'_>,
-        ticket: Ticket,
-        status: Status,
-        volumes: Option<VolumeState>,
-    ) {
+    pub(crate) fn reply_deployed(&mut self, cx: &mut Context<'_>, ticket: Ticket, status: Status, data: DataStatus) {
         let cause = status.cause();
         let mut answer = plain(FabricResponse::Deployed(status));
         answer.set(deployed::VERSION, &self.versions.next());
         if let Some(cause) = &cause {
             answer.set(deployed::CAUSE, cause);
         }
-        if let Some(volumes) = &volumes {
-            answer.set(deployed::VOLUMES, volumes);
-        }
+        data.write(deployed::VOLUMES, &mut answer.extensions);
         cx.emit(response(ticket, answer));
     }
 
@@ -317,9 +313,9 @@ impl Manager {
         self.peering_of(contract)?;
         let unknown = || Refusal::new(Code::NotFound, "no such workload is deployed under this contract");
         let request = self.replicas.named(Placement::Remote(contract), &workload).ok_or_else(unknown)?;
-        let volumes = fabric_request::VOLUMES.read(extensions);
+        let data = DataStatus::read(fabric_request::VOLUMES, extensions);
         let version = fabric_request::VERSION.read(extensions);
-        self.handle_report(cx, request, status.read_cause(extensions), volumes, version);
+        self.handle_report(cx, request, status.read_cause(extensions), data, version);
         cx.emit(response(ticket, plain(FabricResponse::Done)));
         Ok(())
     }

@@ -43,7 +43,8 @@ impl Manager {
         };
         let Some(hosted) = self.hosted(instance) else { return };
         let (true, None, Some(status)) = (hosted.unconfirmed, &hosted.stopping, hosted.status.clone()) else { return };
-        let (before, volumes) = (hosted.push.pending.take(), hosted.data.state);
+        let before = hosted.push.pending.take();
+        let data = hosted.data.status.clone();
         self.pending_requests.forget(before);
         let cause = status.cause();
         let mut message = request_message(FabricRequest::Status { workload: instance.workload.clone(), status });
@@ -51,9 +52,7 @@ impl Manager {
         if let Some(cause) = &cause {
             message.set(CAUSE, cause);
         }
-        if let Some(volumes) = &volumes {
-            message.set(VOLUMES, volumes);
-        }
+        data.write(VOLUMES, &mut message.extensions);
         let deadline = self.config.answer_within;
         let id =
             self.pending_requests.send(cx, contract, Purpose::Push(instance.clone()), message, deadline, Trace::None);

@@ -375,6 +375,8 @@ impl ManagerTest {
             Effect::Rear(ToRear::Written { bytes, .. }) => format!("written {bytes}"),
             Effect::Runtime(RuntimeCommand::Adjust { options, .. }) => format!("allow {}", options.allowance),
             Effect::Orchestrator(ToOrchestrator::Volumes { state, .. }) => format!("volumes {state:?}"),
+            Effect::Orchestrator(ToOrchestrator::VolumeUse { used, .. }) => format!("used {:?}", used.values()),
+            Effect::Orchestrator(ToOrchestrator::Warnings { warnings, .. }) => format!("{} warnings", warnings.len()),
             Effect::Rear(ToRear::Heard { .. }) => "heard".to_owned(),
             other => panic!("unexpected effect: {other:?}"),
         }

@@ -239,6 +239,22 @@ impl Environment for Daemon {
         }
     }
 
+    async fn volumes(&self, on: Placement, workload: String, write: bool) -> Result<Box<dyn Stream>, Refusal> {
+        super::volumes::open_here(self.agent.clone(), Arc::clone(&self.driver), on, workload, write).await
+    }
+
+    async fn lacks_volume_streams(&self, contract: ContractId) -> bool {
+        self.agent.read(move |managers, _| managers.vfabric.lacks_volume_streams(&contract)).await.unwrap_or_default()
+    }
+
+    async fn check_capacity(&self, contract: ContractId) -> Result<(), Refusal> {
+        match self.agent.read(move |managers, _| managers.rear.is_data_only(contract)).await {
+            Ok(false) => Ok(()),
+            Ok(true) => Err(Refusal::new(Code::TooLarge, "the contract has no capacity")),
+            Err(_) => Err(Code::Unavailable.into()),
+        }
+    }
+
     async fn accounts(&self, contract: ContractId, workload: &str) -> Result<Vec<NamedAccount>, Refusal> {
         self.accounts.of_own(Placement::Remote(contract), workload).await
     }

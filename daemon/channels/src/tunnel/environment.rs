@@ -6,6 +6,7 @@ use rear_proto::{
     account::NamedAccount,
     fabric::{FabricRequestMessage, FabricResponseMessage},
     flavour::Party,
+    local::Placement,
     pod::{Bundle, PodAnswer, PodReport, PodRequest, Volume},
 };
 use runtime::Stream;
@@ -77,6 +78,21 @@ pub(super) trait Environment: Send + Sync + 'static {
     /// Carries out a call to a local pod.
     async fn call(&self, _instance: &str, _call: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
         Err(Code::Unavailable.into())
+    }
+
+    /// Opens a stream to the volumes of a workload on this node: one of its own, or one under a contract that it has sold.
+    async fn volumes(&self, _on: Placement, _workload: String, _write: bool) -> Result<Box<dyn Stream>, Refusal> {
+        Err(Code::UnsupportedVersion.into())
+    }
+
+    /// Returns whether the provider of a contract is too old for such streams.
+    async fn lacks_volume_streams(&self, _contract: ContractId) -> bool {
+        false
+    }
+
+    /// Refuses a sold contract that only lets its buyer reach kept data.
+    async fn check_capacity(&self, _contract: ContractId) -> Result<(), Refusal> {
+        Ok(())
     }
 
     /// Returns the accounts at services for a workload of this node's intents that runs under a contract. By default, none.

@@ -46,7 +46,9 @@ pub(super) async fn handle_request(
         _ => None,
     };
     let mut response = state.environment.handle_request(router.contract, message).await?;
-    if let (Some((cluster, contract)), FabricResponse::ResourceOffer { .. }) = (asking, &response.answer) {
+    if let (Some((cluster, contract)), FabricResponse::ResourceOffer { resources, .. }) = (asking, &response.answer)
+        && !resources.is_zero()
+    {
         let answer = match state.liqo.get() {
             // Each relay has another contract with the next node, so the two ends would give the slice different names.
             _ if contract != router.contract => Err(Obstacle::Relay),

@@ -101,6 +101,13 @@ pub(super) enum Purpose {
         /// The service.
         to: ServicePort,
     },
+    /// From a customer: after [`Verdict::Go`] follow another verdict, and requests for the volumes of a workload, which need not run.
+    Volumes {
+        /// The replica's name.
+        workload: String,
+        /// Whether the customer wants to write.
+        write: bool,
+    },
 }
 
 /// A port of a service, for a new connection.

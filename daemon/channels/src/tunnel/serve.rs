@@ -34,7 +34,7 @@ use super::{
     relay::RelayedStream,
     router::{Destination, Router},
     secure::{self, Kind, Secure},
-    services, standby, zero_rtt,
+    services, standby, volumes, zero_rtt,
 };
 
 /// How long a component may wait for a free slot.
@@ -172,6 +172,7 @@ impl Admitted {
                 // It has stood by already; the other was served above.
                 Purpose::Standby | Purpose::Fabric => Err(Failure::Unexpected),
                 Purpose::Call { workload, call } => pods::call(state, &router, permit, stream, workload, call).await,
+                Purpose::Volumes { workload, write } => volumes::serve(state, &router, stream, workload, write).await,
                 Purpose::Library { workload } => library::serve(state, &router, stream, workload).await,
             }
         };
@@ -284,6 +285,7 @@ async fn receive(
     size: u64,
 ) -> Result<(), Failure> {
     router.check_is_provider()?;
+    state.environment.check_capacity(router.contract).await.map_err(Failure::Refused)?;
     let limit = state.environment.largest_module();
     if size > limit {
         let text = format!("the component has {size} bytes, which exceeds this node's limit of {limit}");
