@@ -9,6 +9,7 @@ use rear_proto::{
     extensions::{Extended as _, list_flavours::WITH_DATA},
     local::Caller,
     message::List,
+    stub::Stub,
 };
 
 fn stocked() -> World {
@@ -143,5 +144,29 @@ fn a_query_for_data_reaches_the_partners_and_shows_no_hidden_offer() {
     };
     let sent = requests(&world.list_from_member(2, naming(1, FlavourId([9; 16]))));
     assert_eq!(sent[0].2.get(WITH_DATA), Some(FlavourId([9; 16])));
-    assert_eq!(listed(&world.list_from(2, 5, Caller::Partner { domain: BETA, on: true }, naming(2, own.origin))), []);
+    let caller = Caller::Partner { domain: BETA, on: true };
+    assert_eq!(listed(&world.list_from(2, 5, caller, naming(2, own.id))), []);
+    let shown = listed(&world.list_from(3, 5, caller, naming(3, own.origin)));
+    assert!(shown.iter().map(Stub::of).eq([Some(Stub::NotShared)]));
+    shown[0].validate().unwrap();
+}
+
+#[test]
+fn only_an_empty_order_for_data_reaches_a_hidden_offer() {
+    let mut world = supernode(Config::default());
+    let own = offer(1, 1, 4, 8);
+    world.own(own.clone());
+    let empty = kernel::Resources::default();
+    for (partition, returns, on, is_routed) in [
+        (empty, true, true, true),
+        (own.base, true, true, false),
+        (empty, false, true, false),
+        (empty, true, false, false),
+    ] {
+        let caller = Caller::Partner { domain: BETA, on };
+        let allocation = kernel::AllocationId([1; 16]);
+        let order = ToDiscovery::Resolve { allocation, flavour: own.origin, partition, returns, caller };
+        let effects = world.handle(Input::Manager(order));
+        assert_eq!(matches!(effects[..], [Effect::Resolved { route: Ok(_), .. }]), is_routed);
+    }
 }

@@ -13,6 +13,7 @@ mod random_requests;
 mod ranking;
 mod relay;
 mod restart;
+mod returning;
 mod rows;
 mod storage;
 

@@ -462,3 +462,14 @@ fn audit_finds_missing_back_contract() {
     let kinds: Vec<_> = problems.iter().map(|problem| problem.kind).collect();
     assert_eq!(kinds, [crate::audit::ProblemKind::BadBacking]);
 }
+
+#[test]
+fn probe_reaches_the_provider_and_cannot_be_purchased() {
+    let mut world = chain();
+    world.buy(manager_messages::OrderPlan { is_probe: true, ..order_plan(id(SC), 1, Mode::Hold) });
+    world.deliver_all();
+    assert_eq!(world.nodes[P4].grants.len(), 1);
+    world.purchase(1);
+    world.run(Span::secs(1));
+    assert_eq!((world.refusals(1), live_counts(&world)), (vec![Code::Closed], [0; 4]));
+}

@@ -199,7 +199,7 @@ impl Manager {
         let rejected = rejected.map(|(candidate, why)| (candidate.clone(), Why::Rejected(why.clone())));
         let others = self.index.all(OfferScope::Others).chain(self.index.all(OfferScope::Own));
         others
-            .filter(|offer| is_live(offer))
+            .filter(|offer| is_live(offer) && !offer.is_stub())
             .filter_map(|offer| {
                 let round_trip = self.endpoints.round_trip_ms(&offer.flavour.provider.node);
                 let mismatch = selector.check(&offer.flavour, round_trip).err()?;

@@ -1,7 +1,7 @@
 //! Data that stays after its contract: for how long, and who may delete it.
 
 use manager_messages::{Keep, LeftData, Share};
-use rear_proto::data::Deletion;
+use rear_proto::{data::Deletion, stub::Stub};
 
 use super::*;
 
@@ -215,4 +215,80 @@ fn a_sale_of_an_earlier_version_gets_a_name_and_the_same_terms() {
     assert_eq!(clears(&close(&mut n, allocation(1), EndReason::Lost)), [(1, Keep::All)]);
     cleared(&mut n, allocation(1), 1, true);
     assert_eq!(expiry(&mut n, WEEK.times(2)), None);
+}
+
+/// Sells an empty partition for the data of allocation 1, and returns the time that the customer is told.
+fn visit(n: &mut Node) -> Span {
+    let allocation = allocation(1);
+    order(n, allocation, &Customer::Foreign, Resources::default());
+    n.handle(Input::Manager(ToRear::Bind { allocation, contract: contract(1) }));
+    match n.handle(Input::Manager(ToRear::Peered { allocation, data: None, trace: Trace::None })).pop() {
+        Some(Effect::Vfabric(ToVfabric::Activated { kept_for, .. })) => kept_for,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn without_an_offer_only_the_owner_of_data_gets_a_contract_and_no_storage() {
+    let withdraw = Input::Withdraw { ticket: Ticket(1), flavour: provider().edge() };
+    for input in [Some(Input::Drain { ticket: Ticket(1), on: true }), Some(withdraw), None] {
+        let mut n = provider();
+        leave_data(&mut n, allocation(1), &Customer::Partner(loan(8, GIB)), "1Gi", 1);
+        n.config.offers.clear();
+        let out = match input {
+            Some(input) => n.handle(input),
+            None => n.restart(),
+        };
+        assert!(
+            out.iter().any(|it| matches!(it, Effect::Discovery(ToDiscovery::OwnChanged(it)) if Stub::of(it).is_some()))
+        );
+        check(&order(&mut n, allocation(1), &Customer::Foreign, part("1Gi")), "Denied(NotFound)");
+        check(&order(&mut n, allocation(2), &Customer::Foreign, Resources::default()), "Denied(NotFound)");
+        visit(&mut n);
+        assert_eq!(n.manager.storage_limit(&allocation(1)), 0);
+        assert!(n.manager.living().all(|it| it.share().is_some()));
+        close(&mut n, allocation(1), EndReason::Released);
+        check(&n.handle(Input::Manager(ToRear::Cleared { allocation: allocation(1), left: None })), "OwnGone Freed");
+    }
+}
+
+#[test]
+fn an_empty_contract_does_not_prolong_the_time_of_data() {
+    let mut n = provider();
+    let half = WEEK.divided(2);
+    leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", 1);
+    expiry(&mut n, half);
+    visit(&mut n);
+    close(&mut n, allocation(1), EndReason::Released);
+    cleared(&mut n, allocation(1), 1, true);
+    assert_eq!(visit(&mut n), half);
+    n.restart();
+    expiry(&mut n, half.minus(Span::secs(1)));
+    check(&n.advance(DAY), "Evict");
+    assert_eq!(clears(&close(&mut n, allocation(1), EndReason::Released)), [(1, EXPIRED)]);
+}
+
+#[test]
+fn overdue_data_stays_so_until_its_owner_gives_it_up() {
+    let mut n = provider();
+    leave_data(&mut n, allocation(1), &Customer::Domain, "1Gi", 1);
+    expiry(&mut n, WEEK);
+    for is_wanted in [true, false] {
+        assert_eq!(visit(&mut n), WEEK);
+        close(&mut n, allocation(1), EndReason::Released);
+        cleared(&mut n, allocation(1), 1, is_wanted);
+        assert_eq!(n.manager.kept().any(|it| it.kept.unwrap().is_overdue()), is_wanted);
+    }
+    assert_eq!(expiry(&mut n, WEEK), Some(WEEK));
+}
+
+#[test]
+fn copies_and_larger_volumes_count_against_the_loan() {
+    let mut n = provider();
+    let borrower = Customer::Partner(loan(8, 3 * GIB));
+    leave_data(&mut n, allocation(1), &borrower, "1Gi", GIB);
+    sell(&mut n, allocation(2), &borrower, "1Gi");
+    assert_eq!(n.manager.storage_limit(&allocation(2)), 2 * GIB);
+    check(&order(&mut n, allocation(1), &borrower, part("3Gi")), "Denied(QuotaExceeded)");
+    sell(&mut n, allocation(1), &borrower, "2Gi");
 }

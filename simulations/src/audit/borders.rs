@@ -11,6 +11,7 @@ use rear_proto::{
     message::{Advertise, FeedOffer, Refresh},
     operator::{Nodes, ZoneId},
     published::Published,
+    stub::Stub,
 };
 
 use super::{Checked, failed};
@@ -94,7 +95,9 @@ impl Borders {
                 let Some(viewer) = self.foreign_requests.remove(&(node, *ticket)) else { return Ok(()) };
                 match &response.answer {
                     Response::Flavours(found) => {
-                        found.flavours.iter().try_for_each(|flavour| self.check(world, node, viewer, flavour))
+                        // A stub repeats an origin that the query has named, and shows nothing of its offer.
+                        let mut offers = found.flavours.iter().filter(|flavour| Stub::of(flavour).is_none());
+                        offers.try_for_each(|flavour| self.check(world, node, viewer, flavour))
                     }
                     Response::Snapshot(snapshot) => self.check_offers(world, node, viewer, &snapshot.offers),
                     Response::Published(found) => {
