@@ -100,7 +100,9 @@ impl Manager {
         }
         let is_local = matches!(self.intents.get(&id)?.set.custody.ordered_data(request)?, DataPlace::Local(_));
         let news = match message {
-            ToOrchestrator::LookedUp { local: Some(allocation), .. } => OrderNews::Found(Placement::Local(*allocation)),
+            ToOrchestrator::LookedUp { local: Some(allocation), .. } => {
+                OrderNews::Found(Placement::Local(*allocation), None)
+            }
             ToOrchestrator::Ready { contract, data, .. } => OrderNews::of(Placement::Remote(*contract), *data),
             ToOrchestrator::Failed { refusal, .. } if is_local && refusal.code() == Code::NotFound => OrderNews::Gone,
             ToOrchestrator::Undeployed { is_confirmed: true, .. } => OrderNews::Confirmed,

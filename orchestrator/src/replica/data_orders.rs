@@ -22,8 +22,8 @@ const AWAY: Span = Span::secs(600);
 /// News of an order for idle data.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum OrderNews {
-    /// It has led to the data.
-    Found(Placement),
+    /// It has led to the data. Another node also says how long it will keep that.
+    Found(Placement, Option<Span>),
     /// The provider doesn't have the data.
     Gone,
     /// The provider has confirmed the instruction.
@@ -35,7 +35,7 @@ impl OrderNews {
     /// Returns the news of a contract with these terms.
     pub(crate) const fn of(on: Placement, terms: Option<DataTerms>) -> Self {
         match terms {
-            Some(DataTerms { is_there: true, .. }) => Self::Found(on),
+            Some(DataTerms { is_there: true, kept_for, .. }) => Self::Found(on, Some(kept_for)),
             Some(_) => Self::Gone,
             // A relay of an earlier version doesn't pass on the key to the data.
             None => Self::Failed,
@@ -82,7 +82,8 @@ impl Custody {
 
     pub(crate) fn order_news(&mut self, cx: &mut Context<'_>, request: RequestId, news: OrderNews) {
         let Some(idle) = self.idle.iter_mut().find(|it| it.request() == Some(request)) else { return };
-        if let OrderNews::Found(on) = news {
+        if let OrderNews::Found(on, kept_for) = news {
+            idle.data.kept_for = kept_for.unwrap_or(idle.data.kept_for);
             let workload = idle.name.clone();
             let keep = idle.keep;
             if idle.notice == Notice::Ordering(request) {
@@ -99,7 +100,7 @@ impl Custody {
                 idle.data.until = Some(cx.now + idle.data.kept_for);
             }
             OrderNews::Gone => idle.data.is_gone = true,
-            OrderNews::Found(_) | OrderNews::Confirmed | OrderNews::Failed => {
+            OrderNews::Found(..) | OrderNews::Confirmed | OrderNews::Failed => {
                 idle.failures = idle.failures.saturating_add(1);
                 let pause = backoff(cx.config, idle.failures, cx.intent.0[0]);
                 // By then, the provider has probably left permanently.

@@ -149,7 +149,7 @@ impl ReplicaSet {
         let Some(visit) = self.custody.visits.iter_mut().find(is_meant) else { return };
         cx.changed = true;
         match news {
-            OrderNews::Found(on) => visit.order = Some((request, Some(on))),
+            OrderNews::Found(on, _) => visit.order = Some((request, Some(on))),
             OrderNews::Gone => {
                 visit.fail(cx, Refusal::new(Code::NotFound, "the provider no longer has this volume"));
                 let place = visit.place;
