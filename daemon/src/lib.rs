@@ -28,6 +28,7 @@
 //! | `library` | requests of partners (`serve.rs`), copies, subscriptions (`follow.rs`), revisions in intents (`pin.rs`), the registry, and the Hugging Face hub at its port (`registry/hub.rs`) |
 //! | `gateway` | calls of partners that use HTTP (`served.rs`, `peers.rs`), and calls to them (`notification.rs`) |
 //! | `channels` | executors for messages (`net.rs`), contracts' channels (`tunnel.rs`), local ports (`expose.rs`), services and accounts |
+//! | `volumes` | access to the volumes of applications, and their backups |
 //! | `jobs` | the connections to workers, and the results of tasks |
 //! | `virtual-nodes` | connects the crate `virtual-node` with the agent; `buyer.rs` submits every purchase of a node |
 //! | `fluidos` | sells virtual nodes to FLUIDOS: its calls (`served.rs`), the parts on offer (`parts.rs`), and its transactions (`book.rs`) |
@@ -54,6 +55,7 @@ pub use daemon_api::{self as api, documents};
 pub use daemon_channels::{bundles, expose, modules, net, services, tunnel};
 pub use daemon_files::{config, data_dir, inventory, last_config, measure, open_files, system, text};
 pub use daemon_host::{clock, decode, failpoint, host, recent_log, stored};
+pub use daemon_volumes as volumes;
 
 pub use self::{
     daemon::Daemon,

@@ -28,6 +28,7 @@ mod job_state;
 mod join;
 mod lend;
 mod library;
+mod lifecycle;
 mod local_images;
 mod logins;
 mod logs;
@@ -302,6 +303,16 @@ enum Command {
     Restart(restart::RestartArgs),
     /// Change the number of replicas of an intent's workloads
     Scale(scale::ScaleArgs),
+    /// Stop an application or some of its services, and keep their data
+    ///
+    /// This frees their CPUs and memory. Volumes, the containers' files and addresses stay. `start` or `submit` starts them again.
+    Stop(lifecycle::StopArgs),
+    /// Start stopped services, and those that they depend on
+    Start(lifecycle::StartArgs),
+    /// Move an application to another provider, with its volumes
+    ///
+    /// The volumes are copied while it runs, and it only stops for the latest changes. Files outside of volumes don't move.
+    Move(lifecycle::MoveArgs),
     /// Wait for an intent's jobs to finish
     ///
     /// Exits with the exit code of the jobs.
@@ -484,6 +495,9 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Cp(args) => cp::cp(&global, args).await,
         Command::Port(command) => port::port(&global, command).await,
         Command::Volume(args) => volume::volume(&global, args).await,
+        Command::Stop(args) => lifecycle::stop(&global, args).await,
+        Command::Start(args) => lifecycle::start(&global, args).await,
+        Command::Move(args) => lifecycle::move_to(&global, args).await,
         Command::Scale(args) => scale::scale(&global, args).await,
         Command::Restart(args) => restart::restart(&global, args).await,
         Command::Wait(args) => wait::wait(&global, args).await,

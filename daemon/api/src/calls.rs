@@ -9,12 +9,12 @@ use serde_json::Value;
 
 use super::{
     access::{Route, Routes},
-    applications, backups, volumes, doctor, events, explain, federations, gpus, inside, interconnect, jobs, library, local_images,
-    manifests, openapi, operators, overview, partners, ports, reachability, routes, scale,
+    applications, backups, doctor, events, explain, federations, gpus, inside, interconnect, jobs, library, lifecycle,
+    local_images, manifests, openapi, operators, overview, partners, ports, reachability, routes, scale,
     schema::Scope,
     subscriptions,
     tokens::{self, sessions},
-    usage, zones,
+    usage, volumes, zones,
 };
 
 /// Maximum size of a JSON body: enough for an intent with the largest environment.
@@ -115,7 +115,10 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .get(Read, "/v1/intents/{id}/services", ports::with_services, "An intent's services and their published ports")
         .post(Admin, "/v1/intents/{id}/ports/open", ports::open, "Opens a published port to other machines")
         .post(Admin, "/v1/intents/{id}/ports/close", ports::close, "Closes a port to other machines again")
-        .get(Read, "/v1/intents/{id}/scale", scale::read, "The number of replicas of each workload")
+        .post(Operate, "/v1/intents/{id}/services/stop", lifecycle::stop, "Stops services, and keeps their data")
+.post(Operate, "/v1/intents/{id}/services/start", lifecycle::start, "Starts stopped services")
+.post(Operate, "/v1/intents/{id}/move", lifecycle::move_to, "Moves an intent and its volumes to another domain")
+.get(Read, "/v1/intents/{id}/scale", scale::read, "The number of replicas of each workload")
         .post(
             Operate,
             "/v1/intents/{id}/scale",

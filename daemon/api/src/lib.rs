@@ -8,7 +8,7 @@
 //! | tokens, logins and rights | `tokens.rs`, `tokens/sessions.rs`, `caller.rs`, `access.rs` |
 //! | reading and watching the agent's tables | `reader.rs`, `list.rs`, `resolve.rs`, `events.rs`, `watched.rs` |
 //! | submitting intents | `posted_intent.rs`, `documents.rs`, `applications.rs`, `manifests.rs`, `submission.rs` |
-//! | running workloads | `services.rs`, `ports.rs`, `logs.rs`, `inside.rs`, `scale.rs`, `jobs.rs`, `explain.rs` |
+//! | running workloads | `services.rs`, `ports.rs`, `logs.rs`, `inside.rs`, `scale.rs`, `lifecycle.rs`, `jobs.rs`, `explain.rs` |
 //! | data | `volumes.rs`, `backups.rs` |
 //! | other domains | `partners.rs`, `operators.rs`, `zones.rs`, `loans.rs`, `federations.rs`, `interconnect.rs` |
 //! | the library | `library.rs`, `local_images.rs` |
@@ -35,6 +35,7 @@ mod interconnect;
 mod invitations;
 mod jobs;
 mod library;
+mod lifecycle;
 mod list;
 mod loans;
 mod local_images;

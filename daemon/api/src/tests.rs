@@ -44,6 +44,7 @@ const OPERATE: &str = "
     GET    /v1/intents/{id}/stored /v1/intents/{id}/checkpoints/{task}
     POST   /v1/intents/{id}/restore /v1/intents/{id}/files /v1/intents/{id}/restart /v1/intents/{id}/scale
     POST   /v1/intents/{id}/stop /v1/intents/{id}/retry
+    POST   /v1/intents/{id}/services/stop /v1/intents/{id}/services/start /v1/intents/{id}/move
     GET    /v1/volumes/{id}/stream /v1/backups/{name}/{number}
     PUT    /v1/volumes/{id}/size
     POST   /v1/backups/{name}

@@ -67,12 +67,14 @@ const FILES: &[(&str, &str, &[u8])] = files! {
     "overview.js": JS,
     "partners.js": JS,
     "parts.js": JS,
+    "services.js": JS,
     "session.js": JS,
     "states.js": JS,
     "story.js": JS,
     "submit.js": JS,
     "trouble.js": JS,
     "values.js": JS,
+    "volumes.js": JS,
     "vendor/preact.js": JS,
 };
 

@@ -184,6 +184,11 @@ impl DataDir {
         self.0.join("bundles")
     }
 
+    /// Returns the folder with the backups of volumes.
+    pub fn volume_backups(&self) -> PathBuf {
+        self.path().join("volume-backups")
+    }
+
     /// Returns the folder with the results of jobs.
     pub fn results(&self) -> PathBuf {
         self.path().join("results")

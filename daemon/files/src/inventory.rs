@@ -87,6 +87,8 @@ pub const ENTRIES: &[Entry] = {
         backed_up("bundles", Digests, Felt("intents whose ConfigMaps and Secrets are lost must be submitted again")),
         backed_up("archives", Folder, Felt("archived contracts are lost")),
         entry("results", Folders, Felt("results of jobs are lost")),
+        entry("volume-backups", Folder, Felt("backups of volumes are lost, along with their schedules")),
+        entry("volume-backups/index.json", File, Felt("backups of volumes are lost, along with their schedules")),
         entry("compiled", Own, Transient),
         entry("scratch", Folders, Transient),
         entry("containers", Folder, Transient),

@@ -88,8 +88,8 @@ pub use flavours::{Aggregatable, Characteristics, Flavour, Location, OfferBody, 
 pub use gpus::{Gpu, GpuReadings, ReplicaGpu};
 pub use intents::{
     Address, ApplicationBody, Applied, CreateQuery, Created, DeleteQuery, Endpoint, Intent, IntentEvent, KeptData,
-    Phases, PlannedWorkload, ScaleBody, Schedule, Silent, Step, SubmitBody, SubmitQuery, Submitted, SubmittedIntent,
-    Uploaded, Workload,
+    MoveBody, Phases, PlannedWorkload, ScaleBody, Schedule, ServiceNames, Silent, Step, SubmitBody, SubmitQuery,
+    Submitted, SubmittedIntent, Uploaded, Workload,
 };
 pub use jobs::{
     Checkpoint, FailedTask, Failure, InputBody, JobInput, Position, ResultArchive, Results, RetryBody, RunningTask,
@@ -120,7 +120,10 @@ pub use status::{Domain, DuplicateNode, FederationState, NamedIntent, PeerSupern
 pub use subscriptions::{Changes, SubscribeBody, Subscription, SubscriptionChanged};
 pub use tokens::{NewToken, Revoked, Scope, Token, TokenBody};
 pub use usage::{Capacity, Lending, NodePoint, ReplicaUsage, Usage, UsagePoint};
-pub use volumes::{ApplicationBackups, Backup, BackupBody, CopyProgress, HostedVolume, ResizeBody, VOLUME_PROTOCOL, Volume, VolumeMount};
+pub use volumes::{
+    ApplicationBackups, Backup, BackupBody, CopyProgress, HostedVolume, ResizeBody, VOLUME_PROTOCOL, Volume,
+    VolumeMount,
+};
 pub use zones::{
     FederationShareBody, Limits, OfferedZone, OwnZone, PartnerBody, ShareBody, Zone, ZoneBody, ZoneFederation,
     ZoneMembers, ZoneUser,

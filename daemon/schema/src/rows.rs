@@ -1,9 +1,10 @@
 //! The key and the state of each kind of row, by which callers choose parts of lists.
 
 use super::{
-    Allocation, Candidate, Contract, Federation, Flavour, HostedWorkload, Intent, IntentEvent, IntroducedDomain,
-    Lending, LibrarySubscription, ListedPartner, Member, NodePoint, Obstacle, PartnershipRequest, Peer, Rating,
-    Reachability, ReplicaGpu, Reservation, Revision, Router, Status, Subscription, Token, VirtualNode, Zone,
+    Allocation, ApplicationBackups, Candidate, Contract, Federation, Flavour, HostedVolume, HostedWorkload, Intent,
+    IntentEvent, IntroducedDomain, Lending, LibrarySubscription, ListedPartner, Member, NodePoint, Obstacle,
+    PartnershipRequest, Peer, Rating, Reachability, ReplicaGpu, Reservation, Revision, Router, Status, Subscription,
+    Token, VirtualNode, Volume, Zone,
 };
 
 /// A row of a list.
@@ -50,11 +51,14 @@ macro_rules! rows {
 
 rows! {
     Allocation, |it| "id" => ("{}", it.id), "status" => Some(&it.status);
+    ApplicationBackups, |it| "application" => ("{}", it.application);
     Candidate, |it| "id/provider" => ("{}/{}", it.seen.flavour.id, it.seen.flavour.provider),
         short: Some(it.seen.flavour.id.to_string());
     Contract, |it| "id" => ("{}", it.id), "state" => Some(&it.state);
     Federation, |it| "id" => ("{}", it.id), "state" => Some(&it.state);
     Flavour, |it| "id" => ("{}", it.id);
+    HostedVolume, |it| "allocation/workload/name" => ("{}/{}/{}", it.allocation, it.workload, it.name),
+        "state" => Some(&it.state);
     HostedWorkload, |it| "contract/workload" => ("{}/{}", it.contract, it.workload),
         short: Some(it.contract.to_string()), "status" => it.status.as_deref();
     Intent, |it| "id" => ("{}", it.id), "phase" => Some(&it.phase);
@@ -81,5 +85,6 @@ rows! {
     Subscription, |it| "id" => ("{}", it.id);
     Token, |it| "name" => ("{}", it.name);
     VirtualNode, |it| "id" => ("{}", it.id), "phase" => Some(&it.phase);
+    Volume, |it| "id" => ("{}", it.id), short: Some(it.name.clone()), "state" => Some(&it.state);
     Zone, |it| "owner/zone" => ("{}/{}", it.owner, it.zone), short: Some(it.zone.clone()), "state" => Some(&it.state);
 }

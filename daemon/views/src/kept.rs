@@ -34,13 +34,16 @@ pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = W
 /// Names the workloads of an allocation, and their customer.
 fn described(managers: &Managers, now: Time, allocation: &Allocation) -> String {
     let workloads = managers.vfabric.kept_on(allocation.id).collect::<Vec<_>>().join(", ");
-    let customer = match allocation.share() {
-        Some(share) => partner_names(managers, now).remove(&share.partner),
-        None => allocation.role.buyer().and_then(|buyer| Names::new(managers, now).of(&buyer)),
-    };
-    match customer {
+    match customer(managers, now, allocation) {
         Some(customer) => format!("workload {workloads} of {customer}"),
         None => format!("workload {workloads}"),
+    }
+}
+
+pub(crate) fn customer(managers: &Managers, now: Time, allocation: &Allocation) -> Option<String> {
+    match allocation.share() {
+        Some(share) => partner_names(managers, now).remove(&share.partner),
+        None => allocation.role.buyer().and_then(|buyer| Names::new(managers, now).of(&buyer)),
     }
 }
 

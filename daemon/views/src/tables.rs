@@ -419,7 +419,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
                 page: page(&view.name, &workload.name, &endpoint.url),
             })
             .collect(),
-        notes: workload.notes.clone(),
+        notes: [&workload.warnings[..], &workload.notes].concat(),
         silent: workload.silence.map(|Silence { node, since, until }| schema::Silent { node, since, until }),
     });
     let addresses = view.addresses.iter().map(|address| schema::Address {
@@ -448,6 +448,9 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         workloads: workloads.collect(),
         addresses: addresses.collect(),
         kept: kept.collect(),
+        stopped: view.stopped.clone(),
+        stopping: view.is_stopping,
+        move_failure: view.move_failure.clone(),
         tasks: view.tasks.as_ref().map(crate::jobs::tasks),
         position: view.position.map(crate::jobs::position),
         schedules: Vec::new(),

@@ -4,8 +4,8 @@ use agent::Managers;
 use daemon_schema as schema;
 use federation::{Warning, WarningKind};
 use kernel::{IntentId, Span, Time};
-use orchestrator::view::DataRisk;
-use rear_proto::{membership::Role, partner::PartnerState};
+use orchestrator::view::{DataRisk, Obstacle};
+use rear_proto::{Code, membership::Role, partner::PartnerState};
 
 /// Time after which a lost connection and an intent without capacity are problems.
 const PATIENCE: Span = Span::secs(60);
@@ -41,11 +41,14 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
     let warnings = membership.chain((!managers.contract.has_disk_space()).then(disk));
     let warnings = warnings.chain(managers.rear.is_engine_full().then(engine)).chain(unusable_engine(managers));
     let warnings = warnings.chain(managers.rear.is_draining().then(drain)).chain(is_full.then(full));
-    let warnings = warnings.chain(crate::kept::warnings(managers, now)).chain(crate::volumes::warning(managers)).chain(crate::ports::warning(managers));
+    let warnings = warnings
+        .chain(crate::kept::warnings(managers, now))
+        .chain(crate::volumes::warning(managers))
+        .chain(crate::ports::warning(managers));
     let warnings =
         warnings.chain(supernode(managers, now)).chain(partners(managers, now)).chain(crate::gpus::warnings(managers));
     let of_intents = intents(managers, now).into_iter().chain(schedules(managers)).chain(silence(managers, now));
-    warnings.chain(of_intents).chain(data_at_risk(managers, now)).collect()
+    warnings.chain(of_intents).chain(ended_loans(managers, now)).chain(data_at_risk(managers, now)).collect()
 }
 
 fn unusable_engine(managers: &Managers) -> Option<Warning> {
@@ -125,7 +128,10 @@ fn name(managers: &Managers, intent: &IntentId) -> String {
 
 /// Returns the intents that should run by now, each with whether it lacks a place.
 fn long_waiting(managers: &Managers, now: Time) -> impl Iterator<Item = (IntentId, bool)> {
-    let waiting = managers.orchestrator.waiting(now).filter(|(_, waited, _)| *waited >= PATIENCE);
+    let waiting = managers
+        .orchestrator
+        .waiting(now)
+        .filter(|(id, waited, _)| *waited >= PATIENCE && !has_lost_loan(managers, id));
     waiting.map(|(id, _, seeks_place)| (id, seeks_place))
 }
 
@@ -145,6 +151,25 @@ fn intents(managers: &Managers, now: Time) -> Option<Warning> {
         (_, false) => format!("{} intents aren't running: {}", names.len(), listed(&names)),
     };
     Some(Warning::new(WarningKind::Intents, text, format!("`tombolo explain {}` says why", names[0])))
+}
+
+fn has_lost_loan(managers: &Managers, intent: &IntentId) -> bool {
+    managers.orchestrator.obstacle(intent) == Some(Obstacle::Refused(Code::NotShared))
+        && managers.orchestrator.awaits_data(intent)
+}
+
+fn ended_loans(managers: &Managers, now: Time) -> Option<Warning> {
+    let intents = managers.orchestrator.waiting(now).filter(|(id, ..)| has_lost_loan(managers, id));
+    let names: Vec<_> = intents.map(|(id, ..)| name(managers, &id)).collect();
+    let remedy = format!(
+        "ask for a new loan, or download each volume in `tombolo volume list` with `tombolo volume export {}/VOLUME FILE`",
+        names.first()?
+    );
+    Some(Warning::new(
+        WarningKind::Data,
+        format!("the loan has ended for the machine with the data of {}", listed(&names)),
+        remedy,
+    ))
 }
 
 fn schedules(managers: &Managers) -> Option<Warning> {

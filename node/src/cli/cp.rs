@@ -1,6 +1,7 @@
 //! `tombolo cp`: copies a file or a folder from a container of a workload, or into one.
 
 mod pack;
+mod stopped;
 mod unpack;
 
 use std::path::{Path, PathBuf};
@@ -9,13 +10,27 @@ use anyhow::Context as _;
 use clap::Args;
 use daemon::api::schema::ApiError;
 use futures::stream;
+use kernel::Span;
 use rear_proto::Code;
 use tokio::{sync::mpsc, task::spawn_blocking};
 
-use super::{Global, api_path::ApiPath, client::Client, exit::WrongUsage, replica::ReplicaArgs, terminal};
+use super::{
+    Global,
+    api_path::ApiPath,
+    client::Client,
+    exit::WrongUsage,
+    replica::ReplicaArgs,
+    terminal,
+    volume::{
+        export,
+        remote::{Patience, interruptible},
+    },
+};
 
 /// An archive without entries.
 const EMPTY_ARCHIVE: [u8; 1024] = [0; 1024];
+/// Enough for either node to restart.
+const PATIENCE: Patience = Patience { timeout: Span::secs(60) };
 
 #[derive(Debug, Args)]
 pub(crate) struct CpArgs {
@@ -49,10 +64,7 @@ fn leave_out(path: &Path, reason: &str) {
 
 pub(crate) async fn cp(global: &Global, CpArgs { from, to, replica }: CpArgs) -> anyhow::Result<()> {
     match (remote(&from), remote(&to)) {
-        (Some((name, path)), None) => {
-            let client = Client::find(global)?;
-            download(&client, replica.path(&client, name, "files").await?, &path, &to).await
-        }
+        (Some((name, path)), None) => download(global, name, &replica, &path, &to).await,
         (None, Some((name, path))) => {
             let client = Client::find(global)?;
             upload(&client, replica.path(&client, name, "files").await?, &from, &path).await
@@ -64,14 +76,32 @@ pub(crate) async fn cp(global: &Global, CpArgs { from, to, replica }: CpArgs) ->
     }
 }
 
-async fn download(client: &Client, files: ApiPath, from: &str, to: &str) -> anyhow::Result<()> {
+async fn download(global: &Global, name: &str, replica: &ReplicaArgs, from: &str, to: &str) -> anyhow::Result<()> {
     if Path::new(from).file_name().is_none() {
         return Err(WrongUsage(format!("cannot copy {from}: name a file or a folder below /")).into());
     }
     let is_folder = Path::new(to).is_dir() || to.ends_with('/');
     let root = if is_folder { Path::new(to).join(name_of(from)) } else { to.into() };
-    let archive = client.reader(files.with_query("path", from)?).await?;
-    spawn_blocking(move || unpack::unpack(archive, &root, leave_out)).await?
+    let client = Client::find(global)?;
+    let files = replica.path(&client, name, "files").await?;
+    let refusal = match client.reader(files.with_query("path", from)?).await {
+        Ok(archive) => return spawn_blocking(move || unpack::unpack(archive, None, &root, leave_out)).await?,
+        Err(refusal) => refusal,
+    };
+    let service = replica.container.as_deref().or(replica.workload.as_deref());
+    let Some((volume, inner)) = stopped::locate(&client, name, service, from.as_ref()).await? else {
+        return Err(refusal);
+    };
+    interruptible(async {
+        match export::part(global, PATIENCE, &volume, &inner).await {
+            Ok((archive, _folder)) => {
+                spawn_blocking(move || unpack::unpack(archive, Some(&inner), &root, leave_out)).await?
+            }
+            Err(_) if volume.state == "InUse" => Err(refusal),
+            Err(error) => Err(error.context(format!("cannot copy {from} from the volume {}", volume.name))),
+        }
+    })
+    .await
 }
 
 async fn upload(client: &Client, files: ApiPath, from: &str, to: &str) -> anyhow::Result<()> {

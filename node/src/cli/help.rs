@@ -8,7 +8,7 @@ use clap::{Command, CommandFactory as _};
 use super::Cli;
 
 /// The commands that `tombolo --help` lists.
-const EVERYDAY: [&str; 15] = [
+const EVERYDAY: [&str; 16] = [
     "demo", "init", "run", "lend", "join", "submit", "job", "intents", "logs", "exec", "cp", "port", "delete",
     "status", "doctor", "ui",
 ];
@@ -19,8 +19,8 @@ const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Run workloads",
         &[
-            "submit", "job", "intents", "logs", "explain", "exec", "cp", "port", "volume", "scale", "restart", "wait", "delete",
-            "intent",
+            "submit", "job", "intents", "logs", "explain", "exec", "cp", "port", "volume", "scale", "restart", "stop",
+            "start", "move", "wait", "delete", "intent",
         ],
     ),
     ("Share with others", &["domain", "partner", "zone", "library", "subscription", "federation", "federator"]),

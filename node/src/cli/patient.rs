@@ -74,7 +74,7 @@ impl<'a> PatientClient<'a> {
 }
 
 /// Returns whether a request has failed because the daemon has stopped, is stopping or is paused.
-fn is_restarting(error: &anyhow::Error) -> bool {
+pub(super) fn is_restarting(error: &anyhow::Error) -> bool {
     let is_stopping = || error.downcast_ref::<ApiError>().is_some_and(|error| &*error.reason == STOPPING);
     let is_of_response = |cause: &std::io::Error| cause.get_ref().is_some_and(|inner| inner.is::<reqwest::Error>());
     let is_broken =

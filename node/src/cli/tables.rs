@@ -5,6 +5,7 @@ mod library;
 mod market;
 mod nodes;
 mod partners;
+mod volumes;
 
 use std::{pin::pin, time::Duration};
 
@@ -21,6 +22,7 @@ pub(crate) use self::{
         DECISIONS, FEDERATIONS, FEDERATOR, FELLOWS, KNOWN, NETWORKS, PARTNERS, PROPOSALS, REQUESTS, SUBSCRIPTIONS,
         ZONES,
     },
+    volumes::{HOSTED_VOLUMES, VOLUMES},
 };
 use super::{
     Global, TableArgs,

@@ -16,11 +16,17 @@ const BUFFER: usize = 256 << 10;
 const LEADS_OUT: &str = "its path leads outside the destination folder";
 
 /// Writes the file or the folder of an archive to `root`, and reports each entry that it leaves out, with the reason.
-pub(super) fn unpack(bytes: impl Read, root: &Path, mut leave_out: impl FnMut(&Path, &str)) -> anyhow::Result<()> {
+/// `top` is its path in the archive; by default, the first part of each name.
+pub(super) fn unpack(
+    bytes: impl Read,
+    top: Option<&Path>,
+    root: &Path,
+    mut leave_out: impl FnMut(&Path, &str),
+) -> anyhow::Result<()> {
     // The user's own link may be followed.
     let root = fs::canonicalize(root).unwrap_or_else(|_| root.to_owned());
     archive::read(bytes, |mut entry| {
-        let written = write(&mut entry, &root);
+        let written = write(&mut entry, top, &root);
         if let Some(reason) = written.with_context(|| format!("cannot copy {:?} to {}", entry.path, root.display()))? {
             leave_out(&entry.path, reason);
         }
@@ -28,9 +34,12 @@ pub(super) fn unpack(bytes: impl Read, root: &Path, mut leave_out: impl FnMut(&P
     })
 }
 
-/// Returns a name of the archive without its first part, which stands for the root.
-fn below_root(name: &Path) -> PathBuf {
-    name.components().skip(1).collect()
+/// Returns a name of the archive without the part that stands for the root; `None` if it is elsewhere.
+fn below_root(name: &Path, top: Option<&Path>) -> Option<PathBuf> {
+    match top {
+        Some(top) => name.strip_prefix(top).ok().map(Path::to_owned),
+        None => Some(name.components().skip(1).collect()),
+    }
 }
 
 /// Returns the path of an entry; `None` if there is a link on the way to it.
@@ -41,11 +50,11 @@ fn path_of(root: &Path, inner: &Path) -> Option<PathBuf> {
 }
 
 /// Writes one entry; returns the reason if it is left out.
-fn write(entry: &mut Entry<'_>, root: &Path) -> io::Result<Option<&'static str>> {
+fn write(entry: &mut Entry<'_>, top: Option<&Path>, root: &Path) -> io::Result<Option<&'static str>> {
     if entry.kind == Kind::Outside {
         return Ok(Some(LEADS_OUT));
     }
-    let inner = &below_root(&entry.path);
+    let Some(inner) = &below_root(&entry.path, top) else { return Ok(None) };
     let Some(path) = path_of(root, inner) else { return Ok(Some("its path goes through a symbolic link")) };
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let mode = entry.mode.unwrap_or(0o600);
@@ -73,7 +82,7 @@ fn write(entry: &mut Entry<'_>, root: &Path) -> io::Result<Option<&'static str>>
         }
         Kind::Symlink(_) | Kind::Outside => return Ok(Some(LEADS_OUT)),
         Kind::HardLink(target) => {
-            let first = path_of(root, &below_root(target));
+            let first = below_root(target, top).and_then(|target| path_of(root, &target));
             let is_file = |first: &PathBuf| *first != path && fs::symlink_metadata(first).is_ok_and(|it| it.is_file());
             let Some(first) = first.filter(is_file) else { return Ok(Some(LEADS_OUT)) };
             make_way().and_then(|()| fs::hard_link(first, &path))?;
@@ -128,7 +137,7 @@ mod tests {
         ];
         let mut left_out = Vec::new();
         let bytes = archive(&[&kept[..], &refused].concat());
-        unpack(bytes.as_slice(), &root, |name, _| left_out.push(name.to_owned())).unwrap();
+        unpack(bytes.as_slice(), None, &root, |name, _| left_out.push(name.to_owned())).unwrap();
         assert_eq!(left_out, refused.map(|(name, ..)| PathBuf::from(name)));
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
         assert_eq!(fs::read_to_string(root.join("b/up/same")).unwrap(), "new");
@@ -141,8 +150,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (file, bytes) = (folder.path().join("file"), archive(&[("other", EntryType::Regular, "")]));
         fs::write(&file, "old").unwrap();
-        assert!(unpack(&bytes[..513], &file, |_, _| ()).is_err());
+        assert!(unpack(&bytes[..513], None, &file, |_, _| ()).is_err());
         assert_eq!(fs::read_to_string(&file).unwrap(), "old");
-        assert!(unpack(&bytes[..1024], &file, |_, _| ()).is_err());
+        assert!(unpack(&bytes[..1024], None, &file, |_, _| ()).is_err());
     }
 }

@@ -1,0 +1,94 @@
+//! `/v1/backups`: the copies of applications' volumes that this node keeps.
+
+use std::{
+    io::{self, BufWriter, Write},
+    sync::Arc,
+};
+
+use axum::body::Body;
+use daemon_http::{
+    body::{Json, Path, UrlQuery},
+    problem::Problem,
+};
+use daemon_volumes::Backups;
+use futures::stream;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use tokio::sync::mpsc;
+
+use super::{
+    State,
+    answer::Answer,
+    inside::PIECE,
+    schema::{ApplicationBackups, BackupBody},
+};
+
+pub(crate) async fn list(state: State) -> Answer<Vec<ApplicationBackups>> {
+    Ok(axum::Json(backups(&state)?.list()))
+}
+
+pub(crate) async fn read(state: State, Path(name): Path<String>) -> Answer<ApplicationBackups> {
+    let found = backups(&state)?.list().into_iter().find(|it| it.application == name);
+    let missing = || Problem::not_found(format!("'{name}' has no backups: see `tombolo volume backups`"));
+    found.map(axum::Json).ok_or_else(missing)
+}
+
+pub(crate) async fn start(
+    state: State,
+    name: Path<String>,
+    Json(body): Json<BackupBody>,
+) -> Answer<ApplicationBackups> {
+    backups(&state)?.start(&name.0, body).await?;
+    read(state, name).await
+}
+
+pub(crate) async fn end_schedule(state: State, name: Path<String>) -> Answer<ApplicationBackups> {
+    backups(&state)?.end_schedule(&name.0).await?;
+    read(state, name).await
+}
+
+pub(crate) async fn delete(state: State, Path((name, number)): Path<(String, u64)>) -> Answer<ApplicationBackups> {
+    backups(&state)?.delete(&name, number).await?;
+    read(state, Path(name)).await
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ArchiveQuery {
+    /// The volume's name, without that of its application.
+    volume: String,
+}
+
+pub(crate) async fn archive(
+    state: State,
+    Path((name, number)): Path<(String, u64)>,
+    UrlQuery(ArchiveQuery { volume }): UrlQuery<ArchiveQuery>,
+) -> Result<Body, Problem> {
+    let write = backups(&state)?.archive(&name, number, &volume)?;
+    let (sender, mut pieces) = mpsc::channel(1);
+    tokio::task::spawn_blocking(move || {
+        if let Err(error) = write(BufWriter::with_capacity(PIECE, Pieces(sender.clone()))) {
+            tracing::warn!(application = name, number, %error, "cannot send a backup");
+            // Aborts the response, so that the client can't mistake it for a complete one.
+            let _ = sender.blocking_send(Err(io::Error::other(error)));
+        }
+    });
+    Ok(Body::from_stream(stream::poll_fn(move |context| pieces.poll_recv(context))))
+}
+
+/// Writes the body of a response, from a thread that may block.
+struct Pieces(mpsc::Sender<io::Result<Vec<u8>>>);
+
+impl Write for Pieces {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.blocking_send(Ok(bytes.to_vec())).map(|()| bytes.len()).map_err(|_| io::ErrorKind::BrokenPipe.into())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn backups(state: &State) -> Result<&Arc<Backups>, Problem> {
+    state.0.surroundings.as_ref().map(|it| &it.backups).ok_or_else(|| Problem::not_found("this node has no backups"))
+}

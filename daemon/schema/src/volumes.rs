@@ -1,0 +1,137 @@
+//! `/v1/volumes`, `/v1/hosted/volumes` and `/v1/backups`: the data of applications.
+
+use kernel::{AllocationId, IntentId, NodeId, Quantity, Span, Time};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::EnumValue;
+
+/// The value of the `Upgrade` header for the stream to a volume.
+pub const VOLUME_PROTOCOL: &str = "tombolo-volume";
+
+/// A volume of one of this node's applications.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Volume {
+    /// Identifies this copy of the volume. It changes when the volume moves.
+    pub id: String,
+    /// `APPLICATION/VOLUME`. If the application's name is ambiguous, the start of its id is used instead.
+    pub name: String,
+    /// The application's id.
+    pub intent: IntentId,
+    /// The workload that the volume belongs to.
+    pub workload: String,
+    /// The volume's name at its provider.
+    pub key: String,
+    /// Where services mount it.
+    pub mounts: Vec<VolumeMount>,
+    /// `InUse`; `Idle` if its services aren't running; `Unused` if no service mounts it; `Kept` if its application has been
+    /// deleted; or `Missing` if the provider has lost it.
+    pub state: EnumValue,
+    /// The node that stores it, or the supernode that leads there.
+    pub node: NodeId,
+    /// Its size limit; `null` if it shares its workload's storage, like the volumes that an image declares.
+    pub size_bytes: Option<u64>,
+    /// The space that it used at the last measurement; `null` if the provider hasn't reported it.
+    pub used_bytes: Option<u64>,
+    /// When the provider may delete it, in milliseconds since 1970; `null` while its workload has a contract.
+    pub kept_until: Option<Time>,
+}
+
+impl Volume {
+    /// Returns the two parts of its name.
+    pub fn names(&self) -> (&str, &str) {
+        self.name.split_once('/').unwrap_or((&self.name, ""))
+    }
+
+    /// Returns how full it is.
+    pub fn used_percent(&self) -> Option<u64> {
+        self.used_bytes?.saturating_mul(100).checked_div(self.size_bytes?)
+    }
+}
+
+/// Where a service mounts a volume.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct VolumeMount {
+    /// The service or container.
+    pub service: String,
+    /// The path in the container.
+    pub path: String,
+}
+
+/// A volume that this node stores.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HostedVolume {
+    /// The allocation that it belongs to.
+    pub allocation: AllocationId,
+    /// The name of its owner; `null` for this node's own volumes, or if the owner is unknown.
+    pub customer: Option<String>,
+    /// The workload that it belongs to.
+    pub workload: String,
+    /// Its name within that workload.
+    pub name: String,
+    /// `InUse`, `Kept` after its contract has ended, or `Overdue` after its retention period.
+    pub state: EnumValue,
+    /// The space that it used at the last measurement.
+    pub used_bytes: u64,
+}
+
+/// Changes the size of a volume.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ResizeBody {
+    /// The new size, such as `20Gi`.
+    pub size: Quantity,
+}
+
+/// The backups of an application's volumes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ApplicationBackups {
+    /// The application's name.
+    pub application: String,
+    /// The time between scheduled backups; `null` if there is no schedule.
+    pub every: Option<Span>,
+    /// How many backups are kept.
+    pub keep: u16,
+    /// The complete backups, oldest first.
+    pub backups: Vec<Backup>,
+    /// The progress of the running backup; `null` if none is running.
+    pub running: Option<CopyProgress>,
+    /// Why the last attempt failed; `null` if it succeeded.
+    pub failure: Option<String>,
+}
+
+/// A backup of an application's volumes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Backup {
+    /// Its number, which is unique within the application.
+    pub number: u64,
+    /// When it started, in milliseconds since 1970.
+    pub at: Time,
+    /// The names of its volumes.
+    pub volumes: Vec<String>,
+    /// The size of its files, before compression and deduplication.
+    pub bytes: u64,
+}
+
+/// The progress of one pass of a copy. Copying a running workload takes several passes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CopyProgress {
+    /// The bytes that have been copied or found unchanged.
+    pub done_bytes: u64,
+    /// The size of all files; 0 until it is known.
+    pub total_bytes: u64,
+}
+
+/// Starts a backup.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BackupBody {
+    /// Repeats the backup at this interval; by default, the schedule stays as it is.
+    pub every: Option<Span>,
+    /// How many backups to keep from now on; initially 7.
+    pub keep: Option<std::num::NonZeroU16>,
+}

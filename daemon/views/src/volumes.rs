@@ -1,0 +1,103 @@
+//! Volumes as JSON, for their owner and for their provider.
+
+use std::collections::BTreeMap;
+
+use agent::Managers;
+use daemon_schema::{HostedVolume, Volume, VolumeMount};
+use federation::{Warning, WarningKind};
+use kernel::{Digest, Time};
+use orchestrator::volumes::{VolumeUse, VolumeView};
+
+/// A volume that is this full gets a warning, which leaves time to resize it.
+const WARNING_PERCENT: u64 = 80;
+
+/// Returns the id of a volume in the API.
+pub fn id(view: &VolumeView) -> String {
+    let digest = Digest::of(format!("{}/{}/{}", view.intent, view.place.0, view.key).as_bytes());
+    digest.0[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Returns the volumes of this node's applications, sorted by name.
+pub fn own(views: &[VolumeView]) -> Vec<Volume> {
+    let mut namesakes = BTreeMap::<_, BTreeMap<_, _>>::new();
+    for view in views {
+        namesakes.entry(&view.application).or_default().insert(view.intent, view.is_deleted);
+    }
+    let named = |view: &VolumeView| {
+        let mut others = namesakes[&view.application].iter().filter(|(intent, _)| **intent != view.intent);
+        if view.application.contains('/') || others.any(|(_, is_deleted)| view.is_deleted || !is_deleted) {
+            row(view, &format!("{:.12}", view.intent.to_string()))
+        } else {
+            row(view, &view.application)
+        }
+    };
+    let mut rows: Vec<_> = views.iter().map(named).collect();
+    rows.sort_by(|one, other| one.name.cmp(&other.name));
+    rows
+}
+
+fn row(view: &VolumeView, application: &str) -> Volume {
+    let state = match view.state {
+        VolumeUse::InUse => "InUse",
+        VolumeUse::Idle | VolumeUse::Unused if view.is_deleted => "Kept",
+        VolumeUse::Idle => "Idle",
+        VolumeUse::Unused => "Unused",
+        VolumeUse::Missing => "Missing",
+    };
+    let mounts = view.mounts.iter().map(|it| VolumeMount { service: it.service.clone(), path: it.path.clone() });
+    Volume {
+        id: id(view),
+        name: format!("{application}/{}", view.name),
+        intent: view.intent,
+        workload: view.component.clone(),
+        key: view.key.clone(),
+        mounts: mounts.collect(),
+        state: state.into(),
+        node: view.node,
+        size_bytes: view.size,
+        used_bytes: view.used,
+        kept_until: view.until,
+    }
+}
+
+/// Returns the volumes that this node stores.
+pub fn hosted(managers: &Managers, now: Time) -> Vec<HostedVolume> {
+    let allocations: BTreeMap<_, _> =
+        managers.rear.living().chain(managers.rear.kept()).map(|it| (it.id, it)).collect();
+    let rows = managers.vfabric.volumes().map(|volume| {
+        let allocation = allocations.get(&volume.instance.allocation);
+        let is_overdue = allocation.and_then(|it| it.kept.as_ref()).is_some_and(rear::KeptData::is_overdue);
+        let state = match (volume.is_in_use, is_overdue) {
+            (true, _) => "InUse",
+            (false, false) => "Kept",
+            (false, true) => "Overdue",
+        };
+        HostedVolume {
+            allocation: volume.instance.allocation,
+            customer: allocation.and_then(|it| crate::kept::customer(managers, now, it)),
+            workload: volume.instance.workload,
+            name: volume.key,
+            state: state.into(),
+            used_bytes: volume.usage.bytes,
+        }
+    });
+    rows.collect()
+}
+
+/// Returns a warning about the fullest volume, if it is nearly full.
+pub(crate) fn warning(managers: &Managers) -> Option<Warning> {
+    let mut full = own(&managers.orchestrator.volumes());
+    full.retain(|it| matches!(&*it.state, "InUse" | "Idle") && it.used_percent() >= Some(WARNING_PERCENT));
+    let fullest = full.iter().max_by_key(|it| it.used_percent())?;
+    let more = match full.len() {
+        1 => String::new(),
+        count => format!(", and {count} volumes in all are nearly full (`tombolo volume list`)"),
+    };
+    let text = format!("the volume {} is {} % full{more}", fullest.name, fullest.used_percent()?);
+    let size = match fullest.size_bytes.max(fullest.used_bytes)?.div_ceil(1 << 20) * 2 {
+        mib @ ..1024 => format!("{mib}Mi"),
+        mib => format!("{}Gi", mib.div_ceil(1024)),
+    };
+    let remedy = format!("enlarge it with `tombolo volume resize {} {size}`", fullest.name);
+    Some(Warning::new(WarningKind::Data, text, remedy))
+}

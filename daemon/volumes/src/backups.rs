@@ -1,0 +1,265 @@
+//! Copies the volumes of applications to this node, on demand or on a schedule.
+//!
+//! Backups belong to an application's name, so they outlive its intent. Their index is a file next to them: a ledger that
+//! was restored from elsewhere would list backups that aren't there.
+
+mod history;
+
+use std::{collections::BTreeMap, io::Write, path::PathBuf, sync::Arc, time::Duration};
+
+use daemon_host::clock::{self, Stopwatch};
+use daemon_schema::{self as schema, ApplicationBackups, BackupBody};
+use durable::SmallFile;
+use federation::{Warning, WarningKind};
+use futures::future::BoxFuture;
+use kernel::Span;
+use orchestrator::volumes::{VolumeUse, VolumeView};
+use parking_lot::Mutex;
+use rear_proto::{Code, Refusal};
+use tokio::task::spawn_blocking;
+use volume_sync::{Error, Progress, Store, Transfer, VolumeId, Volumes};
+
+use crate::access::{Providers, progress, refusal};
+use history::{Backup, History};
+
+/// The shortest schedule, since every backup pauses the application for a moment.
+const MIN_INTERVAL: Span = Span::secs(60);
+/// How late a scheduled backup may start.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// Most providers have restarted after this time.
+const RETRY_PAUSE: Duration = Duration::from_secs(120);
+
+type Index = BTreeMap<String, History>;
+
+/// The backups of all applications.
+pub struct Backups {
+    providers: Providers,
+    folder: PathBuf,
+    /// The bytes to leave free on the disk.
+    floor: u64,
+    /// Locked while the file is being changed.
+    file: Mutex<SmallFile>,
+    index: Mutex<Index>,
+    attempts: Mutex<BTreeMap<String, Attempt>>,
+}
+
+enum Attempt {
+    Running(Arc<Progress>),
+    Failed(String, Stopwatch),
+}
+
+impl Backups {
+    pub fn open(providers: Providers, folder: PathBuf, floor: u64) -> Arc<Self> {
+        let file = SmallFile::new(folder.join("index.json"));
+        let index = Mutex::new(file.json_or_default());
+        Arc::new(Self { providers, folder, floor, file: Mutex::new(file), index, attempts: Mutex::default() })
+    }
+
+    pub fn list(&self) -> Vec<ApplicationBackups> {
+        let attempts = self.attempts.lock();
+        let row = |(application, history): (&String, &History)| {
+            let (running, failure) = match attempts.get(application) {
+                Some(Attempt::Running(counters)) => (Some(progress(counters)), None),
+                Some(Attempt::Failed(reason, _)) => (None, Some(reason.clone())),
+                None => (None, None),
+            };
+            let backups = history.backups.iter().map(|it| schema::Backup {
+                number: it.number,
+                at: it.at,
+                volumes: it.volumes.keys().cloned().collect(),
+                bytes: it.bytes,
+            });
+            let History { every, keep, .. } = *history;
+            ApplicationBackups {
+                application: application.clone(),
+                every,
+                keep,
+                backups: backups.collect(),
+                running,
+                failure,
+            }
+        };
+        self.index.lock().iter().map(row).collect()
+    }
+
+    /// Returns a warning for each schedule whose last backup has failed.
+    pub fn warnings(&self) -> Vec<Warning> {
+        let scheduled = self.list().into_iter().filter(|it| it.every.is_some());
+        let warning = |ApplicationBackups { application, failure, .. }| {
+            let text = format!("the scheduled backup of {application} has failed: {}", failure?);
+            let remedy = format!("this node keeps trying; `tombolo volume backup {application}` tries now");
+            Some(Warning::new(WarningKind::Data, text, remedy))
+        };
+        scheduled.filter_map(warning).collect()
+    }
+
+    /// Starts scheduled backups, including those that were missed while the node was off.
+    pub fn follow_schedules(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            loop {
+                tokio::time::sleep(CHECK_INTERVAL).await;
+                let index = self.index.lock().clone();
+                for (application, _) in index.into_iter().filter(|(_, history)| history.is_due(clock::wall())) {
+                    let is_ready = match self.attempts.lock().get(&application) {
+                        Some(Attempt::Failed(_, since)) => since.elapsed() >= RETRY_PAUSE,
+                        Some(Attempt::Running(_)) => false,
+                        None => true,
+                    };
+                    match self.volumes_of(&application).await {
+                        // The schedule of a deleted application rests until it is submitted again.
+                        Err(refusal) if refusal.code() == Code::NotFound => {
+                            self.attempts
+                                .lock()
+                                .retain(|name, it| *name != application || matches!(it, Attempt::Running(_)));
+                        }
+                        _ if is_ready => self.spawn(application),
+                        _ => {}
+                    }
+                }
+            }
+        })
+    }
+
+    /// Stores an application's settings, and starts a backup unless one is running.
+    pub async fn start(self: &Arc<Self>, application: &str, settings: BackupBody) -> Result<(), Refusal> {
+        if settings.every.is_some_and(|every| every < MIN_INTERVAL) {
+            return Err(Refusal::new(Code::Malformed, format!("backups must be at least {MIN_INTERVAL} apart")));
+        }
+        self.volumes_of(application).await?;
+        self.change(application, move |history| {
+            history.every = settings.every.or(history.every);
+            history.keep = settings.keep.map_or(history.keep, u16::from);
+        })
+        .await?;
+        self.spawn(application.to_owned());
+        Ok(())
+    }
+
+    pub async fn end_schedule(self: &Arc<Self>, application: &str) -> Result<(), Refusal> {
+        self.history(application)?;
+        self.change(application, |history| history.every = None).await
+    }
+
+    pub async fn delete(self: &Arc<Self>, application: &str, number: u64) -> Result<(), Refusal> {
+        self.find(application, number)?;
+        let store = self.store(application)?;
+        self.change(application, move |history| history.backups.retain(|it| it.number != number)).await?;
+        self.prune(application, store).await
+    }
+
+    /// Returns a blocking function that writes a volume of a backup as a tar archive.
+    pub fn archive<W: Write>(
+        &self,
+        application: &str,
+        number: u64,
+        volume: &str,
+    ) -> Result<impl FnOnce(W) -> Result<(), Error> + use<W>, Refusal> {
+        let backup = self.find(application, number)?;
+        let missing = || not_found(format!("backup {number} of {application} has no volume '{volume}'"));
+        let snapshot = backup.snapshot(*backup.volumes.get(volume).ok_or_else(missing)?);
+        let id = VolumeId::of(volume);
+        let store = self.store(application)?;
+        Ok(move |output| store.write_tar(&snapshot, id, output))
+    }
+
+    fn spawn(self: &Arc<Self>, application: String) {
+        let mut attempts = self.attempts.lock();
+        if matches!(attempts.get(&application), Some(Attempt::Running(_))) {
+            return;
+        }
+        let counters = Arc::default();
+        attempts.insert(application.clone(), Attempt::Running(Arc::clone(&counters)));
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            match this.back_up(&application, &counters).await {
+                Ok(()) => this.attempts.lock().remove(&application),
+                Err(refusal) => {
+                    tracing::warn!(application, reason = refusal.text(), "a backup has failed");
+                    this.attempts.lock().insert(application, Attempt::Failed(refusal.text(), Stopwatch::start()))
+                }
+            };
+        });
+    }
+
+    async fn back_up(self: &Arc<Self>, application: &str, progress: &Progress) -> Result<(), Refusal> {
+        let mut all = self.volumes_of(application).await?;
+        all.sort_by_key(|volume| volume.place.0);
+        let store = self.store(application)?;
+        let mut backup = Backup {
+            number: self.history(application)?.last_number + 1,
+            at: clock::wall(),
+            volumes: all.iter().map(|volume| (volume.name.clone(), volume.place.0)).collect(),
+            bytes: 0,
+        };
+        for together in all.chunk_by(|one, other| one.place == other.place) {
+            let (_access, stream) = self.providers.open(&together[0], false).await?;
+            let source = &Volumes::connect(stream);
+            let sink = &store.sink(&backup.snapshot(together[0].place.0));
+            let ids: Vec<_> = together.iter().map(|it| (VolumeId::of(&it.key), VolumeId::of(&it.name))).collect();
+            backup.bytes += Transfer { source, sink, volumes: &ids, progress }.run().await.map_err(refusal)?.bytes;
+        }
+        self.change(application, |history| history.add(backup)).await?;
+        self.prune(application, store).await
+    }
+
+    /// Returns the volumes that the services of an application mount.
+    async fn volumes_of(&self, application: &str) -> Result<Vec<VolumeView>, Refusal> {
+        let mut all = self.providers.agent.read(|managers, _| managers.orchestrator.volumes()).await.map_err(failed)?;
+        all.retain(|it| it.application == application && !it.is_deleted && it.state != VolumeUse::Unused);
+        let Some(first) = all.first() else {
+            let text = format!("no application named '{application}' uses a volume: see `tombolo volume list`");
+            return Err(Refusal::new(Code::NotFound, text));
+        };
+        if all.iter().any(|it| it.intent != first.intent) {
+            let text = format!("several applications are named '{application}': use `tombolo volume export`");
+            return Err(Refusal::new(Code::Closed, text));
+        }
+        Ok(all)
+    }
+
+    fn history(&self, application: &str) -> Result<History, Refusal> {
+        self.index.lock().get(application).cloned().ok_or_else(|| not_found(format!("'{application}' has no backups")))
+    }
+
+    fn find(&self, application: &str, number: u64) -> Result<Backup, Refusal> {
+        let found = self.history(application)?.backups.into_iter().find(|it| it.number == number);
+        found.ok_or_else(|| not_found(format!("'{application}' has no backup {number}")))
+    }
+
+    /// Opens an application's store, which excludes all other users.
+    fn store(&self, application: &str) -> Result<Store, Refusal> {
+        let folder = self.folder.join(format!("{:016x}", self.history(application)?.store));
+        Store::open(&folder, self.floor).map_err(refusal)
+    }
+
+    /// Frees the space of all snapshots that the index doesn't list.
+    async fn prune(&self, application: &str, store: Store) -> Result<(), Refusal> {
+        let listed = self.history(application)?.snapshots();
+        spawn_blocking(move || store.retain(|name| listed.contains(name))).await.map_err(failed)?.map_err(refusal)
+    }
+
+    /// Changes an application's history, first on the disk.
+    async fn change(
+        self: &Arc<Self>,
+        application: &str,
+        change: impl FnOnce(&mut History) + Send + 'static,
+    ) -> Result<(), Refusal> {
+        let this = Arc::clone(self);
+        let application = application.to_owned();
+        let writing = spawn_blocking(move || {
+            let file = this.file.lock();
+            let mut index: Index = file.read_json()?.unwrap_or_else(|| this.index.lock().clone());
+            change(index.entry(application).or_insert_with(|| History::new(rand::random())));
+            file.write_json(&index).map(|()| *this.index.lock() = index)
+        });
+        writing.await.map_err(failed)?.map_err(|error| failed(format!("cannot save the list of backups: {error}")))
+    }
+}
+
+fn not_found(text: String) -> Refusal {
+    Refusal::new(Code::NotFound, format!("{text}: see `tombolo volume backups`"))
+}
+
+fn failed(error: impl ToString) -> Refusal {
+    Refusal::new(Code::Unavailable, error.to_string())
+}

@@ -1,0 +1,18 @@
+//! Works with the volumes of this node's applications, wherever they are stored.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `access.rs` | opens streams to volumes, with the orchestrator's permission |
+//! | `backups.rs` | copies volumes to this node, on demand or on a schedule |
+//! | `backups/history.rs` | decides when a backup is due, and which ones to keep |
+//! | `moves.rs` | copies volumes from one provider to another |
+//!
+//! Exports and imports run in the command line, to which the API relays a stream.
+
+mod access;
+mod backups;
+mod moves;
+
+pub use access::{Access, Providers, progress};
+pub use backups::Backups;
+pub use moves::follow_moves;

@@ -1,0 +1,47 @@
+//! Finds the volume behind a path, for a service that has no running container to copy from.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::ensure;
+use daemon::api::schema::{Intent, Volume, VolumeMount};
+use orchestrator::intent::label;
+
+use crate::{
+    cells::Cell as _,
+    cli::{client::Client, intents},
+};
+
+/// Returns the volume that holds `path`, and the path inside it; `None` if the service has no volumes to try.
+pub(super) async fn locate(
+    client: &Client,
+    application: &str,
+    service: Option<&str>,
+    path: &Path,
+) -> anyhow::Result<Option<(Volume, PathBuf)>> {
+    let intent = client.read::<Intent>(intents::path(application)?).await;
+    // Earlier daemons have no such list.
+    let (Ok(intent), Ok(volumes)) = (intent, client.read::<Vec<Volume>>("/v1/volumes").await) else { return Ok(None) };
+    let own = volumes.iter().filter(|volume| volume.intent == intent.id);
+    let mut mounts: Vec<_> = own.flat_map(|volume| volume.mounts.iter().map(move |mount| (volume, mount))).collect();
+    match service.map(label) {
+        Some(name) if mounts.iter().any(|(_, it)| it.service == name) => mounts.retain(|(_, it)| it.service == name),
+        Some(name) => mounts.retain(|(volume, _)| volume.workload == name),
+        None => mounts.retain(|(volume, _)| volume.state != "InUse"),
+    }
+    let listed = mounts.iter().map(|(_, it)| format!("{}:{}", it.service, it.path)).collect::<Vec<_>>().cell();
+    let holds = |(_, mount): &&(&Volume, &VolumeMount)| path.starts_with(&mount.path);
+    let Some((volume, mount)) = mounts.iter().filter(holds).max_by_key(|(_, mount)| mount.path.len()) else {
+        let may_run = service.is_none() && intent.phase == "Running" || mounts.iter().all(|it| it.0.state == "InUse");
+        ensure!(may_run, "while a service isn't running, only its volumes can be copied: {listed}");
+        return Ok(None);
+    };
+    let is_hidden = |other: &VolumeMount| other.service == mount.service && other.path != mount.path;
+    ensure!(
+        mounts.iter().filter(holds).all(|(other, at)| other.id == volume.id || is_hidden(at)),
+        "several volumes are mounted there ({listed}): choose a service with --workload, or use `tombolo volume export`"
+    );
+    for (_, nested) in mounts.iter().filter(|(_, it)| is_hidden(it) && Path::new(&it.path).starts_with(path)) {
+        super::leave_out(nested.path.as_ref(), "it is another volume, so copy it separately");
+    }
+    Ok(Some(((*volume).clone(), path.strip_prefix(&mount.path)?.to_owned())))
+}

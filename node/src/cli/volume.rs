@@ -1,0 +1,174 @@
+//! `tombolo volume`: its subcommands, and the ones that copy no data.
+
+mod backup;
+pub(super) mod export;
+mod import;
+mod meter;
+mod output;
+pub(super) mod remote;
+mod select;
+mod staging;
+
+use std::io::{self, IsTerminal as _};
+
+use anyhow::{Context as _, ensure};
+use clap::{Args, Subcommand};
+use daemon::api::schema::{HostedVolume, ResizeBody, Volume};
+use kernel::Quantity;
+use serde_json::json;
+
+use super::{Global, TableArgs, client::Client, complete, exit::WrongUsage, tables, terminal};
+use crate::cells::{self, Cell as _};
+use meter::{report, waiting};
+use remote::Patience;
+
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(crate) struct VolumeArgs {
+    #[command(subcommand)]
+    command: Option<VolumeCommand>,
+    #[command(flatten)]
+    list: ListArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum VolumeCommand {
+    /// List volumes, including those of stopped and deleted applications
+    #[command(alias = "ls")]
+    List(ListArgs),
+    /// Change the size of a volume
+    ///
+    /// This restarts the services that use it. The new size applies until you change the size in the application's file.
+    #[command(alias = "extend")]
+    Resize {
+        /// The volume, as APP/VOLUME
+        #[arg(add = complete::volumes())]
+        volume: String,
+        /// The new size, such as 20Gi
+        #[arg(value_parser = parse_size)]
+        size: Quantity,
+    },
+    /// Delete volumes and their data
+    ///
+    /// The services that use them must be stopped, and get empty volumes when they start again.
+    #[command(alias = "rm")]
+    Delete(DeleteArgs),
+    /// Save a volume as a tar archive
+    ///
+    /// Running services are paused for a moment, so that the copy is consistent. If an export to a file is interrupted,
+    /// repeat the command to resume it.
+    Export(export::ExportArgs),
+    /// Fill a volume from a tar archive or a folder
+    ///
+    /// The services that use it must be stopped. If the import is interrupted, repeat the command to resume it.
+    Import(import::ImportArgs),
+    /// Back up an application's volumes to this node, once or regularly
+    Backup(backup::BackupArgs),
+    /// List the backups of volumes
+    Backups,
+    /// Restore volumes from a backup
+    ///
+    /// The services that use them must be stopped.
+    Restore(import::RestoreArgs),
+    /// Delete backups of an application
+    DeleteBackup(backup::DeleteArgs),
+}
+
+#[derive(Debug, Args)]
+struct ListArgs {
+    /// List the volumes that this node stores as a provider
+    #[arg(long)]
+    hosted: bool,
+    #[command(flatten)]
+    table: TableArgs,
+}
+
+#[derive(Debug, Args)]
+struct DeleteArgs {
+    /// The volumes, each as APP/VOLUME
+    #[arg(required = true, value_name = "VOLUME", add = complete::volumes())]
+    volumes: Vec<String>,
+    /// Don't ask for confirmation on a terminal
+    #[arg(long, short)]
+    yes: bool,
+    #[command(flatten)]
+    patience: Patience,
+}
+
+pub(crate) async fn volume(global: &Global, args: VolumeArgs) -> anyhow::Result<()> {
+    match args.command.unwrap_or(VolumeCommand::List(args.list)) {
+        VolumeCommand::List(args) => list(global, &args).await,
+        VolumeCommand::Resize { volume, size } => resize(global, &volume, size).await,
+        VolumeCommand::Delete(args) => delete(global, &args).await,
+        VolumeCommand::Export(args) => remote::interruptible(export::export(global, args)).await,
+        VolumeCommand::Import(args) => remote::interruptible(import::import(global, args)).await,
+        VolumeCommand::Backup(args) => backup::back_up(global, &args).await,
+        VolumeCommand::Backups => backup::list(global).await,
+        VolumeCommand::Restore(args) => remote::interruptible(import::restore(global, args)).await,
+        VolumeCommand::DeleteBackup(args) => backup::delete(global, &args).await,
+    }
+}
+
+async fn list(global: &Global, ListArgs { hosted, table }: &ListArgs) -> anyhow::Result<()> {
+    if *hosted {
+        return tables::show(global, &tables::HOSTED_VOLUMES, table).await;
+    }
+    tables::show(global, &tables::VOLUMES, table).await?;
+    if global.json() || table.state.is_some() || table.limit.is_some() {
+        return Ok(());
+    }
+    let mut hosted: Vec<HostedVolume> = Client::find(global)?.read("/v1/hosted/volumes").await?;
+    hosted.retain(|volume| volume.customer.is_some());
+    if !hosted.is_empty() {
+        terminal::print_line("\nstored here for others:")?;
+        tables::print(&tables::HOSTED_VOLUMES, &hosted)?;
+    }
+    Ok(())
+}
+
+/// Refuses tiny sizes, which are mistakes: `20` means bytes, and `20m` thousandths of one.
+fn parse_size(text: &str) -> Result<Quantity, &'static str> {
+    let size = text.parse().ok().filter(|size| *size >= Quantity::bytes(1 << 20));
+    size.ok_or("give at least 1Mi, with a unit, such as 500Mi or 20Gi")
+}
+
+async fn resize(global: &Global, name: &str, size: Quantity) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let volume = select::one(&select::all(&client).await?, name)?;
+    let body = ResizeBody { size };
+    let resizing = waiting("asking the provider", client.put(select::path(&volume)?.push("size"), &body));
+    resizing.await.with_context(|| format!("cannot resize {}", volume.name))?;
+    let bytes = size.to_units();
+    let restarts = volume.state == "InUse" && volume.size_bytes != Some(bytes);
+    let effect = if restarts { format!("; {} is restarting", volume.workload) } else { String::new() };
+    let text = format!("resized {} to {}{effect}", volume.name, cells::size(bytes));
+    report(global, &json!({ "volume": volume.name, "sizeBytes": bytes }), &text)
+}
+
+async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result<()> {
+    let all = select::all(&Client::find(global)?).await?;
+    // A mistake in one name must not leave the others deleted.
+    let mut volumes = Vec::new();
+    for name in &args.volumes {
+        let volume = select::one(&all, name)?;
+        ensure!(name.contains('/'), WrongUsage(format!("give the volume's full name, {}", volume.name)));
+        select::require_stopped(&all, &volume)?;
+        volumes.extend((!volumes.contains(&volume)).then_some(volume));
+    }
+    ensure!(args.yes || !io::stdin().is_terminal() || is_confirmed(&volumes)?, "nothing was deleted");
+    for volume in volumes {
+        let attempt = async |client: &Client, _: &_| client.delete(select::path(&volume)?).await;
+        let deleted = args.patience.retry(global, &format!("deleting {}", volume.name), attempt).await;
+        deleted.with_context(|| format!("cannot delete {}", volume.name))?;
+        report(global, &json!({ "volume": volume.name }), &format!("deleted {}", volume.name))?;
+    }
+    Ok(())
+}
+
+fn is_confirmed(volumes: &[Volume]) -> io::Result<bool> {
+    let names: Vec<_> = volumes.iter().map(|volume| volume.name.cell()).collect();
+    anstream::eprint!("Delete all data in {}? This can't be undone. [y/N] ", names.join(", "));
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    Ok(matches!(&*answer.trim().to_lowercase(), "y" | "yes"))
+}

@@ -1,0 +1,153 @@
+//! The commands for backups of volumes, which the daemon makes and stores.
+
+use std::{num::NonZeroU16, sync::atomic::Ordering::Relaxed, time::Duration};
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use daemon::api::schema::{ApplicationBackups, Backup, BackupBody};
+use jiff::{Timestamp, tz::TimeZone};
+use kernel::Span;
+use serde_json::{Value, json};
+use volume_sync::Progress;
+
+use super::{meter, remote::Patience};
+use crate::{
+    cells::{Cell as _, count, size},
+    cli::{
+        Global,
+        api_path::ApiPath,
+        client::{BlockingBody, Client},
+        complete, response, tables,
+        terminal::{self, Narrowing},
+    },
+};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Enough for the daemon to restart.
+const PATIENCE: Patience = Patience { timeout: Span::secs(60) };
+
+#[derive(Debug, Args)]
+pub(super) struct BackupArgs {
+    /// The application's name
+    #[arg(value_name = "APP", add = complete::intents())]
+    application: String,
+    /// Repeat the backup at this interval, such as 1d
+    #[arg(long, value_name = "SPAN")]
+    every: Option<Span>,
+    /// How many backups to keep from now on; initially 7
+    #[arg(long, value_name = "NUMBER")]
+    keep: Option<NonZeroU16>,
+    /// End the schedule instead of making a backup
+    #[arg(long, conflicts_with_all = ["every", "keep"])]
+    stop: bool,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct DeleteArgs {
+    /// The application's name
+    #[arg(value_name = "APP", add = complete::intents())]
+    application: String,
+    /// The numbers of the backups
+    #[arg(required = true, value_name = "BACKUP")]
+    backups: Vec<u64>,
+}
+
+pub(super) async fn back_up(global: &Global, args: &BackupArgs) -> anyhow::Result<()> {
+    let name = &args.application;
+    let client = Client::find(global)?;
+    if args.stop {
+        let state = client.delete(path(name)?.push("schedule")).await?;
+        return meter::report(global, &state, &format!("{name} has no backup schedule now; its backups are kept"));
+    }
+    let body = BackupBody { every: args.every, keep: args.keep };
+    let attempt = async |client: &Client, progress: &Progress| {
+        let mut state: ApplicationBackups = response::read(&client.post(path(name)?, &body).await?)?;
+        let previous = state.backups.last().cloned();
+        while let Some(running) = state.running {
+            progress.total.store(running.total_bytes, Relaxed);
+            progress.compared.store(running.done_bytes, Relaxed);
+            tokio::time::sleep(POLL_INTERVAL).await;
+            state = client.read(path(name)?).await?;
+        }
+        Ok((state.backups.pop().filter(|last| previous.as_ref() != Some(last)), state))
+    };
+    let (backup, state) = PATIENCE.retry(global, &format!("backing up {name}"), attempt).await?;
+    schedule(&state).iter().for_each(|text| terminal::eprint_line(&format!("note: {text}")));
+    let Some(backup) = backup else {
+        let reason = state.failure.as_deref().unwrap_or("it was interrupted");
+        bail!("the backup of {name} has failed: {reason}; repeat the command to resume it");
+    };
+    let volumes = count(backup.volumes.len(), "volume");
+    let text = format!("saved backup {} of {name} ({volumes}, {})", backup.number, size(backup.bytes));
+    meter::report(global, &json!(backup), &text)
+}
+
+pub(super) async fn list(global: &Global) -> anyhow::Result<()> {
+    let print = async |value: &Value| {
+        let all: Vec<ApplicationBackups> = response::read(value)?;
+        let rows: Vec<_> = all.iter().flat_map(|it| it.backups.iter().map(|one| row(&it.application, one))).collect();
+        if rows.is_empty() {
+            terminal::print_line("there are no backups: make one with `tombolo volume backup APP`")?;
+        } else {
+            let headings = ["APPLICATION", "BACKUP", "TIME", "SIZE", "VOLUMES"];
+            terminal::table(&headings, &rows, &[Narrowing::Cut("VOLUMES", 12)], terminal::width())?;
+        }
+        for state in &all {
+            let name = &state.application;
+            let running = state.running.map(|progress| meter::describe(&format!("backing up {name}"), progress));
+            let failure = state.failure.as_ref().map(|why| format!("warning: the last backup of {name} failed: {why}"));
+            [schedule(state), running, failure]
+                .iter()
+                .flatten()
+                .try_for_each(|line| terminal::print_line(&line.cell()))?;
+        }
+        Ok(())
+    };
+    tables::follow(global, "/v1/backups".into(), false, print).await
+}
+
+pub(super) async fn delete(global: &Global, DeleteArgs { application, backups }: &DeleteArgs) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    for number in backups {
+        find(&client, application, *number).await?;
+    }
+    for number in backups {
+        let state = meter::waiting("freeing space", client.delete(path_of(application, *number)?)).await?;
+        meter::report(global, &state, &format!("deleted backup {number} of {application}"))?;
+    }
+    Ok(())
+}
+
+pub(super) async fn find(client: &Client, application: &str, number: u64) -> anyhow::Result<Backup> {
+    let ApplicationBackups { backups, .. } = client.read(path(application)?).await?;
+    let found = backups.into_iter().find(|backup| backup.number == number);
+    found.with_context(|| format!("{application} has no backup {number}: see `tombolo volume backups`"))
+}
+
+/// Returns a volume of a backup as a tar archive.
+pub(super) async fn archive(
+    client: &Client,
+    application: &str,
+    number: u64,
+    volume: &str,
+) -> anyhow::Result<BlockingBody> {
+    client.reader(path_of(application, number)?.with_query("volume", volume)?).await
+}
+
+fn path(application: &str) -> anyhow::Result<ApiPath> {
+    Ok(ApiPath::from("/v1/backups").push_name("APP", application)?)
+}
+
+fn path_of(application: &str, number: u64) -> anyhow::Result<ApiPath> {
+    Ok(path(application)?.push_name("BACKUP", &number.to_string())?)
+}
+
+fn row(application: &str, backup: &Backup) -> Vec<String> {
+    let time = Timestamp::from_millisecond(backup.at.0.cast_signed()).unwrap_or_default().to_zoned(TimeZone::system());
+    let time = time.strftime("%Y-%m-%d %H:%M").to_string();
+    vec![application.cell(), backup.number.cell(), time, size(backup.bytes), backup.volumes.cell()]
+}
+
+fn schedule(ApplicationBackups { application, every, keep, .. }: &ApplicationBackups) -> Option<String> {
+    every.map(|every| format!("{application} is backed up every {every}, keeping {}", count((*keep).into(), "backup")))
+}

@@ -1,0 +1,191 @@
+//! `tombolo volume import` and `restore`: replace the content of a volume.
+
+use std::{
+    fs::File,
+    io::{self, IsTerminal as _, Read},
+    path::PathBuf,
+};
+
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use daemon::api::schema::Volume;
+use serde_json::json;
+use volume_sync::{Progress, Transfer, VolumeId, Volumes};
+
+use super::{
+    backup, meter,
+    remote::{self, Patience},
+    select,
+    staging::{self, SNAPSHOT},
+};
+use crate::{
+    cells::{count, size},
+    cli::{Global, client::Client, complete, exit::WrongUsage, paths, terminal},
+};
+
+#[derive(Debug, Args)]
+pub(super) struct ImportArgs {
+    /// The volume, as APP/VOLUME
+    #[arg(add = complete::volumes())]
+    volume: String,
+    /// A tar archive (plain or gzip), a folder, or - for an archive on standard input
+    #[arg(value_parser = paths())]
+    source: PathBuf,
+    /// Remove this many leading folders from the paths in the archive
+    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
+    strip_components: usize,
+    #[command(flatten)]
+    writer: Writer,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct RestoreArgs {
+    /// The application, or a single volume as APP/VOLUME
+    #[arg(value_name = "APP", add = complete::intents())]
+    name: String,
+    /// The backup's number, from `tombolo volume backups`
+    backup: u64,
+    #[command(flatten)]
+    writer: Writer,
+}
+
+#[derive(Debug, Args)]
+struct Writer {
+    /// Delete the files that the volume already has
+    #[arg(long)]
+    replace: bool,
+    /// Give all files this numeric owner, instead of keeping theirs
+    #[arg(long, value_name = "USER:GROUP", value_parser = parse_owner)]
+    owner: Option<(u32, u32)>,
+    #[command(flatten)]
+    patience: Patience,
+}
+
+pub(super) async fn import(global: &Global, args: ImportArgs) -> anyhow::Result<()> {
+    let ImportArgs { volume, source, strip_components, writer } = args;
+    let all = select::all(&Client::find(global)?).await?;
+    let volume = select::one(&all, &volume)?;
+    let archive: Option<Box<dyn Read + Send>> = if source == *"-" {
+        ensure!(!io::stdin().is_terminal(), WrongUsage("pipe an archive into this command, or name a file".into()));
+        Some(Box::new(io::stdin()))
+    } else if source.is_dir() {
+        ensure!(strip_components == 0, WrongUsage("--strip-components only applies to archives".into()));
+        None
+    } else {
+        Some(Box::new(File::open(&source).with_context(|| format!("cannot read {}", source.display()))?))
+    };
+    writer.check(global, &all, &volume).await?;
+    match archive {
+        Some(archive) => writer.unpack(global, &volume, archive, strip_components).await?,
+        None => writer.upload(global, &volume, || Volumes::folder(&source)).await?,
+    }
+    note_next_step(&volume);
+    Ok(())
+}
+
+pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Result<()> {
+    let RestoreArgs { name, backup: number, writer } = args;
+    let client = Client::find(global)?;
+    let (application, only) = select::split(&name);
+    let saved = backup::find(&client, application, number).await?.volumes;
+    let all = select::all(&client).await?;
+    let mut volumes = Vec::new();
+    for name in only.map_or(saved, |name| vec![name.to_owned()]) {
+        let volume = select::one(&all, &format!("{application}/{name}"));
+        let volume =
+            volume.context("submit the application with all volumes of the backup, or restore them one by one")?;
+        writer.check(global, &all, &volume).await?;
+        volumes.push(volume);
+    }
+    for volume in &volumes {
+        let archive = backup::archive(&Client::find(global)?, application, number, volume.names().1).await?;
+        writer.unpack(global, volume, Box::new(archive), 0).await?;
+    }
+    volumes.first().into_iter().for_each(note_next_step);
+    Ok(())
+}
+
+impl Writer {
+    /// Fails early, before a large archive is read.
+    async fn check(&self, global: &Global, all: &[Volume], volume: &Volume) -> anyhow::Result<()> {
+        select::require_stopped(all, volume)?;
+        if self.replace {
+            return Ok(());
+        }
+        let attempt = async |client: &Client, _: &_| {
+            Self::check_empty(&remote::connect(client, volume, false).await?, volume).await
+        };
+        self.patience.retry(global, &format!("checking {}", volume.name), attempt).await
+    }
+
+    /// The rest of an interrupted import counts as empty.
+    async fn check_empty(provider: &Volumes, volume: &Volume) -> anyhow::Result<()> {
+        let found = provider.list().await?.volumes.into_iter().find(|it| it.id == VolumeId::of(&volume.key));
+        ensure!(
+            found.is_none_or(|it| it.bytes == 0 || it.is_incomplete),
+            "{} already has files: add --replace to delete them, after saving them with `tombolo volume export` if you need them",
+            volume.name
+        );
+        Ok(())
+    }
+
+    /// Reads the whole archive first, so that a damaged one leaves the volume as it is.
+    async fn unpack(
+        &self,
+        global: &Global,
+        volume: &Volume,
+        archive: Box<dyn Read + Send>,
+        strip: usize,
+    ) -> anyhow::Result<()> {
+        let folder = staging::temporary()?;
+        let store = staging::open(folder.path())?;
+        let filled = store.clone();
+        let reading = meter::counting("reading the archive", move |counter| {
+            Ok(filled.read_tar(SNAPSHOT, counter.wrap_read(archive), strip))
+        });
+        let summary = reading.await?.map_err(|error| staging::explain(error, folder.path()));
+        staging::note_skipped(&summary.with_context(|| format!("{} is unchanged", volume.name))?);
+        self.upload(global, volume, || store.source(SNAPSHOT)).await
+    }
+
+    async fn upload(&self, global: &Global, volume: &Volume, source: impl Fn() -> Volumes) -> anyhow::Result<()> {
+        let name = &volume.name;
+        let listing = meter::waiting("measuring the files", source().list()).await?;
+        let needed: u64 = listing.volumes.iter().map(|it| it.bytes).sum();
+        ensure!(
+            volume.size_bytes.is_none_or(|limit| needed <= limit),
+            "{name} is too small for {} of files: enlarge it with `tombolo volume resize {name} {}Gi`",
+            size(needed),
+            (needed + needed / 2).div_ceil(1 << 30)
+        );
+        let volumes = &[(VolumeId::ONLY, VolumeId::of(&volume.key))];
+        let attempt = async |client: &Client, progress: &Progress| {
+            let sink = &remote::connect(client, volume, true).await?;
+            // The service may have run since the first check.
+            if !self.replace {
+                Self::check_empty(sink, volume).await?;
+            }
+            let source = &self.owner.map_or_else(&source, |(user, group)| source().with_owner(user, group));
+            Ok(Transfer { source, sink, volumes, progress }.run().await?)
+        };
+        let summary = self.patience.retry(global, &format!("writing {name}"), attempt).await;
+        let summary = summary.with_context(|| format!("cannot write {name}"))?;
+        staging::note_skipped(&summary);
+        let text = format!("wrote {} ({}) to {name}", count(summary.files as usize, "file"), size(summary.bytes));
+        meter::report(global, &json!({ "volume": name, "files": summary.files, "bytes": summary.bytes }), &text)
+    }
+}
+
+fn parse_owner(text: &str) -> Result<(u32, u32), &'static str> {
+    let (user, group) = text.split_once(':').unwrap_or((text, text));
+    user.parse().ok().zip(group.parse().ok()).ok_or("give numbers, such as 1000:1000")
+}
+
+fn note_next_step(volume: &Volume) {
+    let command = match &*volume.state {
+        "Idle" => "start",
+        "Kept" => "intents restore",
+        _ => return,
+    };
+    terminal::eprint_line(&format!("note: `tombolo {command} {}` starts the application", volume.names().0));
+}

@@ -1,0 +1,105 @@
+//! Where an export goes. A file only gets its name once it is complete and on the disk.
+
+use std::{
+    fs::{self, DirBuilder, File},
+    io::{self, BufWriter, IsTerminal as _, Write},
+    os::{
+        fd::AsFd as _,
+        unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _},
+    },
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, ensure};
+use flate2::{Compression, write::GzEncoder};
+
+use crate::cli::exit::WrongUsage;
+
+/// Bytes that are written at once.
+const BUFFER: usize = 256 << 10;
+
+pub(super) enum Output {
+    /// Standard output, a pipe or a device.
+    Stream(File),
+    /// A regular file, and the folder next to it from which an interrupted export resumes.
+    File { path: PathBuf, partial: PathBuf, compresses: bool },
+}
+
+impl Output {
+    pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
+        if path == "-" || path == "/dev/stdout" {
+            ensure!(!io::stdout().is_terminal(), WrongUsage("redirect the archive, or give a file name".into()));
+            return Ok(Self::Stream(io::stdout().as_fd().try_clone_to_owned()?.into()));
+        }
+        let shown = path.display();
+        let is_folder = path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/");
+        ensure!(!is_folder, WrongUsage(format!("{shown} is a folder: give a file name, such as data.tar")));
+        let cannot = || format!("cannot write {shown}");
+        if path.exists() && !path.is_file() {
+            return File::options().write(true).open(path).map(Self::Stream).with_context(cannot);
+        }
+        let extension = path.extension().and_then(|it| it.to_str()).unwrap_or_default();
+        ensure!(
+            !["zip", "zst", "xz", "bz2", "7z"].contains(&extension),
+            WrongUsage(format!("cannot write .{extension} files: use .tar or .tar.gz, or pipe `-` into a compressor"))
+        );
+        let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path)).with_context(cannot)?;
+        let partial = path.with_added_extension("tombolo-partial");
+        // In a shared folder, somebody else may have created it.
+        let is_own = |it: fs::Metadata| it.is_dir() && it.uid() == rustix::process::geteuid().as_raw();
+        if !fs::symlink_metadata(&partial).is_ok_and(is_own) {
+            let created = DirBuilder::new().mode(0o700).create(&partial);
+            created.with_context(|| format!("cannot create {}", partial.display()))?;
+        }
+        Ok(Self::File { path, partial, compresses: matches!(extension, "gz" | "tgz") })
+    }
+
+    /// Writes the archive. This blocks.
+    pub(super) fn write(self, content: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>) -> anyhow::Result<()> {
+        let fill = |to: &mut dyn Write| {
+            let mut buffered = BufWriter::with_capacity(BUFFER, to);
+            content(&mut buffered)?;
+            anyhow::Ok(buffered.flush()?)
+        };
+        let (path, partial, compresses) = match self {
+            Self::Stream(mut stream) => return fill(&mut stream),
+            Self::File { path, partial, compresses } => (path, partial, compresses),
+        };
+        let unfinished = partial.join("unfinished");
+        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&unfinished)?;
+        let filled = if compresses {
+            let mut encoder = GzEncoder::new(&file, Compression::fast());
+            fill(&mut encoder).and_then(|()| Ok(encoder.try_finish()?))
+        } else {
+            fill(&mut file)
+        };
+        // The disk may be full.
+        filled.inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
+        file.sync_all()?;
+        fs::rename(unfinished, &path)?;
+        File::open(partial.join(".."))?.sync_all()?;
+        Ok(fs::remove_dir_all(partial)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_complete_archive_replaces_the_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("data.tar");
+        fs::write(&path, "old").unwrap();
+        let broken = Output::open(&path).unwrap().write(|to| {
+            to.write_all(b"half")?;
+            anyhow::bail!("broken")
+        });
+        assert!(broken.is_err());
+        assert_eq!(fs::read_to_string(&path).unwrap(), "old");
+
+        Output::open(&path).unwrap().write(|to| Ok(to.write_all(b"new")?)).unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), "new");
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+    }
+}

@@ -1,0 +1,55 @@
+//! Finds the volumes that a user names.
+
+use std::collections::BTreeSet;
+
+use anyhow::{bail, ensure};
+use daemon::api::schema::Volume;
+
+use crate::{
+    cells::Cell as _,
+    cli::{api_path::ApiPath, client::Client},
+};
+
+/// Shorter texts, such as `db`, are names rather than the start of an id.
+const MIN_ID: usize = 8;
+
+pub(super) async fn all(client: &Client) -> anyhow::Result<Vec<Volume>> {
+    client.read("/v1/volumes").await
+}
+
+pub(super) fn path(volume: &Volume) -> anyhow::Result<ApiPath> {
+    Ok(ApiPath::from("/v1/volumes").push_name("VOLUME", &volume.id)?)
+}
+
+/// Splits `APP/VOLUME` or `APP`.
+pub(super) fn split(name: &str) -> (&str, Option<&str>) {
+    name.split_once('/').map_or((name, None), |(application, volume)| (application, Some(volume)))
+}
+
+/// Returns the volume `APP/VOLUME`, or the only volume of `APP`.
+pub(super) fn one(all: &[Volume], name: &str) -> anyhow::Result<Volume> {
+    let (application, wanted) = split(name);
+    let has_id = |volume: &Volume| application.len() >= MIN_ID && volume.intent.to_string().starts_with(application);
+    let own: Vec<_> = all.iter().filter(|volume| volume.names().0 == application || has_id(volume)).collect();
+    ensure!(!own.is_empty(), "there is no volume '{name}': `tombolo volume list` shows their names, as APP/VOLUME");
+    let names = own.iter().map(|volume| volume.name.cell()).collect::<Vec<_>>().join(", ");
+    match own.into_iter().filter(|it| wanted.is_none_or(|wanted| it.names().1 == wanted)).collect::<Vec<_>>()[..] {
+        [volume] => Ok(volume.clone()),
+        [] => bail!("there is no volume '{name}': {application} has {names}"),
+        _ => bail!("{application} has several volumes: choose one of {names}"),
+    }
+}
+
+/// Fails if the volume's workload is running, and names all of its services that have volumes.
+pub(super) fn require_stopped(all: &[Volume], volume: &Volume) -> anyhow::Result<()> {
+    let together = all.iter().filter(|it| it.intent == volume.intent && it.workload == volume.workload);
+    let services: BTreeSet<_> = together.flat_map(|it| &it.mounts).map(|mount| mount.service.cell()).collect();
+    ensure!(
+        volume.state != "InUse",
+        "{} is in use: run `tombolo stop {} {}` first",
+        volume.name.cell(),
+        volume.names().0,
+        Vec::from_iter(services).join(" ")
+    );
+    Ok(())
+}
