@@ -89,7 +89,9 @@ async fn one_off_container_repairs_a_crashing_service_and_is_always_removed() {
         let output = in_db(node, &["--new", "--", "busybox rm /data/$NAME && echo repaired; exit 7"]).await;
         assert_eq!((output.code, &*output.stdout), (Some(7), "repaired\n"), "{output:?}");
         assert!(is_removed().await);
-        assert_eq!(in_db(node, &["--new", "-tn", "--", "test -t 1"]).await.code, Some(0));
+        // The input of its terminal ends before the output.
+        let output = in_db(node, &["--new", "-it", "--entrypoint", "", "--", "sh", "-c", "cat; echo end"]).await;
+        assert_eq!(output.stdout, "end\r\n", "{output:?}");
 
         for provider_crashes in [false, true] {
             let mut program = node.program();

@@ -113,6 +113,9 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
     });
     let is_pod = |image: &Image| matches!(image, Image::Oci(_) | Image::Pod(_));
     let (image, on, workload) = placed.min_by_key(|(image, ..)| !is_pod(image)).ok_or_else(|| {
+        if let Some(service) = wanted.filter(|_| services::is_compose(managers, id)) {
+            return services::stopped(service);
+        }
         let intent = managers.orchestrator.name(id).map_or_else(|| id.to_string(), str::to_owned);
         let which = wanted.map(|name| format!(" '{name}'")).unwrap_or_default();
         missing(format!("intent '{intent}' has no running workload{which}"))

@@ -33,7 +33,16 @@ struct Which {
 
 /// Returns lines of a service or a replica, starting with number `from`. Waits a while if there are none yet.
 pub(crate) async fn read(state: &State, intent: IntentId, name: Option<String>, from: u64, wait: Span) -> Answer<Logs> {
-    let find = move |managers: &Managers, _| name.map(|name| services::find(managers, &intent, &name)).transpose();
+    let find = move |managers: &Managers, _| {
+        let Some(name) = name else { return Ok(None) };
+        let place = services::find(managers, &intent, &name)?;
+        let has_log = managers.orchestrator.log_of(&intent, Some(&place.workload)).is_some();
+        if !has_log && services::is_compose(managers, &intent) {
+            Err(services::stopped(&name))
+        } else {
+            Ok(Some(place))
+        }
+    };
     let (workload, service) = state.0.agent.read(find).await??.map(|it| (it.workload, it.container)).unzip();
     let service = service.flatten();
     let mut log = read_chunk(state, intent, workload.clone(), service.as_deref(), from, wait).await?;

@@ -12,8 +12,7 @@ pub(crate) fn find(managers: &Managers, id: &IntentId, name: &str) -> Result<Ser
     if let Some(place) = intent.find_service(name) {
         return Ok(place);
     }
-    let is_compose = intent.workloads.iter().any(|it| it.workload.data.resumes);
-    if !is_compose
+    if !is_compose(managers, id)
         || intent.component(name).is_some()
         || managers.orchestrator.workloads(id).iter().any(|it| it.name == name)
     {
@@ -25,7 +24,20 @@ pub(crate) fn find(managers: &Managers, id: &IntentId, name: &str) -> Result<Ser
     Err(Refusal::new(Code::NotFound, text))
 }
 
-/// Returns the refusal for a service whose pod runs without it.
+/// Returns whether an intent comes from a compose file.
+pub(crate) fn is_compose(managers: &Managers, id: &IntentId) -> bool {
+    managers
+        .orchestrator
+        .definition(id)
+        .is_some_and(|intent| intent.workloads.iter().any(|it| it.workload.data.resumes))
+}
+
+/// Returns the refusal for a service that has no container at a provider.
 pub(crate) fn stopped(name: &str) -> Refusal {
-    Refusal::new(Code::NotFound, format!("service '{name}' isn't running: `tombolo start` starts a stopped service"))
+    Refusal::new(
+        Code::NotFound,
+        format!(
+            "service '{name}' isn't running: use `tombolo start` if it is stopped, or `tombolo restart` if it has ended"
+        ),
+    )
 }

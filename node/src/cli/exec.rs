@@ -81,6 +81,12 @@ pub(crate) async fn exec(global: &Global, args: ExecArgs) -> anyhow::Result<()> 
 
 async fn run(global: &Global, mut args: ExecArgs) -> anyhow::Result<()> {
     args.replica.workload = args.replica.workload.take().or(args.service.take());
+    if args.entrypoint.as_deref() == Some("") {
+        if args.command.is_empty() {
+            bail!("an empty --entrypoint needs a command: add one after `--`");
+        }
+        args.entrypoint = Some(args.command.remove(0));
+    }
     let client = Client::find(global)?;
     let (has_input, has_terminal) = args.streams(io::stdin().is_terminal(), io::stdout().is_terminal());
     let path = args.replica.path(&client, &args.id, "exec").await?;

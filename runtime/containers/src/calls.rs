@@ -35,6 +35,8 @@ const BUFFER: usize = 64 << 10;
 const MAX_REFUSAL: usize = 16 << 10;
 /// Keys with which a user of the engine leaves a command. They are rare, since the engine withholds the first of them.
 const DETACH_KEYS: &str = "ctrl-^,ctrl-^,ctrl-^,ctrl-^";
+/// Ctrl-D twice: the first may only end an incomplete line.
+const END_OF_INPUT: &[u8] = b"\x04\x04";
 /// How long the engine may take to tell the exit code of a command that has ended.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first and the longest pause before the engine is asked again for an exit code.
@@ -285,7 +287,10 @@ pub(super) async fn copy<F: Future>(
         }
         // A program that reads no more must not hold up the client's other messages.
         typed.close();
-        if wanted.stdin {
+        if wanted.stdin && wanted.tty {
+            // Docker would close the terminal's output along with its input.
+            let _ = input.write_all(END_OF_INPUT).await;
+        } else if wanted.stdin {
             let _ = input.shutdown().await;
         }
         std::future::pending().await
