@@ -16,7 +16,7 @@ use rear_proto::{
 };
 use runtime::{
     BackendError, CallError, ConnectError, ContainerFiles, DataOptions, DataReport, Deletion, Driver, Halted, LogChunk,
-    PodOptions, PodSpec, Spec, StartError, Stream, Usage,
+    PodOptions, PodSpec, Spec, StartError, Stream, Usage, VolumeAccess,
 };
 use tokio::sync::watch;
 use vfabric::messages::Instance;
@@ -84,6 +84,7 @@ fn add_accounts(spec: &mut PodSpec, accounts: &[NamedAccount]) {
 }
 
 #[async_trait]
+#[deny(clippy::missing_trait_methods, reason = "a default method would hide that of the inner driver")]
 impl Driver for AccountDriver {
     fn name(&self) -> &'static str {
         self.workloads.name()
@@ -130,6 +131,10 @@ impl Driver for AccountDriver {
         let mut ids = self.workloads.with_data().await?;
         ids.extend(self.sold.with_data().map(|instance| instance.to_string()));
         Ok(ids)
+    }
+
+    async fn volumes(&self, id: &str, access: VolumeAccess) -> Result<Box<dyn Stream>, CallError> {
+        self.workloads.volumes(id, access).await
     }
 
     async fn remove_leftovers(&self, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {
