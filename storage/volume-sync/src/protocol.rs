@@ -109,13 +109,17 @@ impl Listing {
         let present = self.volumes.iter().map(|volume| (volume.id, volume.bytes));
         let after: BTreeMap<_, _> = present.clone().chain(incoming.iter().copied()).collect();
         let needed = after.values().copied().fold(0, u64::saturating_add);
+        let used = present.map(|(_, bytes)| bytes).fold(0, u64::saturating_add);
         if limit == 0 {
             Err(Error::NoStorage)
         } else if after.len() > MAX_ITEMS {
             Err(Error::Failed("the workload has too many volumes: delete those that it no longer uses".to_owned()))
         } else if needed > limit {
             Err(Error::TooLarge { needed, limit })
-        } else if spare <= present.map(|(_, bytes)| bytes).fold(needed, u64::saturating_sub) {
+        } else if used > limit.saturating_mul(2) {
+            // The old files would leave no room for the first new one.
+            Err(Error::TooLarge { needed: used, limit })
+        } else if spare <= needed.saturating_sub(used) {
             Err(Error::DiskFull)
         } else {
             Ok(())

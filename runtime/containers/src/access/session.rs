@@ -145,7 +145,7 @@ impl Session {
     }
 
     async fn prepare(&mut self, volumes: &[(VolumeId, u64)]) -> Result<(), Error> {
-        let limit = self.write_limit.ok_or(Error::ReadOnly)?;
+        let limit = self.write_limit.ok_or(Error::NoStorage)?;
         self.list().await?.check_room(volumes, limit, self.engine.disk.spare())?;
         let ids: Vec<_> = volumes.iter().map(|(id, _)| *id).collect();
         let locks = Arc::clone(&self.locks);

@@ -22,6 +22,24 @@ async fn only_changed_blocks_are_sent_and_stored() {
 }
 
 #[tokio::test]
+async fn remembered_digests_end_with_a_change_that_keeps_size_and_time() {
+    // Digests are not remembered for files in memory.
+    let source = tempfile::tempdir().unwrap();
+    let [target] = folders();
+    let table = source.path().join("table");
+    fs::write(&table, noise(0, 1 << 20)).unwrap();
+    let reader = Volumes::local(Folders { settled_before: Some(i64::MAX), ..writable(&source) }.server());
+    copy(&reader, &local(&target)).await.unwrap();
+    assert_eq!(copy(&reader, &local(&target)).await, Ok(0));
+    let before = table.metadata().unwrap();
+    while table.metadata().is_ok_and(|now| (now.ctime(), now.ctime_nsec()) == (before.ctime(), before.ctime_nsec())) {
+        write_at(&table, 0, b"changed").unwrap();
+    }
+    fs::File::open(&table).unwrap().set_modified(before.modified().unwrap()).unwrap();
+    assert_eq!(copy(&reader, &local(&target)).await, Ok(BLOCK as u64));
+}
+
+#[tokio::test]
 async fn holes_stay_holes_and_sockets_are_named() {
     let [source, target] = folders();
     write_at(&source.path().join("sparse"), 1 << 40, b"end").unwrap();
@@ -85,6 +103,8 @@ fn incoming_volumes_replace_their_old_contents_and_count_with_the_others() {
     assert_eq!(listing.check_room(&[(ONLY, 60)], 100, 21), Ok(()));
     assert_eq!(listing.check_room(&[(ONLY, 60)], 100, 20), Err(Error::DiskFull));
     assert_eq!(listing.check_room(&[(ONLY, 61)], 100, 99), Err(Error::TooLarge { needed: 101, limit: 100 }));
+    let both = volumes.map(|volume| (volume.id, 1));
+    assert_eq!(listing.check_room(&both, 30, 99), Err(Error::TooLarge { needed: 80, limit: 30 }));
     assert_eq!(Listing::default().check_room(&[(ONLY, 0)], 0, 99), Err(Error::NoStorage));
 }
 
