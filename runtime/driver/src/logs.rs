@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use rear_proto::limits::MAX_LINES;
 use tokio::sync::watch;
 
 /// Longest line; longer ones are split, so that one line never fills a message.
@@ -121,7 +122,7 @@ impl Logs {
             bytes += cost(&line.text);
             bytes <= MAX_CHUNK
         };
-        let lines: Vec<_> = ring.lines.iter().skip(skip).take_while(fits).cloned().collect();
+        let lines: Vec<_> = ring.lines.iter().skip(skip).take(MAX_LINES).take_while(fits).cloned().collect();
         let next = lines.last().map_or(from.clamp(oldest, ring.next), |line| line.seq + 1);
         LogChunk { lines, next }
     }
@@ -134,7 +135,10 @@ impl Logs {
             bytes += cost(&line.text);
             bytes > MAX_CHUNK
         });
-        ring.lines.range(last_dropped.map_or(0, |at| at + 1)..).cloned().collect()
+        ring.lines
+            .range(last_dropped.map_or(0, |at| at + 1).max(ring.lines.len().saturating_sub(MAX_LINES))..)
+            .cloned()
+            .collect()
     }
 
     /// Returns a channel with the sequence number of the next line.
@@ -281,6 +285,13 @@ mod tests {
         }
         assert_eq!(seen, (0..60).collect::<Vec<_>>());
         assert!(chunks > 1);
+    }
+
+    #[test]
+    fn a_chunk_of_short_lines_fits_into_a_message() {
+        let (logs, mut out) = lines(1 << 20);
+        out.write(&[b'\n'; MAX_LINES + 1]);
+        assert_eq!([logs.read(0).lines.len(), logs.tail().len()], [MAX_LINES; 2]);
     }
 
     #[tokio::test]
