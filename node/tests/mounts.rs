@@ -79,6 +79,21 @@ async fn containers_keep_their_files_when_they_or_others_join_or_leave() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn single_file_becomes_a_volume_only_when_it_is_changed() {
+    let Some(app) = App::new().await else { return };
+    let has_volume = || async { app.0.consumer.expect(&["volume", "list"]).await.unwrap().contains("a-ini") };
+    for text in ["1", "2"] {
+        app.write(&["a.ini"], text);
+        app.submit(&[("db", "'./a.ini:/a.ini'")]).await;
+        app.until_prints("db", "cat /a.ini", text).await;
+    }
+    assert!(!has_volume().await);
+    app.until_prints("db", "echo 3 >/a.ini", "").await;
+    ask_until(|| async { has_volume().await.then_some(()) }).await;
+    app.delete().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn process_that_is_killed_for_lack_of_memory_is_reported() {
     let Some(app) = App::new().await else { return };
     let id = app.submit(&[("db", "")]).await;

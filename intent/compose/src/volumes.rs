@@ -66,10 +66,10 @@ fn resolve_files(services: &mut [Service<'_>]) {
         let name = identity(mount).filter(|name| written.contains(name));
         let Source::File(path, _) = &mut mount.source else { continue };
         match name {
-            Some(name) => mount.field.cx.note(
-                &name,
-                "each replica keeps its own writable copy, which ties it to its provider: add ':ro' if the file is only read",
-            ),
+            Some(name) => mount
+                .field
+                .cx
+                .note(&name, "each replica gets its own writable copy; changes to it stay at the provider"),
             None => *path = None,
         }
     }

@@ -94,6 +94,8 @@ pub(super) fn is_unchanged(found: &ContainerInspectResponse, spec: &PodSpec, dig
     }
     let requests = found.host_config.iter().flat_map(|host| host.device_requests.iter().flatten());
     label(found, SPEC).is_some_and(|known| spec.has_digest(known))
+        // Version 0.3 has mounted them read-only.
+        && written_files(&spec.pod).is_empty()
         && requests.flat_map(|request| request.device_ids.iter().flatten()).eq(gpus)
 }
 

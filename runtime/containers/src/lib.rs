@@ -10,6 +10,7 @@
 //! | `planning.rs`, `digests.rs`, `reuse.rs` | the containers that a pod needs; those of its last run that can start again |
 //! | `saved_files.rs`, `numbering.rs` | keeps the files of a container that is replaced or absent; the numbers of containers |
 //! | `seeds.rs`, `merge.rs` | the submitted files of writable volumes; merges their changes with those of containers |
+//! | `single_files.rs` | notices when a single mounted file becomes data |
 //! | `interruptions.rs`, `output.rs` | stops by somebody else; the output of a container |
 //! | `parts.rs`, `labels.rs`, `removal.rs` | the containers and volumes of pods in the engine; their labels; their removal |
 //! | `setup.rs`, `member.rs` | the start of a pod's namespace, and of one of its containers |
@@ -94,6 +95,7 @@ mod saved_files;
 mod seeds;
 mod settings;
 mod setup;
+mod single_files;
 mod sockets;
 mod supervisor;
 mod task;

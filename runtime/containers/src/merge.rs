@@ -60,6 +60,19 @@ pub(super) fn record_of(files: &Files) -> Record {
     files.iter().map(|(path, content, mode)| (path.clone(), (Digest::of(content), *mode))).collect()
 }
 
+/// Returns whether a volume differs from its submitted files.
+pub(super) fn is_changed(folder: &Path) -> io::Result<bool> {
+    let root = Root(File::open(folder)?);
+    let Some(record) = root.record()? else { return Ok(false) };
+    for (path, (digest, _)) in &record {
+        if !matches!(root.find(path)?, Found::File { content, .. } if Digest::of(&content) == *digest) {
+            return Ok(true);
+        }
+    }
+    // None has arrived.
+    Ok(record.is_empty())
+}
+
 impl Seed {
     /// Applies the changes since the last submission, and returns the paths at which a container's version has stayed instead.
     pub(super) fn merge(mut self, folder: &Path) -> io::Result<Vec<String>> {
@@ -85,7 +98,8 @@ impl Seed {
         }
         for (path, wanted, wanted_mode) in &self.files {
             let base = before.get(path).copied();
-            if base.as_ref() == record.get(path) {
+            // Without a record, even an earlier edit may not have arrived.
+            if stored.is_some() && base.as_ref() == record.get(path) {
                 continue;
             }
             let is_base = |content: &[u8]| base.is_some_and(|(digest, _)| digest == Digest::of(content));
@@ -98,8 +112,11 @@ impl Seed {
                 }
                 Found::Nothing | Found::File { .. } | Found::Other => {
                     conflicts.push(path.clone());
-                    record.remove(path);
-                    record.extend(base.map(|base| (path.clone(), base)));
+                    // The next start names it again, unless it is unknown whether the owner has changed it at all.
+                    if stored.is_some() || base.is_some() {
+                        record.remove(path);
+                        record.extend(base.map(|base| (path.clone(), base)));
+                    }
                 }
             }
         }

@@ -22,11 +22,11 @@ use parking_lot::Mutex;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Resource, Rlimit, WaitOptions, setrlimit};
 
-use super::packet_queue;
 use super::rules::{self, Protocol, REFUSED_MARK, Redirect};
 use super::sockets::{
     self, ALL_PORTS, Command, Listed, MISSED_NAMES, MorePublished, Preparation, Published, Reply, SOCKET,
 };
+use super::{merge, packet_queue};
 
 /// The address of the name server.
 pub(super) const NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);
@@ -152,6 +152,7 @@ impl Namespace {
                 conflicts.write_all_at(&serde_json::to_vec(&seed.merge(&root)?)?, 0)?;
                 Ok((0, Some(conflicts.into())))
             }
+            Command::IsChanged(volume) => Ok((merge::is_changed(&folder_of(volume))?.into(), None)),
             Command::Measure(volumes) => Ok((measure(volumes.into_iter().map(folder_of).collect()), None)),
             Command::HoldHandshakes(own) => Ok((0, Some(packet_queue::start(&self.refusals(own))?))),
             Command::ServeVolumes(volumes) => Ok((0, Some(serve_volumes(volumes)?))),

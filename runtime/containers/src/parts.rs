@@ -14,6 +14,8 @@ use super::responses::read;
 
 /// Follows the pod's name in the names of its [`Parts::helpers`].
 pub(super) const HELPER: &str = "access-";
+/// Ends the name of the volume of a single file.
+const SINGLE_FILE: &str = "-file";
 /// Length of the id of a container.
 const ID_LENGTH: usize = 64;
 
@@ -49,10 +51,10 @@ impl Parts {
         !self.members.is_disjoint(&self.running)
     }
 
-    /// Applies Docker's lifetimes.
+    /// Applies Docker's lifetimes. The volume of a [single file](super::single_files) needs a mark in the pod's folder.
     pub(super) fn keep_all(&mut self) {
         self.keeps_files = true;
-        self.persistent.append(&mut self.scratch);
+        self.persistent.extend(self.scratch.extract_if(.., |name| !name.ends_with(SINGLE_FILE)));
     }
 }
 
@@ -132,6 +134,7 @@ impl Engine {
         only.map(|id| pods.entry(id.to_owned()).or_default());
         for (id, parts) in pods.iter_mut().filter(|(id, _)| self.pod_folder(id).join(KEEPS_FILES).exists()) {
             parts.members.extend(self.saved_members(id));
+            parts.persistent.extend(parts.scratch.extract_if(.., |name| self.pod_folder(id).join(name).exists()));
             parts.keep_all();
         }
         Ok(pods)

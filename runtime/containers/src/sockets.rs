@@ -80,6 +80,8 @@ pub(super) enum Command {
     HoldHandshakes(Option<Ipv4Addr>),
     /// Pass a socket on which the program serves these volumes, and exit when that is closed.
     ServeVolumes(volume_sync::Folders),
+    /// Return 1 if a container has changed a submitted file in the volume with this number.
+    IsChanged(usize),
 }
 
 /// The ports of names that may have a socket, also if they are not open now.

@@ -86,6 +86,7 @@ impl PodTask {
             pod_folder::forget_start(folder).await;
             self.stop().await;
         }
+        self.workload.keep_written_files().await;
         // If the namespace is gone, the size from its start must not pass for the final one.
         self.workload.kept_bytes.send_replace(None);
         self.workload.settle_account().await;
@@ -198,7 +199,13 @@ impl PodTask {
         let loss = |text| Err(Ended::Failure(Reason::new(Cause::Lost, text)));
         let excess = tokio::select! {
             excess = self.workload.until_excess() => excess,
-            status = self.run_containers(members, &volumes) => return Ok(status),
+            status = self.run_containers(members, &volumes) => {
+                // The owner must know of the data before it learns of the end.
+                if self.workload.keep_written_files().await {
+                    self.report_volumes().await;
+                }
+                return Ok(status);
+            }
             _ = self.workload.wait(&namespace, started_at.as_deref()) => {
                 let reason = interruptions::stopped();
                 return if data.resumes(spec.restart) { Err(Ended::Failure(reason)) } else { Ok(Status::Failed { reason }) };
@@ -263,8 +270,7 @@ impl PodTask {
             data.check(&declared, &of_images, &existing)?;
             if existing.iter().any(|name| !declared.contains(name) && !of_images.contains(name)) {
                 logs.note(
-                    "a volume from an earlier version of this workload is kept, but no longer mounted: it counts towards \
-                     the disk limit until you remove it with `tombolo volume delete`",
+                    "a volume that isn't mounted now is kept, and counts towards the disk limit: see `tombolo volume list`",
                 );
             }
         }
@@ -294,7 +300,10 @@ impl PodTask {
         let mut options = self.workload.data.follow();
         loop {
             self.report_volumes().await;
-            let _ = options.changed().await;
+            tokio::select! {
+                _ = options.changed() => {}
+                () = self.workload.until_file_is_written() => {}
+            }
         }
     }
 

@@ -349,3 +349,26 @@ pub(super) fn user(container: &Container) -> Option<String> {
     });
     ids.or_else(|| container.user_name.clone())
 }
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    /// A container could put a link there, which the engine would later follow on this machine.
+    #[test]
+    fn volume_of_a_single_file_cannot_be_mounted_as_a_folder() {
+        let pod = |name: &str, more: &str| {
+            let mount = format!(r#"{{"volume":"{name}","path":"/a","subPath":"file"}}{more}"#);
+            let source = r#"{"files":{"files":[{"path":"file","content":{"text":""},"mode":420}]}}"#;
+            let volumes = format!(r#""volumes":[{{"name":"{name}","source":{source}}}]"#);
+            Pod::from_json(&format!(r#"{{"containers":[{{"name":"a","image":"a","mounts":[{mount}]}}],{volumes}}}"#))
+        };
+        assert_eq!(written_files(&pod("x", "").unwrap()), ["x"].into());
+        assert!(written_files(&pod("x", r#",{"volume":"x","path":"/b"}"#).unwrap()).is_empty());
+        assert!(pod(&file_key("x"), "").is_err());
+        let keys = [&file_key("x"), "x-file", "x/y.file", "a:x.file"];
+        assert_eq!(keys.map(|key| VolumeId::of(key).to_string().ends_with("-file")), [true, false, false, false]);
+    }
+}

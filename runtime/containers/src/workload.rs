@@ -110,7 +110,10 @@ impl Workload {
         match volume.place {
             Storage::Kept => true,
             Storage::Disk => {
-                self.keeps_files() || self.data.known().contains(&self.engine.volume(&self.spec.id, volume))
+                let name = self.engine.volume(&self.spec.id, volume);
+                let is_data =
+                    if volume.is_single_file() { self.folder.join(&name).exists() } else { self.keeps_files() };
+                is_data || self.data.known().contains(&name)
             }
             Storage::Memory { .. } => false,
         }

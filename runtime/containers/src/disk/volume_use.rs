@@ -7,7 +7,7 @@ use crate::workload::Workload;
 
 impl Workload {
     /// Measures the mounted volumes with these numbers, and returns their sum.
-    pub(super) async fn measure_mounted(&self, numbers: &[usize]) -> io::Result<u64> {
+    pub(crate) async fn measure_mounted(&self, numbers: &[usize]) -> io::Result<u64> {
         let mut sum = 0_u64;
         for (number, volume) in self.planned().iter().enumerate().filter(|(number, _)| numbers.contains(number)) {
             let bytes = sockets::send(&self.folder, Command::Measure(vec![number])).await?;

@@ -25,6 +25,7 @@ fn change_arrives_unless_a_container_has_made_another() {
             let file = root.path().join("x");
             submit(root.path(), &files(first));
             let _ = theirs.map_or_else(|| fs::remove_file(&file), |text| fs::write(&file, text));
+            assert_eq!(is_changed(root.path()).unwrap(), first.is_some() && theirs != first);
             let is_conflict = theirs != first && ours != first && theirs != ours;
             // A file that is no longer submitted belongs to the container after one warning.
             for is_named in [is_conflict, is_conflict && ours.is_some()] {
@@ -67,7 +68,7 @@ fn volume_without_a_record_loses_only_versions_that_were_submitted() {
     let earlier = record_of(&seed(root, &[("known", "1")]).files);
     let first = Seed { earlier, ..seed(root, &[("known", "2"), ("same", "1"), ("unknown", "2")]) };
     assert_eq!(first.merge(root).unwrap(), ["unknown"]);
-    assert!(submit(root, &[("known", "2"), ("same", "2")]).is_empty());
+    assert!(submit(root, &[("known", "2"), ("same", "2"), ("unknown", "2")]).is_empty());
     assert_eq!(["known", "same", "unknown"].map(|name| fs::read_to_string(root.join(name)).unwrap()), ["2", "2", "1"]);
 }
 
