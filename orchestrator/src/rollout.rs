@@ -4,5 +4,6 @@ pub(crate) mod heirs;
 mod parting;
 pub(crate) mod plan;
 pub(crate) mod proposal;
+mod regrouping;
 pub(crate) mod revision;
 pub(crate) mod submissions;

@@ -121,6 +121,9 @@ pub struct IntentView {
     /// Whether some of them may still be shutting down.
     #[serde(skip)]
     pub is_stopping: bool,
+    /// Whether its volumes are being copied for a change.
+    #[serde(skip)]
+    pub is_moving: bool,
     /// Why its latest move has failed.
     #[serde(skip)]
     pub move_failure: Option<String>,

@@ -1,5 +1,7 @@
 //! What users and executors see of the volumes of intents.
 
+use std::collections::BTreeMap;
+
 use kernel::{IntentId, Key, NodeId, Time};
 use manager_messages::DataPlace;
 use rear_proto::{Refusal, local::Placement};
@@ -72,7 +74,7 @@ pub enum DataAccess {
     Failed(Refusal),
 }
 
-/// A copy of all volumes of a replica that a move needs. Each end is a placement, and the provider's name of the replica.
+/// A copy of volumes that a move needs. Each end is a placement, and the provider's name of the replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DataCopy {
     pub intent: IntentId,
@@ -80,6 +82,8 @@ pub struct DataCopy {
     pub id: u64,
     pub from: (Placement, String),
     pub to: (Placement, String),
+    /// The keys of the volumes at the source and at the target; `None` for all volumes, under the same keys.
+    pub keys: Option<BTreeMap<String, String>>,
     /// Whether the source has stopped. The copy must then be exact, and on disk.
     pub is_final: bool,
 }

@@ -1,4 +1,4 @@
-//! Applies a change of `where` that takes volumes to other providers.
+//! Applies a change that needs a copy of volumes: another `where`, or services that join or separate their volumes.
 //!
 //! ```text
 //!  buy the new places ──► copy while it runs ──► stop ──► copy the rest ──► switch, in one write of the row ──► start
@@ -33,6 +33,7 @@ impl IntentState {
     pub(crate) fn apply(&mut self, cx: &mut Context<'_>, revision: &Revision) -> Result<(), Refusal> {
         let parts = Rollout::plan(&self.set, revision)?.moves;
 
+        self.supersede_move(cx);
         if parts.is_empty() {
             return self.update(cx, revision);
         }
@@ -51,7 +52,7 @@ impl IntentState {
 
     pub(super) fn tend_move(&mut self, cx: &mut Context<'_>) {
         if let Err(refusal) = self.advance_move(cx) {
-            self.cancel_move(cx, Some(&refusal.text()));
+            self.cancel_move(cx, &refusal.text());
         }
     }
 
@@ -63,20 +64,20 @@ impl IntentState {
             return Err(Refusal::new(Code::Closed, "the application has ended"));
         }
         for part in parts.iter_mut() {
-            if self.set.holding(part.from.into())?.data.is_gone {
+            if !part.sources.iter().all(|it| self.set.holding(it.place.into()).is_ok_and(|it| !it.data.is_gone)) {
                 return Err(Refusal::new(Code::NotFound, "the old provider no longer has the data"));
             }
             part.tend(cx, &mut self.set, intent);
         }
         cx.set_timer(TimerKind::Move, cx.now + ORDER_RETRY_PAUSE);
-        if let Some(blocked) = parts.iter().find(|it| it.progress < Copied::All && it.copy(&self.set).is_none()) {
+        if let Some(blocked) = parts.iter().find(|it| it.is_blocked(&self.set)) {
             let timeout = if blocked.target.is_some() { OUTAGE_TIMEOUT } else { SEARCH_TIMEOUT };
             let is_late = cx.now.since(*blocked_since.get_or_insert(cx.now)) >= timeout;
             let why = blocked.obstacle.as_deref().unwrap_or("a provider does not respond");
             return if is_late { Err(Refusal::new(Code::Timeout, why)) } else { Ok(()) };
         }
         *blocked_since = None;
-        match parts.iter().map(|it| it.progress).min().unwrap_or(Copied::All) {
+        match parts.iter().map(Part::progress).min().unwrap_or(Copied::All) {
             Copied::Nothing => Ok(()),
             Copied::Most => stop_of(&self.set, parts)?.map_or(Ok(()), |stop| self.update(cx, &stop)),
             Copied::All | Copied::Needless => self.finish_move(cx),
@@ -87,10 +88,14 @@ impl IntentState {
         let Some(Relocation { intent, stopped, parts, .. }) = self.relocation.as_deref().cloned() else {
             return Ok(());
         };
-        let settled = parts.iter().flat_map(|it| it.target.map(|it| it.place).into_iter().chain([it.from])).collect();
-        let revision = Revision { stopped, settled, ..Revision::submission(intent, false) };
-        if !Rollout::plan(&self.set, &revision)?.moves.is_empty() {
-            return Err(Refusal::new(Code::Unavailable, "another workload has created volumes meanwhile: try again"));
+        let places = |part: &Part| part.target.map(|it| it.place).or(part.sources.first().map(|it| it.place));
+        let revision = Revision {
+            stopped,
+            settled: parts.iter().filter_map(places).collect(),
+            ..Revision::submission(intent, false)
+        };
+        if !Rollout::plan(&self.set, &revision)?.moves.iter().all(|needed| parts.iter().any(|it| it.is_like(needed))) {
+            return Err(Refusal::new(Code::Unavailable, "a workload has created volumes meanwhile: try again"));
         }
         self.relocation = None;
         cx.cancel_timer(TimerKind::Move);
@@ -98,37 +103,42 @@ impl IntentState {
         self.update(cx, &revision)
     }
 
+    /// Makes way for a command that has been accepted.
+    pub(crate) fn supersede_move(&mut self, cx: &mut Context<'_>) {
+        cx.is_dirty |= self.move_failure.take().is_some();
+        self.cancel_move(cx, "another version was submitted");
+    }
+
     /// Gives up a move, and starts the services that it has stopped.
-    pub(crate) fn cancel_move(&mut self, cx: &mut Context<'_>, failure: Option<&str>) {
+    fn cancel_move(&mut self, cx: &mut Context<'_>, why: &str) {
         let Some(relocation) = self.relocation.take() else { return };
         let Relocation { parts, stopped_before, .. } = *relocation;
         cx.cancel_timer(TimerKind::Move);
         cx.mark_changed();
         parts.into_iter().for_each(|part| part.discard(cx, &mut self.set));
-        self.move_failure = failure.map(|why| format!("the move has failed, so the data stays where it was: {why}"));
+        self.move_failure = Some(format!("the move of its volumes was abandoned, so they stay where they were: {why}"));
         let back = Revision { stopped: stopped_before, ..Revision::of(&self.set, UpdateKind::Adjustment) };
         if back.changes(&self.set)
             && let Err(refusal) = self.update(cx, &back)
         {
-            self.move_failure.get_or_insert(refusal.text());
+            self.move_failure = Some(refusal.text());
         }
     }
 
     pub(crate) fn data_copies(&self) -> impl Iterator<Item = DataCopy> {
         let parts = self.relocation.iter().flat_map(|it| &it.parts);
-        parts.filter_map(|part| part.copy(&self.set).filter(|copy| part.progress < result_of(copy)))
+        parts.filter_map(|part| part.next_copy(&self.set))
     }
 
     pub(crate) fn copied(&mut self, cx: &mut Context<'_>, id: u64, result: Result<(), String>) {
         let mut parts = self.relocation.iter_mut().flat_map(|it| &mut it.parts);
-        let Some((copy, part)) = parts.find_map(|it| Some((it.copy(&self.set).filter(|copy| copy.id == id)?, it)))
-        else {
+        let Some(part) = parts.find(|it| it.next_copy(&self.set).is_some_and(|copy| copy.id == id)) else {
             return;
         };
         cx.changed = true;
         match result {
-            Ok(()) => part.progress = result_of(&copy),
-            Err(why) => self.cancel_move(cx, Some(&why)),
+            Ok(()) => part.note_copy(&self.set),
+            Err(why) => self.cancel_move(cx, &why),
         }
     }
 
@@ -151,22 +161,19 @@ impl IntentState {
         };
         let obstacle = relocation.blocked_since.and(relocation.parts.iter().find_map(|it| it.obstacle.as_deref()));
         obstacle.or(Some(if relocation.parts.iter().all(|it| it.target.is_none()) {
-            "looking for a provider to move to"
+            "reserving room for a copy of the volumes"
         } else if self.set.stopped() == relocation.stopped_before {
-            "copying the volumes to the new provider"
+            "copying the volumes"
         } else {
-            "stopped to copy the latest changes to the new provider"
+            "stopped to copy the latest changes"
         }))
     }
 }
 
-const fn result_of(copy: &DataCopy) -> Copied {
-    if copy.is_final { Copied::All } else { Copied::Most }
-}
-
 /// Returns the stop of the services that still use the volumes, if any do.
 fn stop_of(set: &ReplicaSet, parts: &[Part]) -> Result<Option<Revision>, Refusal> {
-    let sources = parts.iter().filter(|it| it.progress < Copied::All).filter_map(|it| set.holding(it.from.into()).ok());
+    let sources = parts.iter().filter(|it| it.progress() < Copied::All).flat_map(|it| &it.sources);
+    let sources = sources.filter_map(|it| set.holding(it.place.into()).ok());
     let users = sources.filter(|it| it.replica.is_some()).filter_map(|it| set.user_of(&it));
     let names: Vec<_> = users.flat_map(|it| it.service_names()).map(str::to_owned).collect();
     (!names.is_empty()).then(|| Revision::stop(set, &names)).transpose()

@@ -16,7 +16,7 @@ impl IntentState {
     pub(crate) fn check_live(&self) -> Result<(), Refusal> {
         if self.relocation.is_some() {
             let text = format!(
-                "'{}' is moving: wait until it has finished, or cancel the move by submitting it with its previous `where`",
+                "'{}' is moving: wait until it has finished, or cancel the move by submitting its previous version",
                 self.intent().name
             );
             return Err(Refusal::new(Code::Unavailable, text));

@@ -11,7 +11,7 @@ use crate::{
 
 /// The reason of an intent that was stopped by its number of replicas.
 const NO_REPLICAS: &str = "it is stopped: it has 0 replicas";
-const STOPPED: &str = "it is stopped: `tombolo start` starts it again";
+const STOPPED: &str = "run `tombolo start` to start it again";
 
 impl IntentState {
     /// Returns the current phase.
@@ -63,6 +63,7 @@ impl IntentState {
             steps,
             kept: self.set.custody.kept_data(),
             stopped: self.set.stopped().into_iter().filter(|_| self.set.is_live()).collect(),
+            is_moving: self.relocation.is_some(),
             move_failure: self.move_failure.clone(),
             is_stopping: self.set.has_stopped_parts() && self.set.is_releasing(),
             tasks: self.tasks(),

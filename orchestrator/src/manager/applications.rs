@@ -6,7 +6,7 @@ use kernel::IntentId;
 
 use super::Manager;
 use crate::{
-    intent::{DataRules, Image, Intent},
+    intent::{Component, DataRules, Image, Intent},
     intent_state::IntentState,
 };
 
@@ -96,7 +96,7 @@ impl Manager {
     /// Returns the intents that run or will run, without the runs of schedules.
     pub(crate) fn live(&self) -> impl Iterator<Item = (IntentId, &Intent)> {
         let live = self.known().filter(|(_, state)| state.intent().run.is_none() && is_live(state));
-        live.map(|(id, state)| (id, state.intent()))
+        live.map(|(id, state)| (id, state.set.full_intent()))
     }
 }
 
@@ -105,8 +105,24 @@ pub(crate) fn is_live(state: &IntentState) -> bool {
     !state.phase().has_ended()
 }
 
-/// Returns whether two applications have a workload in common.
+/// Returns whether two applications have a service in common. A renamed one still has its image and one of its volumes.
 fn is_same(one: &Intent, other: &Intent) -> bool {
     let pods = |intent| Intent::pods(intent).collect::<BTreeSet<_>>();
-    one.namespace() == other.namespace() && !pods(one).is_disjoint(&pods(other))
+    let is_related = |one: &Component, other: &Component| {
+        let has_image = one
+            .workload
+            .image
+            .references()
+            .into_iter()
+            .any(|image| other.workload.image.references().into_iter().any(|it| it == image));
+        let has_volume = one
+            .volume_names
+            .values()
+            .any(|name| !name.starts_with('.') && other.volume_names.values().any(|it| it == name));
+        let has_service = one.service_names().iter().any(|name| other.service_names().contains(name));
+        one.workload.data.resumes && other.workload.data.resumes && (has_service || has_image && has_volume)
+    };
+    one.namespace() == other.namespace()
+        && (!pods(one).is_disjoint(&pods(other))
+            || one.workloads.iter().any(|it| other.workloads.iter().any(|other| is_related(it, other))))
 }

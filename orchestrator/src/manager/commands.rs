@@ -11,7 +11,7 @@ use crate::{
     messages::{Control, Effect},
     replica::capacity::CapacityState,
     rollout::{
-        heirs::{heirs, inherit_volumes},
+        heirs::{Heirs, heirs, inherit_volumes},
         revision::Revision,
         submissions::learn_images,
     },
@@ -75,8 +75,15 @@ impl Manager {
         let predecessors = if contract.is_none() { self.predecessors(&intent) } else { Vec::new() };
         if let Some(latest) = predecessors.first().and_then(|id| self.intents.get_mut(id)) {
             inherit_volumes(&latest.set, &mut intent);
-            let heirs: Vec<_> =
-                heirs(&latest.set, &intent)?.into_iter().map(|(it, heir)| (it.data.place, heir)).collect();
+            let Heirs { whole, regrouped } = heirs(&latest.set, &intent);
+            if let Some(heir) = regrouped.keys().next() {
+                let text = format!(
+                    "cannot regroup the volumes of '{heir}' after the application has ended: run `tombolo intents restore` and \
+                     submit the change while it runs, or add --delete-data to start empty"
+                );
+                return Err(Refusal::new(Code::Malformed, text));
+            }
+            let heirs: Vec<_> = whole.into_iter().map(|(it, heir)| (it.data.place, heir)).collect();
             heirs.iter().for_each(|(place, heir)| latest.set.custody.reassign(*place, heir));
         }
         let mut state = IntentState::new(id, intent, cx.now, contract);

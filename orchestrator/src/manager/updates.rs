@@ -37,14 +37,12 @@ impl Manager {
         {
             return respond(ticket, id, Ok(()), cx);
         }
-        self.with(cx, id, |state, cx| {
-            state.cancel_move(cx, None);
-            cx.is_dirty |= state.move_failure.take().is_some();
-        });
+
         if !self.is_submitted(&id, &intent) {
             return self.propose(cx, id, Proposal::new(ticket, revision, Some(intent)));
         }
         self.with(cx, id, |state, cx| {
+            state.supersede_move(cx);
             learn_images(cx, &mut state.set, &intent);
             learn_rules(cx, &mut state.set, &intent);
             state.submissions.renew_pulls(cx, &mut state.set, &intent);

@@ -161,6 +161,7 @@ fn restored_data((data, details): (StoredData, DataDetails)) -> ReplicaData {
         is_claimed: details.is_claimed,
         is_in_engine: details.is_in_engine,
         began_in_image: details.began_in_image,
+        may_be_absent: false,
         ..ReplicaData::new(place, data.node, data.kept_for)
     }
 }

@@ -63,7 +63,10 @@ impl Custody {
 
     /// Returns a replica whose provider has not confirmed that it has stopped.
     pub(crate) fn unconfirmed_stop(&self) -> Option<&str> {
-        self.idle.iter().find(|it| it.keep == Keep::Wanted && it.notice == Notice::Due).map(|it| &*it.component)
+        self.idle
+            .iter()
+            .find(|it| it.keep == Keep::Wanted && it.notice == Notice::Due && !it.data.is_claimed)
+            .map(|it| &*it.component)
     }
 
     pub(crate) fn has_data_to_delete(&self) -> bool {

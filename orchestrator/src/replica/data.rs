@@ -78,7 +78,7 @@ impl Replica {
     /// Returns whether it may start although its provider has no data for it. One that was stopped before its volumes were
     /// created has none to miss.
     fn can_start_empty(&self) -> bool {
-        let was_unstarted = self.data.is_some_and(|data| data.is_claimed && data.volumes == Volumes::Likely);
+        let was_unstarted = self.data.is_some_and(|data| data.may_be_absent);
         (was_unstarted || !self.has_data_to_find()) && !self.policy.runs_once()
     }
 
@@ -183,6 +183,7 @@ impl Replica {
             is_written: true,
             until: None,
             is_gone: false,
+            may_be_absent: false,
             volumes: volumes.max(data.volumes),
             ..*data
         };

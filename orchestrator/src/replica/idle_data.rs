@@ -50,8 +50,9 @@ impl ReplicaSet {
 
     /// Stops a replica, and keeps everything that it may have written for its return.
     pub(crate) fn pause(&mut self, cx: &mut Context<'_>, index: usize) {
-        if self.may_have_volumes(index) && self[index].on().is_some() {
+        if self.may_have_volumes(index) && self[index].on().is_some() && self[index].own_data().is_none() {
             self[index].note_written(cx, Volumes::Likely);
+            self[index].data.iter_mut().for_each(|data| data.may_be_absent = true);
         }
         self.stop_for_good(cx, index, Stop::Pause);
     }

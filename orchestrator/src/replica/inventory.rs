@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use manager_messages::DataPlace;
 use serde::{Deserialize, Serialize};
 
-use crate::intent::Component;
+use crate::intent::{Component, Constraints};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Inventory(Vec<(DataPlace, Contents)>);
@@ -17,6 +17,8 @@ pub(crate) struct Contents {
     pub(crate) volumes: BTreeMap<String, Volume>,
     /// Whether the provider has listed them, which only a container engine does.
     pub(crate) is_reported: bool,
+    /// The `where` that applied when a workload last had them.
+    pub(crate) constraints: Option<Constraints>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -35,7 +37,7 @@ pub(crate) struct Volume {
 
 impl Inventory {
     pub(crate) fn at(&self, place: DataPlace) -> &Contents {
-        static NOTHING: Contents = Contents { volumes: BTreeMap::new(), is_reported: false };
+        static NOTHING: Contents = Contents { volumes: BTreeMap::new(), is_reported: false, constraints: None };
         self.0.iter().find(|(at, _)| *at == place).map_or(&NOTHING, |(_, contents)| contents)
     }
 

@@ -44,12 +44,16 @@ impl Placer {
         if self.queue.has_dropped_worker() && replica.is_slot() {
             notes.push(crate::survey::WITHOUT_WORKER.to_owned());
         }
-        let mut volumes = replica.data.iter().flat_map(|data| set.custody.inventory.at(data.place).existing());
+        let contents = replica.data.map(|data| set.custody.inventory.at(data.place));
+        let mut volumes = contents.into_iter().flat_map(|it| it.existing());
+        let may_hide = contents.is_some_and(|it| !it.is_reported || it.existing().any(|(key, _)| key.contains(':')));
         if replica.has_only_image_volumes() && volumes.any(|(_, volume)| volume.size.is_some()) {
             notes.push(
                 "it stays with its provider, which has volumes that it no longer mounts: see `tombolo volume list`"
                     .to_owned(),
             );
+        } else if replica.has_only_image_volumes() && !may_hide && !replica.has_siblings {
+            notes.push("it has changed a mounted file, so it stays with its provider".to_owned());
         } else if replica.has_only_image_volumes() {
             notes.push(if replica.has_siblings {
                 "each replica has its own copy of the image's volume, and starts empty elsewhere if its \
@@ -62,7 +66,7 @@ impl Placer {
                      at the cost of losing its files"
                 )
             });
-        } else if replica.own_data().is_some_and(|data| data.began_in_image) {
+        } else if may_hide && replica.own_data().is_some_and(|data| data.began_in_image) {
             notes.push(
                 "if you have added a volume at the same path as the image's own volume, the earlier files are \
              hidden until you resubmit the workload without volumes"

@@ -1,15 +1,16 @@
-//! The volumes that are on their way to other providers. Only their two places are stored: after a restart, the contracts are
+//! The volumes that are on their way to new places. Only the places are stored: after a restart, the contracts are
 //! ordered again, and the copies find what they have already sent.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{Key, RequestId, Span, Time};
-use manager_messages::{DataPlace, DataTerms, ToOrchestrator, ToRear, ToVfabric};
-use rear_proto::{Code, Mode, Trace, local::Placement};
+use manager_messages::{DataPlace, DataTerms, RemoteData, ToOrchestrator, ToRear, ToVfabric};
+use rear_proto::{Code, Mode, Refusal, Trace, local::Placement};
 use serde::{Deserialize, Serialize};
 
 use super::{
     idle::{IdleData, Notice},
+    inventory::Contents,
     keep::Stop,
     set::{PendingRelease, ReplicaSet},
     state::{ReplicaData, Volumes},
@@ -18,7 +19,7 @@ use crate::{
     context::Context,
     intent::Intent,
     messages::Effect,
-    volumes::{DataAccess, DataCopy},
+    volumes::{DataAccess, DataCopy, PlaceId},
 };
 
 /// How long the contract at the target lasts without contact. It is short, because the workload may be down meanwhile.
@@ -40,28 +41,37 @@ pub(crate) struct Relocation {
 
 kernel::rebase!(Relocation: parts, blocked_since);
 
-/// The volumes of one replica.
+/// The volumes of one replica of the next version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Part {
-    pub(crate) from: DataPlace,
+    pub(crate) sources: Vec<Source>,
     /// The provider's name of the replica.
     name: String,
     /// Its workload in the next version.
     heir: String,
+    number: u16,
     pub(crate) target: Option<ReplicaData>,
     /// The order for the target, with its contract once it has one.
     #[serde(skip)]
     order: Option<(RequestId, Option<Placement>)>,
     #[serde(skip)]
     next_order: Time,
-    #[serde(skip)]
-    pub(crate) progress: Copied,
+
     /// Why its source or its target was last unavailable.
     #[serde(skip)]
     pub(crate) obstacle: Option<String>,
 }
 
 kernel::rebase!(Part: next_order);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Source {
+    pub(crate) place: DataPlace,
+    /// The old and the new keys of the volumes, if services are regrouped.
+    keys: Option<BTreeMap<String, String>>,
+    #[serde(skip)]
+    progress: Copied,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) enum Copied {
@@ -74,18 +84,58 @@ pub(crate) enum Copied {
     Needless,
 }
 
+impl Source {
+    pub(crate) const fn new(place: DataPlace, keys: Option<BTreeMap<String, String>>) -> Self {
+        Self { place, keys, progress: Copied::Nothing }
+    }
+
+    /// Returns how far a copy can get now. Idle volumes are reached under a new contract, which their provider only grants once
+    /// the workload has stopped.
+    fn goal(&self, set: &ReplicaSet) -> Copied {
+        if set.custody.idle.iter().any(|it| it.data.place == self.place) { Copied::All } else { Copied::Most }
+    }
+
+    fn access(&self) -> u64 {
+        number(PlaceId::from(self.place).0)
+    }
+
+    /// Keeps its access open, and returns what has prevented that.
+    fn keep_open(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) -> Option<Refusal> {
+        self.progress = self.progress.min(self.goal(set));
+        let failure = match set.data_access(self.access()) {
+            Some(DataAccess::Pending | DataAccess::Ready { .. }) => return None,
+            Some(DataAccess::Failed(refusal)) => Some(refusal),
+            None => None,
+        };
+        // Others may have written to it meanwhile.
+        self.progress = self.progress.min(Copied::Most);
+        set.close_data(cx, self.access());
+        set.open_data(cx, self.access(), self.place.into(), false).err().or(failure)
+    }
+}
+
 impl Part {
-    pub(crate) fn new(from: DataPlace, name: &str, heir: &str) -> Self {
+    pub(crate) fn new(sources: Vec<Source>, heir: &str, number: u16, name: &str) -> Self {
         Self {
-            from,
+            sources,
             name: name.to_owned(),
             heir: heir.to_owned(),
+            number,
             target: None,
             order: None,
             next_order: Time::default(),
-            progress: Copied::Nothing,
             obstacle: None,
         }
+    }
+
+    pub(crate) fn progress(&self) -> Copied {
+        self.sources.iter().map(|it| it.progress).min().unwrap_or_default()
+    }
+
+    /// Returns whether it copies the same volumes as another part.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        let has = |source: &Source| self.sources.iter().any(|it| it.place == source.place && it.keys == source.keys);
+        self.heir == other.heir && other.sources.iter().all(has)
     }
 
     pub(crate) fn has_ordered(&self, request: RequestId) -> bool {
@@ -94,22 +144,13 @@ impl Part {
 
     /// Keeps its source open and its target ordered.
     pub(crate) fn tend(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, next: &Intent) {
-        if self.progress == Copied::Needless {
-            return set.close_data(cx, self.access());
+        if self.progress() == Copied::Needless {
+            return self.sources.iter().for_each(|it| set.close_data(cx, it.access()));
         }
-        if let Some(DataAccess::Failed(refusal)) = set.data_access(self.access()) {
-            self.obstacle = Some(refusal.text());
-            // Others could write to the source until it is open again.
-            self.progress = self.progress.min(Copied::Most);
-            set.close_data(cx, self.access());
-        }
-        if set.data_access(self.access()).is_none()
-            && let Err(refusal) = set.open_data(cx, self.access(), self.from.into(), false)
-        {
-            self.obstacle = Some(refusal.text());
-        }
-        if !self.is_idle(set) {
-            self.progress = self.progress.min(Copied::Most);
+        for source in &mut self.sources {
+            if let Some(refusal) = source.keep_open(cx, set) {
+                self.obstacle = Some(refusal.text());
+            }
         }
         if self.order.is_none() && self.next_order <= cx.now {
             let request = cx.open(usize::MAX, 0);
@@ -118,18 +159,40 @@ impl Part {
         }
     }
 
-    /// Returns the copy that would be next, if both of its ends are available.
-    pub(crate) fn copy(&self, set: &ReplicaSet) -> Option<DataCopy> {
+    /// Returns whether a source or the target is unavailable.
+    pub(crate) fn is_blocked(&self, set: &ReplicaSet) -> bool {
+        self.sources.iter().any(|it| it.progress < Copied::All && self.copy_of(it, set).is_none())
+    }
+
+    /// Returns the copy that is due. A place takes one writer at a time.
+    pub(crate) fn next_copy(&self, set: &ReplicaSet) -> Option<DataCopy> {
+        self.copy_of(self.sources.iter().find(|it| it.progress < it.goal(set))?, set)
+    }
+
+    /// Notes that the copy that was due has succeeded.
+    pub(crate) fn note_copy(&mut self, set: &ReplicaSet) {
+        if let Some(source) = self.sources.iter_mut().find(|it| it.progress < it.goal(set)) {
+            source.progress = source.goal(set);
+        }
+    }
+
+    fn copy_of(&self, source: &Source, set: &ReplicaSet) -> Option<DataCopy> {
         let (request, to) = self.order?;
-        let DataAccess::Ready { on: from, workload } = set.data_access(self.access())? else { return None };
-        // Idle volumes are reached under a new contract, which their provider only grants once the workload has stopped.
-        let is_final = self.is_idle(set);
-        let source = match from {
+        let DataAccess::Ready { on: from, workload } = set.data_access(source.access())? else { return None };
+        let is_final = source.goal(set) == Copied::All;
+        let placement = match from {
             Placement::Local(allocation) => allocation.0,
             Placement::Remote(contract) => contract.0,
         };
-        let id = number(Key::derive("copy", &[&source, &request.0.to_le_bytes(), &[is_final.into()]]));
-        Some(DataCopy { intent: set.id, id, from: (from, workload.clone()), to: (to?, workload), is_final })
+        let id = number(Key::derive("copy", &[&placement, &request.0.to_le_bytes(), &[is_final.into()]]));
+        Some(DataCopy {
+            intent: set.id,
+            id,
+            from: (from, workload),
+            to: (to?, self.name.clone()),
+            keys: source.keys.clone(),
+            is_final,
+        })
     }
 
     /// Handles a message about the order for its target.
@@ -169,14 +232,16 @@ impl Part {
             return self.lose_target(cx, "the new provider doesn't keep data after a contract".to_owned());
         };
         cx.mark_changed();
-        let is_same_offer = match (self.from, place) {
+        let is_same_offer = |from: DataPlace| match (from, place) {
             (DataPlace::Remote(old), DataPlace::Remote(new)) => old.origin == new.origin,
-            _ => set.holding(self.from.into()).is_ok_and(|it| it.data.node == node),
+            _ => set.holding(from.into()).is_ok_and(|it| it.data.node == node),
         };
-        if is_same_offer {
+        if let [source @ Source { keys: None, .. }] = &mut self.sources[..]
+            && is_same_offer(source.place)
+        {
             cx.release(request);
             self.order = None;
-            self.progress = Copied::Needless;
+            source.progress = Copied::Needless;
             return;
         }
         self.order = Some((request, Some(on)));
@@ -190,10 +255,18 @@ impl Part {
     /// Makes the target the data that the replica will claim. The source stays for the stated time.
     pub(crate) fn switch(self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
         let keep = set.keep(usize::MAX, Stop::Removal);
-        if let Some((target, source)) = self.target.zip(set.custody.idle_at(self.from)) {
-            source.is_stale = true;
-            source.lower(keep);
-            let contents = set.custody.inventory.at(self.from).clone();
+        if let Some(target) = self.target {
+            let mut contents = Contents { is_reported: true, ..Contents::default() };
+            for Source { place, keys, .. } in &self.sources {
+                for (key, volume) in set.custody.inventory.at(*place).existing() {
+                    let new = keys.as_ref().map_or(Some(key), |keys| keys.get(key));
+                    contents.volumes.extend(new.map(|key| (key.clone(), volume.clone())));
+                }
+                if let Some(idle) = set.custody.idle_at(*place) {
+                    idle.is_stale = true;
+                    idle.lower(keep);
+                }
+            }
             set.custody.inventory.put(target.place, contents);
         }
         self.leave_target(cx, set, Stop::Pause);
@@ -206,30 +279,30 @@ impl Part {
 
     /// Ends its contracts, and turns the target into idle data.
     fn leave_target(self, cx: &mut Context<'_>, set: &mut ReplicaSet, stop: Stop) {
-        set.close_data(cx, self.access());
+        self.sources.iter().for_each(|it| set.close_data(cx, it.access()));
         let keep = set.keep(usize::MAX, stop);
         let mut notice = Notice::Due;
         match self.order {
             Some((request, Some(on))) => {
                 cx.emit(Effect::Vfabric(ToVfabric::Undeploy { request, on, workload: self.name.clone(), keep }));
-                set.releases.push(PendingRelease::new(request, usize::MAX, self.origin(), Some(on), true));
+                set.releases.push(PendingRelease::new(request, usize::MAX, self.origin(cx), Some(on), true));
                 notice = Notice::Stopping(on, keep);
             }
             Some((request, None)) => cx.release(request),
             None => {}
         }
         let Some(target) = self.target else { return };
-        let source = set.holding(self.from.into()).ok();
+
         let idle = IdleData {
-            component: source.map_or(self.heir, |it| it.component.to_owned()),
-            number: source.map_or(1, |it| it.number),
+            component: self.heir,
+            number: self.number,
             name: self.name,
             service: None,
             data: ReplicaData {
                 is_written: true,
                 until: Some(cx.now + target.kept_for),
                 volumes: Volumes::Certain,
-                began_in_image: source.is_some_and(|it| it.data.began_in_image),
+
                 ..target
             },
             keep,
@@ -246,12 +319,12 @@ impl Part {
     fn request_target(&self, cx: &mut Context<'_>, next: &Intent, request: RequestId, may_be_here: bool) {
         let Some(workload) = next.component(&self.heir).map(|it| it.replica(1)) else { return };
         let selector = next.selector(&self.heir, &workload);
-        let origin = self.origin();
+        let origin = self.origin(cx);
         let trace = Trace::None;
         let (local, remote) = match self.target.map(|it| it.place) {
             Some(DataPlace::Local(allocation)) => (Some(allocation), None),
             Some(DataPlace::Remote(data)) => (None, Some(data)),
-            None => (None, None),
+            None => (None, self.beside_source(cx, request)),
         };
         cx.emit(Effect::Rear(if may_be_here && remote.is_none() {
             ToRear::LookUp { request, selector, data: local, origin, trace }
@@ -274,21 +347,21 @@ impl Part {
     fn lose_target(&mut self, cx: &mut Context<'_>, why: String) {
         self.order.take().into_iter().for_each(|(request, _)| cx.release(request));
         self.next_order = cx.now + ORDER_RETRY_PAUSE;
-        self.progress = Copied::Nothing;
+        self.sources.iter_mut().for_each(|it| it.progress = Copied::Nothing);
         self.obstacle = Some(why);
         cx.changed = true;
     }
 
-    fn is_idle(&self, set: &ReplicaSet) -> bool {
-        set.custody.idle.iter().any(|it| it.data.place == self.from)
+    /// Returns an unused place at the provider of the first source, if services are only regrouped.
+    fn beside_source(&self, cx: &Context<'_>, request: RequestId) -> Option<RemoteData> {
+        let Source { place: DataPlace::Remote(data), keys: Some(_), .. } = self.sources.first()? else { return None };
+        let channel =
+            Key::derive("regrouped data", &[&data.channel.0, &cx.now.0.to_le_bytes(), &request.0.to_le_bytes()]);
+        Some(RemoteData { channel, ..*data })
     }
 
-    fn origin(&self) -> Key {
-        crate::volumes::PlaceId::from(self.from).0
-    }
-
-    fn access(&self) -> u64 {
-        number(self.origin())
+    fn origin(&self, cx: &Context<'_>) -> Key {
+        Key::derive("origin of a move", &[cx.intent.as_bytes(), self.name.as_bytes()])
     }
 }
 

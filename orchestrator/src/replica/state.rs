@@ -133,6 +133,9 @@ pub(crate) struct ReplicaData {
     pub(crate) is_in_engine: bool,
     /// Whether the replica had its image's volumes here before it declared any.
     pub(crate) began_in_image: bool,
+    /// Whether the replica was stopped before its provider had reported creating any volume.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) may_be_absent: bool,
 }
 
 kernel::rebase!(ReplicaData: until);
@@ -260,6 +263,7 @@ impl ReplicaData {
             is_claimed: false,
             is_in_engine: false,
             began_in_image: false,
+            may_be_absent: false,
         }
     }
 

@@ -31,6 +31,12 @@ pub(crate) struct Holding<'a> {
     pub(crate) is_latest: bool,
 }
 
+impl Holding<'_> {
+    pub(crate) fn can_be_copied(&self) -> bool {
+        self.contents.is_reported && self.data.kept_for > kernel::Span::ZERO && !self.data.is_gone
+    }
+}
+
 impl ReplicaSet {
     /// Returns the places with volumes, the latest ones first.
     pub(crate) fn holdings(&self) -> Vec<Holding<'_>> {
@@ -84,7 +90,12 @@ impl ReplicaSet {
         let mut unmounted = Vec::new();
         for holding in self.holdings() {
             let mut contents = holding.contents.clone();
-            self.user_of(&holding).into_iter().for_each(|component| contents.declare(component));
+            if let Some(component) = self.user_of(&holding) {
+                contents.declare(component);
+                if component.replicas > 0 {
+                    contents.constraints = Some(self.intent.place.clone());
+                }
+            }
             if let Some((index, component)) = holding.replica.zip(self.intent.component(holding.component)) {
                 let declared = component.declared_volumes();
                 let left = contents.existing().filter(|(key, it)| it.size.is_some() && !declared.contains_key(*key));

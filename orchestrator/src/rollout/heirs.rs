@@ -1,8 +1,6 @@
 //! Lets data follow the names of volumes when services are renamed or regrouped, or mount them elsewhere.
 
-use std::collections::BTreeSet;
-
-use rear_proto::{Code, Refusal};
+use std::collections::BTreeMap;
 
 use crate::{
     intent::{Component, Intent},
@@ -13,47 +11,68 @@ use crate::{
     },
 };
 
-/// Returns the latest volumes of each replica, with the name of the workload that gets them in a new version of the intent.
-///
-/// # Errors
-/// If volumes that are stored together would be separated, or the other way round.
-pub(crate) fn heirs<'a>(set: &'a ReplicaSet, new: &Intent) -> Result<Vec<(Holding<'a>, String)>, Refusal> {
-    let mut holdings = set.holdings();
-    holdings.retain(|it| it.is_latest);
-    let mut heirs = Vec::<(Holding<'_>, String)>::new();
-    for holding in &holdings {
-        let volumes = holding.contents.existing().filter(|_| holding.number == 1);
-        let mut users: BTreeSet<_> = volumes
-            .flat_map(|(key, volume)| users(&holdings, holding, (key, volume), set.full_intent(), new))
-            .collect();
-        // Earlier providers don't list the volumes of images.
-        if holding.data.began_in_image && !holding.contents.is_reported && holding.number == 1 {
-            let group = new.workloads.iter().find(|it| it.service_names().contains(&holding.component));
-            users.extend(group.map(|it| &*it.workload.name));
-        }
-        let heir = users.pop_first().unwrap_or(holding.component);
-        if let Some(other) = users.first() {
-            let why = format!("'{heir}' and '{other}' would run separately, but their volumes are stored together");
-            return Err(needs_copy(holding.component, &why));
-        }
-        if let Some((other, _)) = heirs.iter().find(|(it, name)| name == heir && it.number == holding.number) {
-            let why = format!(
-                "it would need the volumes of both '{}' and '{}', which are stored separately",
-                other.component, holding.component
-            );
-            return Err(needs_copy(heir, &why));
-        }
-        heirs.push((*holding, heir.to_owned()));
-    }
-    Ok(heirs)
+/// The workloads that get the latest volumes of each replica in a new version of the intent.
+#[derive(Default)]
+pub(crate) struct Heirs<'a> {
+    /// The places that pass to one workload as they are.
+    pub(crate) whole: Vec<(Holding<'a>, String)>,
+    /// The workloads that need a copy, because volumes are joined or separated. Each has its sources, with the keys in them.
+    pub(crate) regrouped: BTreeMap<String, Vec<(Holding<'a>, Vec<&'a str>)>>,
 }
 
-fn needs_copy(workload: &str, why: &str) -> Refusal {
-    let text = format!(
-        "cannot change '{workload}': {why}. Run `tombolo stop`, then `tombolo volume export` and `tombolo volume delete` for the \
-         volumes of one of them. Submit the change, stop it again, and use `tombolo volume import`"
-    );
-    Refusal::new(Code::Malformed, text)
+pub(crate) fn heirs<'a>(set: &'a ReplicaSet, new: &Intent) -> Heirs<'a> {
+    let mut holdings = set.holdings();
+    holdings.retain(|it| it.is_latest);
+    let shares: Vec<_> =
+        holdings.iter().map(|holding| (holding, shares(&holdings, holding, set.full_intent(), new))).collect();
+    let mut heirs = Heirs::default();
+    for (holding, own) in &shares {
+        for (heir, keys) in own {
+            let sources = shares.iter().filter(|(other, its)| other.number == holding.number && its.contains_key(heir));
+            // The heir would run under the provider's name for the data, and commands find replicas by their names.
+            let is_name_taken = heir != holding.name && new.component(heir).and(new.component(holding.name)).is_some();
+            if own.len() > 1 || sources.count() > 1 || is_name_taken {
+                heirs.regrouped.entry(heir.clone()).or_default().push((**holding, keys.clone()));
+            } else {
+                heirs.whole.push((**holding, heir.clone()));
+            }
+        }
+    }
+    heirs
+}
+
+/// Divides the keys of a place among the workloads of a new version. Those that none expects go along with the others.
+fn shares<'a>(
+    all: &[Holding<'_>],
+    holding: &Holding<'a>,
+    old: &Intent,
+    new: &Intent,
+) -> BTreeMap<String, Vec<&'a str>> {
+    let mut shares = BTreeMap::<String, Vec<&str>>::new();
+    let mut rest = Vec::new();
+    for (key, volume) in holding.contents.existing().filter(|_| holding.number == 1) {
+        let users = users(all, holding, (key, volume), old, new);
+        rest.extend(users.is_empty().then_some(&**key));
+        users.into_iter().for_each(|user| shares.entry(user.to_owned()).or_default().push(key));
+    }
+    // Earlier providers don't list the volumes of images.
+    if holding.data.began_in_image
+        && !holding.contents.is_reported
+        && holding.number == 1
+        && let Some(group) = new.workloads.iter().find(|it| it.service_names().contains(&holding.component))
+    {
+        shares.entry(group.workload.name.clone()).or_default();
+    }
+    let other = shares.keys().next().filter(|_| !shares.contains_key(holding.component)).cloned();
+    shares.entry(other.unwrap_or_else(|| holding.component.to_owned())).or_default().extend(rest);
+    shares
+}
+
+/// Returns the key under which a workload expects a volume of another place.
+pub(super) fn key_in(component: &Component, key: &str, volume: &Volume) -> String {
+    let named = component.volume_names.iter().find(|(_, name)| Some(*name) == volume.name.as_ref());
+    let ending = key.find(['/', '.']).map_or("", |at| &key[at..]);
+    named.map_or_else(|| key.to_owned(), |(name, _)| format!("{name}{ending}"))
 }
 
 /// Returns the workloads of a new version that expect to find a volume.
@@ -88,16 +107,26 @@ fn users<'a>(
 
 /// Gives the volumes of a submitted intent the keys under which their data is stored, and the sizes that commands have set.
 pub(crate) fn inherit_volumes(set: &ReplicaSet, new: &mut Intent) {
-    for (holding, heir) in heirs(set, new).unwrap_or_default().into_iter().filter(|(it, _)| it.number == 1) {
+    let Heirs { whole, regrouped } = heirs(set, new);
+    for component in &mut new.workloads {
+        for (holding, keys) in regrouped.get(&component.workload.name).into_iter().flatten() {
+            for (key, volume) in holding.contents.existing().filter(|(key, _)| keys.contains(&key.as_str())) {
+                keep_size(component, &key_in(component, key, volume), volume);
+            }
+        }
+    }
+    for (holding, heir) in whole.into_iter().filter(|(it, _)| it.number == 1) {
         let Some(component) = new.workloads.iter_mut().find(|it| it.workload.name == heir) else { continue };
         keep_keys(component, holding.contents);
         keep_folders(component, holding.contents);
-        for (key, volume) in &holding.contents.volumes {
-            let unchanged = component.declared_volumes().remove(key).filter(|it| Some(it.size) == volume.resized_from);
-            if let Some((name, size)) = unchanged.map(|it| it.name.to_owned()).zip(volume.size) {
-                component.resize_volume(&name, size);
-            }
-        }
+        holding.contents.volumes.iter().for_each(|(key, volume)| keep_size(component, key, volume));
+    }
+}
+
+fn keep_size(component: &mut Component, key: &str, volume: &Volume) {
+    let unchanged = component.declared_volumes().remove(key).filter(|it| Some(it.size) == volume.resized_from);
+    if let Some((name, size)) = unchanged.map(|it| it.name.to_owned()).zip(volume.size) {
+        component.resize_volume(&name, size);
     }
 }
 

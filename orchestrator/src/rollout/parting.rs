@@ -7,7 +7,7 @@ use rear_proto::{Code, Refusal};
 
 use super::revision::UpdateKind;
 use crate::{
-    intent::{Component, Intent, selector::selector},
+    intent::{Component, Constraints, Intent, selector::selector},
     replica::{set::ReplicaSet, state::Replica, volumes::Holding},
 };
 
@@ -106,8 +106,16 @@ impl Versions<'_> {
         let is_cut_off = holding.replica.is_some_and(|index| self.old[index].is_cut_off());
         let is_dropped =
             is_of_image(holding) && (has_siblings || self.deletes_data()) || is_cut_off && self.deletes_data();
-        let can_copy = holding.contents.is_reported && holding.data.kept_for > Span::ZERO && !holding.data.is_gone;
-        self.moves(next) && can_use_volumes(next) && can_copy && !is_dropped
+        let has_gpus = !next.workload().resources.gpu.is_zero();
+        self.constraints_of(holding).moves(&self.new.intent().place, has_gpus)
+            && can_use_volumes(next)
+            && holding.can_be_copied()
+            && !is_dropped
+    }
+
+    /// Returns the `where` that a place is known to suit.
+    pub(super) fn constraints_of<'a>(&'a self, holding: &Holding<'a>) -> &'a Constraints {
+        holding.contents.constraints.as_ref().unwrap_or(&self.old.intent().place)
     }
 
     fn moves(&self, replica: &Replica) -> bool {
@@ -186,7 +194,7 @@ fn is_of_image(holding: &Holding<'_>) -> bool {
 }
 
 /// Returns why a provider can't give its volumes the form that a workload declares, with the remedy.
-fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, component: &Component) -> Option<String> {
+pub(super) fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, component: &Component) -> Option<String> {
     let declared = component.declared_volumes();
     // A cluster knows a volume by its position, and can't resize it.
     let may_be_cluster = !(data.is_in_engine || data.began_in_image || contents.is_reported);
@@ -196,6 +204,11 @@ fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, component: &C
             "its provider is a cluster or an earlier version, where changing its persistent volumes would disconnect it from its \
              data. Keep their names, sizes and order, or {ANEW}"
         ));
+    }
+    if declared.is_empty() && !data.began_in_image && !contents.is_reported {
+        let why = "its provider runs an earlier version, which deletes the volumes of a workload that mounts none. Keep one \
+                   mount, or ask the provider to upgrade";
+        return Some(why.to_owned());
     }
     contents.existing().find_map(|(key, volume)| {
         let size = declared.get(key)?.size;

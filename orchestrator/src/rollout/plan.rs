@@ -13,9 +13,10 @@ use rear_proto::{
 };
 
 use super::{
-    heirs::heirs,
+    heirs::{Heirs, heirs},
     parting::{Parting, Versions, has_newer_image},
     proposal::Proposal,
+    regrouping::gather,
     revision::{Revision, UpdateKind},
 };
 use crate::{
@@ -23,7 +24,7 @@ use crate::{
     intent::Intent,
     replica::{
         keep::Stop,
-        relocation::Part,
+        relocation::{Part, Source},
         set::ReplicaSet,
         state::Replica,
         succession::{Claim, Fate},
@@ -76,7 +77,7 @@ impl Rollout {
         keep_names(set, &mut new, kind);
         let successors = successors(set, &new);
         let mut versions = Versions { old: set, new: &new, kind, settled: Vec::new() };
-        let heirs = heirs(set, intent)?;
+        let Heirs { whole: heirs, regrouped } = heirs(set, intent);
         // A stopped service must be able to start again.
         let whole = set.next_version(intent.clone(), &Default::default());
         let user = |holding: &Holding<'_>, heir: &str| {
@@ -86,13 +87,19 @@ impl Rollout {
         let mut moves = Vec::new();
         for (holding, heir) in &heirs {
             let place = holding.data.place;
-            let suits = set.intent().place.implies(&intent.place) || revision.settled.contains(&place);
+            let suits = versions.constraints_of(holding).implies(&intent.place) || revision.settled.contains(&place);
             let Some(next) = user(holding, heir).filter(|next| suits || versions.takes_along(holding, next)) else {
                 continue;
             };
-            moves.extend((!suits).then(|| Part::new(place, holding.name, heir)));
+            moves.extend(
+                (!suits)
+                    .then(|| Part::new(vec![Source::new(place, None)], heir, holding.number, &next.workload().name)),
+            );
             versions.settled.push(place);
             settled.push(next.origin());
+        }
+        for (heir, sources) in &regrouped {
+            moves.push(gather(set.intent(), intent, heir, sources)?);
         }
         let find =
             |name: &str, number| new.replicas().iter().position(|it| it.component() == name && it.number() == number);

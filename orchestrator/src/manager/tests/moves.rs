@@ -64,7 +64,7 @@ fn a_failed_or_cancelled_move_returns_to_the_original() {
             if fails { finish_copy(&mut harness, true, Err("full".into())) } else { update(&mut harness, shop()) };
         assert_eq!((keeps(&out), asked(&out)), (vec![DELETED], Some((RequestId(4), 5))));
         assert!(requests_in(&out).contains(&"undeploy 2 db contract 6".to_owned()));
-        assert_eq!(harness.view().move_failure.is_some(), fails);
+        assert!(harness.view().move_failure.is_some());
     }
 }
 
@@ -82,4 +82,79 @@ fn a_move_to_the_present_provider_copies_nothing() {
     let mut harness = searching();
     assert_eq!(requests_in(&place(&mut harness, 2, 5)), ["release 2"]);
     assert_eq!(harness.view().phase, Phase::Running);
+}
+
+#[test]
+fn a_refused_submission_does_not_cancel_a_move() {
+    let mut harness = almost_moved();
+    let mut too_small = shop();
+    too_small.workloads[0].resize_volume("data", 1);
+    assert!(requests_in(&update(&mut harness, too_small))[0].contains("cannot change"));
+    assert_eq!(harness.manager.data_copies().len(), 1);
+}
+
+#[test]
+fn a_removed_service_follows_a_move_when_it_returns() {
+    let mut harness = at_engine(shop());
+    update(&mut harness, application(&[(&["web"], &[])]));
+    release(&mut harness, 1);
+    control(&mut harness, Control::Move("second".into()));
+    let mut back = shop();
+    back.place.domains = vec!["second".into()];
+    update(&mut harness, back);
+    assert!(harness.view().reason.unwrap().contains("a copy of the volumes"));
+}
+
+fn finish_copies(harness: &mut Harness) {
+    while let Some(copy) = harness.manager.data_copies().pop() {
+        control(harness, Control::Copied { id: copy.id, result: Ok(()) });
+    }
+}
+
+/// Returns the name, the key, the replica and the provider of each volume.
+fn places(harness: &Harness) -> Vec<String> {
+    harness
+        .manager
+        .volumes()
+        .iter()
+        .map(|it| format!("{} {} {} {}", it.name, it.key, it.workload, it.node.0[0]))
+        .collect()
+}
+
+#[test]
+fn separated_services_each_get_a_copy_of_their_volumes() {
+    let mut harness = at_engine(application(&[(&["db", "web"], &["a", "b"])]));
+    update(&mut harness, application(&[(&["db"], &["a"]), (&["web"], &["b"])]));
+    sell(&mut harness, 2, 6);
+    sell(&mut harness, 3, 7);
+    finish_copies(&mut harness);
+    release(&mut harness, 1);
+    sell(&mut harness, 4, 5);
+    finish_copies(&mut harness);
+    assert_eq!(places(&harness), ["a a db 6", "a.old a db 5", "b b web 7", "b.old b db 5"]);
+}
+
+#[test]
+fn joined_services_get_their_volumes_under_the_new_keys() {
+    let mut harness = at_engine(application(&[(&["db"], &["x=a"])]));
+    update(&mut harness, application(&[(&["db"], &["x=a"]), (&["web"], &["x=b"])]));
+    place(&mut harness, 2, 6);
+    send(&mut harness, ToOrchestrator::VolumeUse { request: RequestId(2), used: [("x".into(), 1)].into() });
+    update(&mut harness, application(&[(&["backup", "db", "web"], &["x=b", "y=a"])]));
+    sell(&mut harness, 3, 7);
+    finish_copies(&mut harness);
+    for (old, new, provider) in [(1, 4, 5), (2, 5, 6)] {
+        release(&mut harness, old);
+        sell(&mut harness, new, provider);
+    }
+    finish_copies(&mut harness);
+    assert_eq!(places(&harness), ["a y backup 7", "a.old x db 5", "b x backup 7", "b.old x web 6"]);
+}
+
+#[test]
+fn data_is_copied_if_another_service_takes_the_name_that_it_is_stored_under() {
+    let mut harness = at_engine(shop());
+    update(&mut harness, application(&[(&["postgres"], &["data"]), (&["db"], &[])]));
+    sell(&mut harness, 2, 6);
+    assert_eq!(harness.manager.data_copies()[0].to.1, "postgres");
 }

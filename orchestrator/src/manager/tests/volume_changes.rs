@@ -113,7 +113,9 @@ fn a_removed_service_gets_its_data_back() {
 fn data_follows_its_name_to_a_renamed_or_regrouped_service() {
     for services in [&["postgres"][..], &["backup", "db"]] {
         let mut harness = at_engine(shop());
-        let out = update(&mut harness, application(&[(services, &["data"])]));
+        let changed = application(&[(services, &["data"])]);
+        assert_eq!(harness.manager.destination(&changed, &["test".into()]), Destination::Live(ID, "test".into()));
+        let out = update(&mut harness, changed);
         assert_eq!(requests_in(&out), ["undeploy 1 db contract 5", "respond 2"]);
         assert_eq!(keeps(&harness.restart()), [Keep::Wanted]);
         release(&mut harness, 1);
@@ -133,14 +135,12 @@ fn folders_keep_their_data_when_they_swap_their_targets() {
 }
 
 #[test]
-fn volumes_are_neither_separated_nor_joined_without_a_copy() {
-    let apart = application(&[(&["db"], &["a"]), (&["web"], &["b"])]);
-    let together = application(&[(&["db", "web"], &["a", "b"])]);
-    assert!(requests_in(&update(&mut at_engine(together.clone()), apart.clone()))[0].contains("stored together"));
+fn volumes_are_not_joined_if_their_provider_cannot_copy_them() {
     let mut harness = at_engine(application(&[(&["db"], &["a"])]));
-    update(&mut harness, apart);
+    update(&mut harness, application(&[(&["db"], &["a"]), (&["web"], &["b"])]));
     place(&mut harness, 2, 6);
-    assert!(requests_in(&update(&mut harness, together))[0].contains("stored separately"));
+    let together = application(&[(&["db", "web"], &["a", "b"])]);
+    assert!(requests_in(&update(&mut harness, together))[0].contains("would have to be copied"));
 }
 
 #[test]
@@ -159,4 +159,13 @@ fn a_new_size_lasts_until_the_file_has_another_one() {
     edited.workloads[0].resized_from.clear();
     update(&mut harness, edited);
     assert_eq!(volume(&harness).size, Some(200));
+}
+
+#[test]
+fn the_last_mount_stays_at_a_provider_of_an_earlier_version() {
+    let mut intent = shop();
+    intent.workloads[0].workload.make_pod().unwrap().open_unready = true;
+    let unmounted = || application(&[(&["db"], &[])]);
+    assert!(requests_in(&update(&mut running(intent.clone()), unmounted()))[0].contains("Keep one mount"));
+    assert_eq!(keeps(&update(&mut at_engine(intent), unmounted())), [Keep::Wanted]);
 }
