@@ -1,6 +1,6 @@
 //! Opens streams to volumes, whether or not their workload is running.
 
-use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{collections::BTreeMap, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use agent::Command;
 use daemon_channels::tunnel::{PodPlace, Tunnels};
@@ -14,7 +14,7 @@ use orchestrator::{
 use rear_proto::{Code, Refusal, local::Placement};
 use runtime::Stream;
 use tokio::time::{sleep, timeout};
-use volume_sync::{Error, Progress, VolumeId, Volumes};
+use volume_sync::{Error, Listing, Progress, VolumeId, Volumes};
 
 /// How often a pending access is checked. Placing an order takes about this long.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -58,7 +58,7 @@ impl Providers {
         let Access { intent, number, .. } = *access;
         loop {
             let state = self.agent.read(move |managers, _| managers.orchestrator.data_access(&intent, number)).await;
-            match state.map_err(|stopping| Refusal::new(Code::Unavailable, stopping.to_string()))? {
+            match state.map_err(failed)? {
                 DataAccess::Pending => sleep(CHECK_INTERVAL).await,
                 DataAccess::Ready { on, workload } => return self.stream(on, &workload, writes).await,
                 DataAccess::Failed(refusal) => return Err(refusal),
@@ -78,23 +78,52 @@ impl Providers {
     /// Deletes a volume at its provider.
     pub async fn delete(&self, volume: &VolumeView) -> Result<(), Refusal> {
         // No service can touch an unused volume, so the workload may keep running.
-        let (_access, stream) = self.open(volume, volume.state != VolumeUse::Unused).await?;
-        Volumes::connect(stream).delete(VolumeId::of(&volume.key)).await.map_err(refusal)?;
+        match self.open(volume, volume.state != VolumeUse::Unused).await {
+            Ok((_access, stream)) => {
+                let provider = Volumes::connect(stream);
+                let id = id_in(&provider.list().await.map_err(refusal)?, &volume.key);
+                provider.delete(id).await.map_err(refusal)?;
+            }
+            Err(refusal) if refusal.code() == Code::NotFound && volume.state == VolumeUse::Missing => {}
+            Err(refusal) => return Err(refusal),
+        }
         self.control(volume.intent, Control::ForgetVolume { place: volume.place, key: volume.key.clone() }).await
     }
 
-    /// Updates the known use of a volume. Providers only report it while the workload runs.
+    /// Updates the known use of a workload's volumes. Providers only report it while the workload runs.
     pub async fn measure(&self, access: &Access, volume: &VolumeView) -> Result<(), Refusal> {
         let stream = self.stream_of(access, false).await?;
         let listing = Volumes::connect(stream).list().await.map_err(refusal)?;
-        let found = listing.volumes.iter().filter(|it| it.id == VolumeId::of(&volume.key));
-        let used = found.map(|it| (volume.key.clone(), it.bytes)).collect();
+        let keys = self.keys_beside(volume, &listing).await?;
+        let key = |id: VolumeId| keys.get(&id).cloned().unwrap_or_else(|| id.to_string());
+        let used = listing.volumes.iter().map(|it| (key(it.id), it.bytes)).collect();
         self.control(volume.intent, Control::VolumeUse { place: volume.place, used }).await
+    }
+
+    /// Returns the keys of all known volumes in the same place as this one.
+    pub(crate) async fn keys_beside(
+        &self,
+        volume: &VolumeView,
+        listing: &Listing,
+    ) -> Result<BTreeMap<VolumeId, String>, Refusal> {
+        let intent = volume.intent;
+        let all =
+            self.agent.read(move |managers, _| managers.orchestrator.volumes_of(&intent)).await.map_err(failed)?;
+        Ok(all.into_iter().filter(|it| it.place == volume.place).map(|it| (id_in(listing, &it.key), it.key)).collect())
     }
 
     async fn control(&self, intent: IntentId, control: Control) -> Result<(), Refusal> {
         self.agent.command(Command::Control(intent, control)).await.map(drop)
     }
+}
+
+/// Returns the id of the volume with this key. A provider that doesn't know a volume's key reports its id instead.
+pub fn id_in(listing: &Listing, key: &str) -> VolumeId {
+    listing.volumes.iter().map(|it| it.id).find(|id| id.to_string() == key).unwrap_or_else(|| VolumeId::of(key))
+}
+
+pub(crate) fn failed(error: impl ToString) -> Refusal {
+    Refusal::new(Code::Unavailable, error.to_string())
 }
 
 /// Converts the error of a copy. `Unavailable` means that another attempt may succeed.

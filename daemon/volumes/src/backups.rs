@@ -19,13 +19,15 @@ use rear_proto::{Code, Refusal};
 use tokio::task::spawn_blocking;
 use volume_sync::{Error, Progress, Store, Transfer, VolumeId, Volumes};
 
-use crate::access::{Providers, progress, refusal};
+use crate::access::{Providers, failed, progress, refusal};
 use history::{Backup, History};
 
 /// The shortest schedule, since every backup pauses the application for a moment.
 const MIN_INTERVAL: Span = Span::secs(60);
 /// How late a scheduled backup may start.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// A broken connection, or another command that is just ending, doesn't count as a failure until after these pauses.
+const QUICK_RETRY_PAUSES: [Duration; 3] = [Duration::from_secs(2), Duration::from_secs(5), Duration::from_secs(20)];
 /// Most providers have restarted after this time.
 const RETRY_PAUSE: Duration = Duration::from_secs(120);
 
@@ -37,8 +39,8 @@ pub struct Backups {
     folder: PathBuf,
     /// The bytes to leave free on the disk.
     floor: u64,
-    /// Locked while the file is being changed.
-    file: Mutex<SmallFile>,
+    /// Two copies of the index, since all backups depend on it. Locked while they are being changed.
+    files: Mutex<[SmallFile; 2]>,
     index: Mutex<Index>,
     attempts: Mutex<BTreeMap<String, Attempt>>,
 }
@@ -50,9 +52,9 @@ enum Attempt {
 
 impl Backups {
     pub fn open(providers: Providers, folder: PathBuf, floor: u64) -> Arc<Self> {
-        let file = SmallFile::new(folder.join("index.json"));
-        let index = Mutex::new(file.json_or_default());
-        Arc::new(Self { providers, folder, floor, file: Mutex::new(file), index, attempts: Mutex::default() })
+        let files = ["index.json", "index.copy"].map(|name| SmallFile::new(folder.join(name)));
+        let index = Mutex::new(files.iter().find_map(SmallFile::json_or_default::<Option<Index>>).unwrap_or_default());
+        Arc::new(Self { providers, folder, floor, files: Mutex::new(files), index, attempts: Mutex::default() })
     }
 
     pub fn list(&self) -> Vec<ApplicationBackups> {
@@ -86,7 +88,7 @@ impl Backups {
     pub fn warnings(&self) -> Vec<Warning> {
         let scheduled = self.list().into_iter().filter(|it| it.every.is_some());
         let warning = |ApplicationBackups { application, failure, .. }| {
-            let text = format!("the scheduled backup of {application} has failed: {}", failure?);
+            let text = format!("the scheduled backup of {application} has failed ({})", failure?);
             let remedy = format!("this node keeps trying; `tombolo volume backup {application}` tries now");
             Some(Warning::new(WarningKind::Data, text, remedy))
         };
@@ -171,7 +173,14 @@ impl Backups {
         attempts.insert(application.clone(), Attempt::Running(Arc::clone(&counters)));
         let this = Arc::clone(self);
         tokio::spawn(async move {
-            match this.back_up(&application, &counters).await {
+            let mut result = this.back_up(&application, &counters).await;
+            for pause in QUICK_RETRY_PAUSES {
+                if result.as_ref().is_err_and(|refusal| refusal.code() == Code::Unavailable) {
+                    tokio::time::sleep(pause).await;
+                    result = this.back_up(&application, &counters).await;
+                }
+            }
+            match result {
                 Ok(()) => this.attempts.lock().remove(&application),
                 Err(refusal) => {
                     tracing::warn!(application, reason = refusal.text(), "a backup has failed");
@@ -195,7 +204,14 @@ impl Backups {
             let (_access, stream) = self.providers.open(&together[0], false).await?;
             let source = &Volumes::connect(stream);
             let sink = &store.sink(&backup.snapshot(together[0].place.0));
-            let ids: Vec<_> = together.iter().map(|it| (VolumeId::of(&it.key), VolumeId::of(&it.name))).collect();
+            let mut ids: Vec<_> = together.iter().map(|it| (VolumeId::of(&it.key), VolumeId::of(&it.name))).collect();
+            // A volume that the provider hasn't reported yet is saved under its id.
+            let listing = source.list().await.map_err(refusal)?;
+            let known = self.providers.keys_beside(&together[0], &listing).await?;
+            for id in listing.volumes.iter().map(|it| it.id).filter(|id| !known.contains_key(id)) {
+                backup.volumes.insert(id.to_string(), together[0].place.0);
+                ids.push((id, VolumeId::of(&id.to_string())));
+            }
             backup.bytes += Transfer { source, sink, volumes: &ids, progress }.run().await.map_err(refusal)?.bytes;
         }
         self.change(application, |history| history.add(backup)).await?;
@@ -247,10 +263,10 @@ impl Backups {
         let this = Arc::clone(self);
         let application = application.to_owned();
         let writing = spawn_blocking(move || {
-            let file = this.file.lock();
-            let mut index: Index = file.read_json()?.unwrap_or_else(|| this.index.lock().clone());
+            let files = this.files.lock();
+            let mut index: Index = files[0].read_json()?.unwrap_or_else(|| this.index.lock().clone());
             change(index.entry(application).or_insert_with(|| History::new(rand::random())));
-            file.write_json(&index).map(|()| *this.index.lock() = index)
+            files.iter().try_for_each(|file| file.write_json(&index)).map(|()| *this.index.lock() = index)
         });
         writing.await.map_err(failed)?.map_err(|error| failed(format!("cannot save the list of backups: {error}")))
     }
@@ -258,8 +274,4 @@ impl Backups {
 
 fn not_found(text: String) -> Refusal {
     Refusal::new(Code::NotFound, format!("{text}: see `tombolo volume backups`"))
-}
-
-fn failed(error: impl ToString) -> Refusal {
-    Refusal::new(Code::Unavailable, error.to_string())
 }

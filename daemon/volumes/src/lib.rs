@@ -13,6 +13,6 @@ mod access;
 mod backups;
 mod moves;
 
-pub use access::{Access, Providers, progress};
+pub use access::{Access, Providers, id_in, progress};
 pub use backups::Backups;
 pub use moves::follow_moves;

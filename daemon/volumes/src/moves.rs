@@ -85,13 +85,17 @@ async fn transfer(
     if copy.is_final && listing.is_running {
         return Err(Error::InUse);
     }
-    let ids: Vec<_> = listing.volumes.iter().map(|it| (it.id, it.id)).collect();
+    let target = |id| match &copy.keys {
+        Some(keys) => keys.iter().find(|(from, _)| VolumeId::of(from) == id).map(|(_, to)| VolumeId::of(to)),
+        None => Some(id),
+    };
+    let ids: Vec<_> = listing.volumes.iter().filter_map(|it| Some((it.id, target(it.id)?))).collect();
     // The new provider would create a lost volume again, empty.
     let intent = copy.intent;
     let known = providers.agent.read(move |managers, _| managers.orchestrator.volumes_of(&intent)).await;
     for volume in known.map_err(|_| Error::Disconnected)? {
         let has_data = volume.workload == copy.from.1 && volume.state != VolumeUse::Unused && volume.used > Some(0);
-        if has_data && !ids.iter().any(|(id, _)| *id == VolumeId::of(&volume.key)) {
+        if has_data && !listing.volumes.iter().any(|it| it.id == VolumeId::of(&volume.key)) {
             return Err(Error::Failed(format!("the provider no longer has the volume '{}'", volume.name)));
         }
     }

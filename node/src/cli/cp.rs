@@ -98,6 +98,9 @@ async fn download(global: &Global, name: &str, replica: &ReplicaArgs, from: &str
                 spawn_blocking(move || unpack::unpack(archive, Some(&inner), &root, leave_out)).await?
             }
             Err(_) if volume.state == "InUse" => Err(refusal),
+            Err(error) if error.downcast_ref() == Some(&volume_sync::Error::NotFound) => {
+                anyhow::bail!("{from} was not found in the volume {}", volume.name)
+            }
             Err(error) => Err(error.context(format!("cannot copy {from} from the volume {}", volume.name))),
         }
     })

@@ -9,7 +9,7 @@ use super::Cli;
 
 /// The commands that `tombolo --help` lists.
 const EVERYDAY: [&str; 16] = [
-    "demo", "init", "run", "lend", "join", "submit", "job", "intents", "logs", "exec", "cp", "port", "delete",
+    "demo", "init", "run", "lend", "join", "submit", "job", "intents", "logs", "exec", "cp", "volume", "delete",
     "status", "doctor", "ui",
 ];
 

@@ -85,7 +85,7 @@ pub(crate) async fn show_some<T: DeserializeOwned + 'static>(
     global: &Global,
     table: &Table<T>,
     TableArgs { watch, state, limit }: &TableArgs,
-    keeps: fn(&Value) -> bool,
+    keeps: impl Fn(&Value) -> bool,
 ) -> anyhow::Result<()> {
     let client = Client::find(global)?;
     let mut path = ApiPath::from(table.path);
@@ -117,14 +117,14 @@ async fn follow_rows(
     global: &Global,
     path: ApiPath,
     watch: bool,
-    keeps: fn(&Value) -> bool,
+    keeps: impl Fn(&Value) -> bool,
     print: impl AsyncFn(&Value) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let mut closed = pin!(terminal::closed());
     let mut client = PatientClient::find(global)?;
     loop {
         let mut value = client.get(path.clone()).await?;
-        value.as_array_mut().into_iter().for_each(|rows| rows.retain(keeps));
+        value.as_array_mut().into_iter().for_each(|rows| rows.retain(&keeps));
         if !global.json() {
             client.now().learn_names().await;
         }

@@ -35,7 +35,13 @@ pub(crate) struct VolumeArgs {
 enum VolumeCommand {
     /// List volumes, including those of stopped and deleted applications
     #[command(alias = "ls")]
-    List(ListArgs),
+    List {
+        /// Only list the volumes of this application
+        #[arg(value_name = "APP", conflicts_with_all = ["hosted", "limit"], add = complete::intents())]
+        application: Option<String>,
+        #[command(flatten)]
+        list: ListArgs,
+    },
     /// Change the size of a volume
     ///
     /// This restarts the services that use it. The new size applies until you change the size in the application's file.
@@ -96,8 +102,12 @@ struct DeleteArgs {
 }
 
 pub(crate) async fn volume(global: &Global, args: VolumeArgs) -> anyhow::Result<()> {
-    match args.command.unwrap_or(VolumeCommand::List(args.list)) {
-        VolumeCommand::List(args) => list(global, &args).await,
+    match args.command.unwrap_or(VolumeCommand::List { application: None, list: args.list }) {
+        VolumeCommand::List { application: Some(name), list } => {
+            let intent = Client::find(global)?.get(super::intents::path(&name)?).await?;
+            tables::show_some(global, &tables::VOLUMES, &list.table, |row| row["intent"] == intent["id"]).await
+        }
+        VolumeCommand::List { application: None, list: args } => list(global, &args).await,
         VolumeCommand::Resize { volume, size } => resize(global, &volume, size).await,
         VolumeCommand::Delete(args) => delete(global, &args).await,
         VolumeCommand::Export(args) => remote::interruptible(export::export(global, args)).await,

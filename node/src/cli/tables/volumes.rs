@@ -14,7 +14,7 @@ use crate::{
 
 pub(crate) const VOLUMES: Table<Volume> = Table {
     path: "/v1/volumes",
-    empty: EmptyTable { text: "your applications have no volumes", remedy: None, kept: EntriesAt::Everywhere },
+    empty: EmptyTable { text: "no volumes of your own were found", remedy: None, kept: EntriesAt::Everywhere },
     columns: &[
         ("VOLUME", |it| it.name.cell()),
         ("STATE", |it| it.state.cell()),

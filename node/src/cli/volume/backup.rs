@@ -75,7 +75,7 @@ pub(super) async fn back_up(global: &Global, args: &BackupArgs) -> anyhow::Resul
     schedule(&state).iter().for_each(|text| terminal::eprint_line(&format!("note: {text}")));
     let Some(backup) = backup else {
         let reason = state.failure.as_deref().unwrap_or("it was interrupted");
-        bail!("the backup of {name} has failed: {reason}; repeat the command to resume it");
+        bail!("the backup of {name} has failed: {reason}");
     };
     let volumes = count(backup.volumes.len(), "volume");
     let text = format!("saved backup {} of {name} ({volumes}, {})", backup.number, size(backup.bytes));

@@ -10,7 +10,7 @@ use clap::Args;
 use daemon::api::schema::Volume;
 use serde_json::json;
 use tempfile::TempDir;
-use volume_sync::{Progress, Store, Transfer, VolumeId};
+use volume_sync::{Error, Progress, Store, Transfer, VolumeId};
 
 use super::{
     backup, meter,
@@ -59,6 +59,10 @@ pub(super) async fn export(global: &Global, args: ExportArgs) -> anyhow::Result<
         }
     };
     let store = download(global, args.patience, &volume, Path::new(""), folder).await;
+    if store.as_ref().is_err_and(|error| matches!(error.downcast_ref(), Some(Error::NotFound | Error::Incomplete))) {
+        // There is nothing to resume.
+        let _ = std::fs::remove_dir_all(folder);
+    }
     let store = store.with_context(|| format!("cannot export {}", volume.name))?;
     save(global, &volume.name, &args.file, output, move |to| Ok(store.write_tar(SNAPSHOT, VolumeId::ONLY, to)?)).await
 }
@@ -87,9 +91,9 @@ async fn download(
     folder: &Path,
 ) -> anyhow::Result<Store> {
     let store = staging::open(folder)?;
-    let volumes = &[(VolumeId::of(&volume.key), VolumeId::ONLY)];
     let attempt = async |client: &Client, progress: &Progress| {
         let source = &remote::connect(client, volume, false).await?.below(inner);
+        let volumes = &[(daemon::volumes::id_in(&source.list().await?, &volume.key), VolumeId::ONLY)];
         let copied = Transfer { source, sink: &store.sink(SNAPSHOT), volumes, progress }.run().await;
         copied.map_err(|error| staging::explain(error, folder))
     };

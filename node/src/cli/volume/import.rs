@@ -10,7 +10,8 @@ use anyhow::{Context as _, ensure};
 use clap::Args;
 use daemon::api::schema::Volume;
 use serde_json::json;
-use volume_sync::{Progress, Transfer, VolumeId, Volumes};
+use tempfile::TempDir;
+use volume_sync::{Error, Progress, Store, Transfer, VolumeId, Volumes};
 
 use super::{
     backup, meter,
@@ -75,10 +76,12 @@ pub(super) async fn import(global: &Global, args: ImportArgs) -> anyhow::Result<
         Some(Box::new(File::open(&source).with_context(|| format!("cannot read {}", source.display()))?))
     };
     writer.check(global, &all, &volume).await?;
-    match archive {
-        Some(archive) => writer.unpack(global, &volume, archive, strip_components).await?,
-        None => writer.upload(global, &volume, || Volumes::folder(&source)).await?,
-    }
+    let source = match archive {
+        Some(archive) => Source::unpack(&volume, archive, strip_components).await?,
+        None => Source::Folder(source),
+    };
+    source.check_size(&volume).await?;
+    writer.write(global, &volume, &source).await?;
     note_next_step(&volume);
     Ok(())
 }
@@ -91,18 +94,67 @@ pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Resul
     let all = select::all(&client).await?;
     let mut volumes = Vec::new();
     for name in only.map_or(saved, |name| vec![name.to_owned()]) {
-        let volume = select::one(&all, &format!("{application}/{name}"));
-        let volume =
-            volume.context("submit the application with all volumes of the backup, or restore them one by one")?;
+        let has_id = |it: &&Volume| it.names().0 == application && VolumeId::of(&it.key).to_string() == name;
+        let volume = match all.iter().filter(has_id).collect::<Vec<_>>()[..] {
+            [volume] => volume.clone(),
+            _ => select::one(&all, &format!("{application}/{name}"))
+                .context("cannot restore the whole backup (APP/VOLUME restores a single volume)")?,
+        };
         writer.check(global, &all, &volume).await?;
-        volumes.push(volume);
+        let archive = backup::archive(&Client::find(global)?, application, number, &name).await?;
+        let source = Source::unpack(&volume, Box::new(archive), 0).await?;
+        source.check_size(&volume).await?;
+        volumes.push((volume, source));
     }
-    for volume in &volumes {
-        let archive = backup::archive(&Client::find(global)?, application, number, volume.names().1).await?;
-        writer.unpack(global, volume, Box::new(archive), 0).await?;
+    // The other volumes are incomplete before the first is finished, so that no service starts on a mixture of old and new.
+    for (volume, source) in volumes.iter().skip(1) {
+        writer.copy(global, volume, source, async |transfer| transfer.precopy().await).await?;
     }
-    volumes.first().into_iter().for_each(note_next_step);
+    for (volume, source) in &volumes {
+        writer.write(global, volume, source).await?;
+    }
+    volumes.first().into_iter().for_each(|(volume, _)| note_next_step(volume));
     Ok(())
+}
+
+/// The files to write.
+enum Source {
+    Folder(PathBuf),
+    Archive { store: Store, _folder: TempDir },
+}
+
+impl Source {
+    /// Reads the whole archive, so that a damaged one leaves the volume as it is.
+    async fn unpack(volume: &Volume, archive: Box<dyn Read + Send>, strip: usize) -> anyhow::Result<Self> {
+        let folder = staging::temporary()?;
+        let store = staging::open(folder.path())?;
+        let filled = store.clone();
+        let reading = meter::counting("reading the archive", move |counter| {
+            Ok(filled.read_tar(SNAPSHOT, counter.wrap_read(archive), strip))
+        });
+        let summary = reading.await?.map_err(|error| staging::explain(error, folder.path()));
+        summary.with_context(|| format!("cannot read the tar archive, so {} is unchanged", volume.name))?;
+        Ok(Self::Archive { store, _folder: folder })
+    }
+
+    fn open(&self) -> Volumes {
+        match self {
+            Self::Folder(path) => Volumes::folder(path),
+            Self::Archive { store, .. } => store.source(SNAPSHOT),
+        }
+    }
+
+    async fn check_size(&self, Volume { name, size_bytes, .. }: &Volume) -> anyhow::Result<()> {
+        let listing = meter::waiting("measuring the files", self.open().list()).await?;
+        let needed: u64 = listing.volumes.iter().map(|it| it.bytes).sum();
+        ensure!(
+            size_bytes.is_none_or(|limit| needed <= limit),
+            "{name} is too small for {} of files: enlarge it with `tombolo volume resize {name} {}Gi`",
+            size(needed),
+            (needed + needed / 2).div_ceil(1 << 30)
+        );
+        Ok(())
+    }
 }
 
 impl Writer {
@@ -129,35 +181,14 @@ impl Writer {
         Ok(())
     }
 
-    /// Reads the whole archive first, so that a damaged one leaves the volume as it is.
-    async fn unpack(
+    /// Runs one step of a transfer into the volume, with retries.
+    async fn copy<T>(
         &self,
         global: &Global,
         volume: &Volume,
-        archive: Box<dyn Read + Send>,
-        strip: usize,
-    ) -> anyhow::Result<()> {
-        let folder = staging::temporary()?;
-        let store = staging::open(folder.path())?;
-        let filled = store.clone();
-        let reading = meter::counting("reading the archive", move |counter| {
-            Ok(filled.read_tar(SNAPSHOT, counter.wrap_read(archive), strip))
-        });
-        let summary = reading.await?.map_err(|error| staging::explain(error, folder.path()));
-        staging::note_skipped(&summary.with_context(|| format!("{} is unchanged", volume.name))?);
-        self.upload(global, volume, || store.source(SNAPSHOT)).await
-    }
-
-    async fn upload(&self, global: &Global, volume: &Volume, source: impl Fn() -> Volumes) -> anyhow::Result<()> {
-        let name = &volume.name;
-        let listing = meter::waiting("measuring the files", source().list()).await?;
-        let needed: u64 = listing.volumes.iter().map(|it| it.bytes).sum();
-        ensure!(
-            volume.size_bytes.is_none_or(|limit| needed <= limit),
-            "{name} is too small for {} of files: enlarge it with `tombolo volume resize {name} {}Gi`",
-            size(needed),
-            (needed + needed / 2).div_ceil(1 << 30)
-        );
+        source: &Source,
+        step: impl AsyncFn(Transfer<'_>) -> Result<T, Error>,
+    ) -> anyhow::Result<T> {
         let volumes = &[(VolumeId::ONLY, VolumeId::of(&volume.key))];
         let attempt = async |client: &Client, progress: &Progress| {
             let sink = &remote::connect(client, volume, true).await?;
@@ -165,11 +196,19 @@ impl Writer {
             if !self.replace {
                 Self::check_empty(sink, volume).await?;
             }
-            let source = &self.owner.map_or_else(&source, |(user, group)| source().with_owner(user, group));
-            Ok(Transfer { source, sink, volumes, progress }.run().await?)
+            let source = &match self.owner {
+                Some((user, group)) => source.open().with_owner(user, group),
+                None => source.open(),
+            };
+            Ok(step(Transfer { source, sink, volumes, progress }).await?)
         };
-        let summary = self.patience.retry(global, &format!("writing {name}"), attempt).await;
-        let summary = summary.with_context(|| format!("cannot write {name}"))?;
+        let result = self.patience.retry(global, &format!("writing {}", volume.name), attempt).await;
+        result.with_context(|| format!("cannot write {}", volume.name))
+    }
+
+    async fn write(&self, global: &Global, volume: &Volume, source: &Source) -> anyhow::Result<()> {
+        let name = &volume.name;
+        let summary = self.copy(global, volume, source, async |transfer| transfer.run().await).await?;
         staging::note_skipped(&summary);
         let text = format!("wrote {} ({}) to {name}", count(summary.files as usize, "file"), size(summary.bytes));
         meter::report(global, &json!({ "volume": name, "files": summary.files, "bytes": summary.bytes }), &text)

@@ -21,6 +21,8 @@ use crate::{
 };
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// Shorter failures aren't worth a line. For example, the previous command's access takes a moment to end.
+const QUIET_GRACE: Span = Span::secs(5);
 /// Longer than the daemon's own deadlines for opening a stream.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(100);
 
@@ -60,7 +62,7 @@ impl Patience {
             if left == Span::ZERO {
                 bail!("{reason}; gave up after {}, so repeat the command later", self.timeout);
             }
-            if reason != last_reason {
+            if reason != last_reason && self.timeout.minus(left) >= QUIET_GRACE {
                 terminal::eprint_line(&format!("{}: {reason}; retrying for up to {}", action.cell(), left.rounded()));
                 last_reason = reason;
             }

@@ -35,7 +35,9 @@ pub(super) fn one(all: &[Volume], name: &str) -> anyhow::Result<Volume> {
     let names = own.iter().map(|volume| volume.name.cell()).collect::<Vec<_>>().join(", ");
     match own.into_iter().filter(|it| wanted.is_none_or(|wanted| it.names().1 == wanted)).collect::<Vec<_>>()[..] {
         [volume] => Ok(volume.clone()),
-        [] => bail!("there is no volume '{name}': {application} has {names}"),
+        [] => bail!(
+            "there is no volume '{name}': {application} has {names}; a new or deleted volume is created when its service starts"
+        ),
         _ => bail!("{application} has several volumes: choose one of {names}"),
     }
 }
