@@ -307,7 +307,7 @@ enum Command {
     ///
     /// This frees their CPUs and memory. Volumes, the containers' files and addresses stay. `start` or `submit` starts them again.
     Stop(lifecycle::StopArgs),
-    /// Start stopped services, and those that they depend on
+    /// Start stopped services, and those that they wait for
     Start(lifecycle::StartArgs),
     /// Move an application to another provider, with its volumes
     ///

@@ -49,6 +49,18 @@ pub struct Intent {
     /// The data that providers retain from replicas that have ended or been removed; left out if there is none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<KeptData>,
+    /// The services and schedules that have been stopped; left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stopped: Vec<String>,
+    /// Whether some of the stopped services may still be shutting down; left out if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopping: bool,
+    /// Whether a change is waiting for volumes to be copied; left out if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub moving: bool,
+    /// Why the latest move of volumes was abandoned; left out unless it was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub move_failure: Option<String>,
     /// The intent's schedules; left out if it has none, and in the list of intents.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub schedules: Vec<Schedule>,
@@ -130,7 +142,7 @@ pub struct Workload {
     /// Set while the replica's provider does not respond, and left out otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent: Option<Silent>,
-    /// Notes about the replica's data and its grace period; left out if there are none.
+    /// Notes about the replica's data, its grace period and processes that were killed; left out if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
 }
@@ -233,6 +245,23 @@ pub struct Address {
     /// The address for browsers. It has its own host name, so it doesn't receive other local programs' cookies.
     #[serde(default)]
     pub page: Option<String>,
+}
+
+/// The body of `POST /v1/intents/{id}/services/stop` and `POST /v1/intents/{id}/services/start`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ServiceNames {
+    /// The names of services or schedules; all of them if this is empty.
+    #[serde(default)]
+    pub services: Vec<String>,
+}
+
+/// The body of `POST /v1/intents/{id}/move`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MoveBody {
+    /// The name or key of the domain to move to.
+    pub to: String,
 }
 
 /// The body of `POST /v1/intents/{id}/scale`.

@@ -450,6 +450,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         kept: kept.collect(),
         stopped: view.stopped.clone(),
         stopping: view.is_stopping,
+        moving: view.is_moving,
         move_failure: view.move_failure.clone(),
         tasks: view.tasks.as_ref().map(crate::jobs::tasks),
         position: view.position.map(crate::jobs::position),

@@ -8,17 +8,15 @@ use clap::{
 };
 
 /// The words of other programs, and the advice for them.
-const HABITS: [(&[&str], &str); 17] = [
+const HABITS: [(&[&str], &str); 18] = [
     (
         &["up", "apply", "create", "deploy", "compose", "stack"],
         "`tombolo submit FILE` runs an intent, a compose file or Kubernetes manifests",
     ),
     (&["ps", "list", "ls", "get", "pods"], "`tombolo intents` lists the workloads that you have submitted"),
-    (
-        &["stop", "down", "rm", "kill", "remove"],
-        "`tombolo delete NAME` stops an intent; its providers keep its data for a while",
-    ),
-    (&["start", "daemon", "agent"], "`tombolo run` runs this node's daemon; `tombolo submit` runs a workload"),
+    (&["down", "pause"], "`tombolo stop NAME` stops an application, and keeps its data"),
+    (&["rm", "kill", "remove"], "`tombolo delete NAME` stops an intent; its providers keep its data for a while"),
+    (&["daemon", "agent"], "`tombolo run` runs this node's daemon; `tombolo submit` runs a workload"),
     (
         &["describe", "inspect", "show", "events", "alloc"],
         "`tombolo intents show NAME` shows an intent with its events",
@@ -135,7 +133,7 @@ mod tests {
         for (line, advice) in [
             ("tombolo up -d", "tombolo submit FILE"),
             ("tombolo --data-dir x ps", "tombolo intents"),
-            ("tombolo stop web", "tombolo delete NAME"),
+            ("tombolo rm web", "tombolo delete NAME"),
             ("tombolo run nginx", "tombolo submit --image"),
             ("tombolo run -p 80:80 nginx", "tombolo submit --image"),
             ("tombolo exec -it web sh", "NAME -- sh"),
@@ -153,7 +151,7 @@ mod tests {
     fn typing_errors_keep_their_suggestions() {
         assert!(error("tombolo sumbit").contains("'submit'"));
         assert!(error("tombolo run --lisen x").contains("'--listen'"));
-        assert!(!error("tombolo partner stop").contains("tombolo delete"), "habits concern the first word only");
+        assert!(!error("tombolo partner kill").contains("tombolo delete"), "habits concern the first word only");
     }
 
     #[test]

@@ -130,6 +130,9 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
             terminal::print_line(&format!("{name}: {}", silence(silent)))?;
         }
     }
+    if !intent.stopped.is_empty() {
+        terminal::print_line(&format!("stopped services: {}", intent.stopped.join(", ").cell()))?;
+    }
     for gpu in client.read::<Vec<ReplicaGpu>>(path(id)?.push("gpus")).await.unwrap_or_default() {
         terminal::print_line(&format!("{}: {}", gpu.workload.cell(), super::gpus::readings(&gpu.readings)))?;
     }
@@ -150,9 +153,8 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
 /// Says where the data of an ended intent is, and names the commands for it.
 pub(super) fn notes_of_kept(intent: &Intent) -> Vec<String> {
     let (mut notes, id) = (places_of_kept(intent), intent.id);
-    // These commands are for the whole intent. One that is being deleted has its earlier phase, but only stopped replicas.
-    let is_stopping = !intent.workloads.is_empty() && intent.workloads.iter().all(|it| it.state == "stopped");
-    if !notes.is_empty() && (is_stopping || !is_live(intent)) {
+    // These commands are for the whole intent.
+    if !notes.is_empty() && (is_deleted(intent) || !is_live(intent)) {
         notes.push(format!("start it again with the data: tombolo intents restore {id}"));
         notes.push(format!("delete the data: tombolo delete {id} --delete-data"));
     }
@@ -165,6 +167,11 @@ pub(super) async fn named(client: &Client, name: &str) -> anyhow::Result<Vec<Int
     // The daemon of an earlier version sends all of them.
     all.retain(|it| it.name == name);
     Ok(all)
+}
+
+/// One that is still being deleted has its earlier phase, but only stopped replicas.
+pub(super) fn is_deleted(intent: &Intent) -> bool {
+    intent.phase == "Deleted" || !intent.workloads.is_empty() && intent.workloads.iter().all(|it| it.state == "stopped")
 }
 
 pub(super) fn is_live(intent: &Intent) -> bool {

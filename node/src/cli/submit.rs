@@ -177,6 +177,11 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     if document.is_some() && !args.replace && !args.delete_data {
         refuse_taken_names(&client, &intents).await?;
     }
+    if !args.delete_data && !global.json() && io::stdin().is_terminal() && io::stderr().is_terminal() {
+        for Described { intent, .. } in &intents {
+            confirm_empty_start(&client, &intent.name).await?;
+        }
+    }
     for (Described { intent, origin, .. }, images) in intents.iter_mut().zip(images) {
         images.apply(global, &client, intent, args.replaces(origin)).await?;
         args.logins.attach(&client, intent).await;
@@ -265,6 +270,19 @@ async fn refuse_taken_names(client: &Client, intents: &[Described]) -> anyhow::R
     Ok(())
 }
 
+/// Asks before an application starts empty although providers still have the data of its deleted predecessor.
+async fn confirm_empty_start(client: &Client, name: &str) -> anyhow::Result<()> {
+    let all = intents::named(client, name).await?;
+    let latest = all.iter().max_by_key(|it| (intents::is_live(it) && !intents::is_deleted(it), it.created_at));
+    let Some(deleted) = latest.filter(|it| intents::is_deleted(it) && !it.kept.is_empty()) else { return Ok(()) };
+    eprint!("'{}' was deleted, but its data still exists. Start with empty volumes anyway? [y/N] ", name.cell());
+    let answer = io::stdin().lines().next().transpose()?.unwrap_or_default();
+    if !matches!(&*answer.trim().to_lowercase(), "y" | "yes") {
+        bail!("nothing was submitted. To start it with its data, run `tombolo intents restore {}`", deleted.id);
+    }
+    Ok(())
+}
+
 /// Changes the live intent of this name, the newest one of several, or submits a new one.
 async fn replace(client: &Client, args: &SubmitArgs, name: &str, intent: Value) -> anyhow::Result<Value> {
     let body = SubmitBody { intent, contract: None };
@@ -295,6 +313,14 @@ async fn print_notes(
         terminal::eprint_line(&format!(
             "note: another intent '{name}' is live, and the name refers to the new one from now on; pass \
              `--replace` to update an existing intent instead"
+        ));
+    }
+    for failure in all.iter().filter(|it| ids.contains(&it.id)).filter_map(|it| it.move_failure.as_ref()) {
+        terminal::eprint_line(&format!("note: {name}: {}", failure.cell()));
+    }
+    if !waits && all.iter().any(|it| it.moving && ids.contains(&it.id)) {
+        terminal::eprint_line(&format!(
+            "note: the change takes effect once its volumes are copied: follow it with `tombolo intents show {name}`"
         ));
     }
     // A command that waits prints these as they come.

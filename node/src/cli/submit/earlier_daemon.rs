@@ -7,8 +7,11 @@ use crate::cli::client::Client;
 /// Removes the requests for privileges if the daemon would take them for a change, and replace the containers.
 pub(super) async fn adapt(client: &Client, intent: &mut Intent) -> anyhow::Result<()> {
     let mut plain = without_privilege_requests(intent.clone());
-    // It would refuse this field.
-    plain.workloads.iter_mut().for_each(|component| component.port_sources.clear());
+    // It would refuse these fields.
+    for component in &mut plain.workloads {
+        component.port_sources.clear();
+        component.volume_names.clear();
+    }
     if plain != *intent && client.predates_0_4().await? {
         *intent = plain;
     }

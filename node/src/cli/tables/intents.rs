@@ -66,7 +66,7 @@ fn ready(intent: &Intent) -> String {
 fn details(intent: &Intent) -> String {
     let silent = || intent.workloads.iter().find_map(|workload| workload.silent.as_ref()).map(silence);
     let tasks = || intent.tasks.is_some().then(|| job_state::state(intent));
-    let kept = || (!intent.kept.is_empty()).then(|| places_of_kept(intent).join("; "));
+    let kept = || (!intent.kept.is_empty() && intent.state != "running").then(|| places_of_kept(intent).join("; "));
     let urls = || addresses(intent).iter().map(|it| port_address::shown(&it.name, &it.url)).collect::<Vec<_>>().cell();
     waiting(intent).or_else(|| problem(intent)).or_else(tasks).or_else(silent).or_else(kept).unwrap_or_else(urls)
 }

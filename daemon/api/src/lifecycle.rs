@@ -1,0 +1,28 @@
+//! Stops, starts and moves a live intent.
+
+use daemon_http::body::{Json, Path};
+use orchestrator::messages::Control;
+
+use super::{
+    State,
+    answer::Answer,
+    jobs,
+    schema::{MoveBody, ServiceNames, Submitted},
+};
+
+pub(crate) async fn stop(state: State, Path(id): Path<String>, Json(body): Json<ServiceNames>) -> Answer<Submitted> {
+    change(&state, &id, Control::Stop(body.services)).await
+}
+
+pub(crate) async fn start(state: State, Path(id): Path<String>, Json(body): Json<ServiceNames>) -> Answer<Submitted> {
+    change(&state, &id, Control::Start(body.services)).await
+}
+
+pub(crate) async fn move_to(state: State, Path(id): Path<String>, Json(body): Json<MoveBody>) -> Answer<Submitted> {
+    change(&state, &id, Control::Move(body.to)).await
+}
+
+async fn change(state: &State, id: &str, control: Control) -> Answer<Submitted> {
+    let _turn = state.0.applying.lock().await;
+    jobs::control(state, id, control).await
+}

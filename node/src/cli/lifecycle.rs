@@ -1,0 +1,142 @@
+//! `tombolo stop`, `start` and `move`: they keep an application's data and addresses.
+
+use anyhow::bail;
+use clap::Args;
+use daemon::{
+    api::schema::{Intent, MoveBody, ServiceNames, Submitted},
+    clock::Stopwatch,
+};
+use kernel::{IntentId, Span};
+use serde_json::json;
+
+use super::{
+    Global,
+    cells::Cell as _,
+    client::Client,
+    complete, intents,
+    patient::PatientClient,
+    response::read,
+    submit::progress::{Patience, wait_until_running},
+    terminal,
+};
+use crate::exit::AlreadyReported;
+
+#[derive(Debug, Args)]
+struct Services {
+    /// The intent's name, id, or a prefix of its id
+    #[arg(add = complete::intents())]
+    id: String,
+    /// Services, workloads or schedules [default: all]
+    #[arg(value_name = "SERVICE", add = complete::services())]
+    names: Vec<String>,
+    /// The same as SERVICE
+    #[arg(long, alias = "service", value_name = "SERVICE", add = complete::services())]
+    workload: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct StopArgs {
+    #[command(flatten)]
+    services: Services,
+    /// How long to wait for the services to shut down
+    #[arg(long, default_value = "10m", value_name = "SPAN")]
+    timeout: Span,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct StartArgs {
+    #[command(flatten)]
+    services: Services,
+    /// Wait until the services run
+    #[arg(long)]
+    wait: bool,
+    /// How long to wait
+    #[arg(long, default_value = "2m", value_name = "SPAN")]
+    timeout: Span,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct MoveArgs {
+    /// The intent's name, id, or a prefix of its id
+    #[arg(add = complete::intents())]
+    id: String,
+    /// The partner to move to, or your own domain
+    #[arg(long, value_name = "DOMAIN")]
+    to: String,
+    /// How long to wait; the move continues without this command
+    #[arg(long, default_value = "24h", value_name = "SPAN")]
+    timeout: Span,
+}
+
+impl Services {
+    async fn send(self, client: &Client, action: &'static str) -> anyhow::Result<IntentId> {
+        let body = ServiceNames { services: [self.names, self.workload].concat() };
+        let Submitted { id } =
+            read(&client.post(intents::path(&self.id)?.push("services").push(action), &body).await?)?;
+        Ok(id)
+    }
+}
+
+pub(crate) async fn stop(global: &Global, args: StopArgs) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let id = args.services.send(&client, "stop").await?;
+    let timeout = args.timeout.to_std();
+    let mut intent: Intent = client.read(intents::path(&id.to_string())?).await?;
+    let stopped = async {
+        while intent.stopping {
+            intent = read(&intents::wait_for_change(&client, id, intent.version.unwrap_or(0), timeout).await?)?;
+        }
+        anyhow::Ok(intent)
+    };
+    let Ok(intent) = tokio::time::timeout(timeout, stopped).await else {
+        bail!("the services are still shutting down after {}: run this command again to keep waiting", args.timeout)
+    };
+    let intent = intent?;
+    intent.problem.iter().for_each(|problem| terminal::eprint_line(&format!("note: {}", problem.cell())));
+    report(global, &intent)
+}
+
+pub(crate) async fn start(global: &Global, args: StartArgs) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let id = args.services.send(&client, "start").await?;
+    if args.wait {
+        return wait(global, &client, id, args.timeout).await;
+    }
+    report(global, &client.read(intents::path(&id.to_string())?).await?)
+}
+
+pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<()> {
+    let mut client = PatientClient::find(global)?;
+    let Submitted { id } =
+        read(&client.now().post(intents::path(&args.id)?.push("move"), &MoveBody { to: args.to }).await?)?;
+    let watch = Stopwatch::start();
+    while let Err(error) = wait(global, client.now(), id, args.timeout).await {
+        if watch.elapsed() >= args.timeout.to_std() || !client.waits_after(&error).await {
+            return Err(error);
+        }
+    }
+    let Intent { name, move_failure, .. } = read(&client.get(intents::path(&id.to_string())?).await?)?;
+    if let Some(failure) = move_failure {
+        bail!("{}: {}", name.cell(), failure.cell());
+    }
+    terminal::eprint_line(
+        "note: if the application's file has a `where`, update it, or the next `submit` may move it back",
+    );
+    Ok(())
+}
+
+async fn wait(global: &Global, client: &Client, id: IntentId, timeout: Span) -> anyhow::Result<()> {
+    let runs = wait_until_running(global, client, id, Patience { timeout, restarting: None }).await?;
+    if runs { Ok(()) } else { Err(AlreadyReported.into()) }
+}
+
+fn report(global: &Global, Intent { id, name, state, stopped, .. }: &Intent) -> anyhow::Result<()> {
+    let line = if global.json() {
+        json!({ "id": id, "state": state, "stopped": stopped }).to_string()
+    } else if stopped.is_empty() || *state == "stopped" {
+        format!("{} is {}", name.cell(), state.cell())
+    } else {
+        format!("{} is {}; stopped: {}", name.cell(), state.cell(), stopped.join(", ").cell())
+    };
+    Ok(terminal::print_line(&line)?)
+}
