@@ -88,6 +88,35 @@ async fn deleted_data_can_be_restored_or_removed_by_both_sides() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn volume_is_only_overwritten_on_request_and_returns_from_its_archive_or_backup() {
+    let Some((pair, id, page)) = notes().await else { return };
+    let owner = &pair.consumer;
+    let [archive, folder, copy] = ["a.tgz", "new", "copy"].map(|it| pair.sandbox.path().join(it).display().to_string());
+    let stored = async || {
+        owner.expect(&["cp", "notes:/data/index.html", &copy]).await.unwrap();
+        fs::read_to_string(&copy).unwrap()
+    };
+    fs::create_dir(&folder).unwrap();
+    fs::write(format!("{folder}/index.html"), "new").unwrap();
+    owner.expect(&["volume", "export", "notes", &archive]).await.unwrap();
+
+    let refusal = async || owner.command(&["volume", "import", "notes", &folder]).await.unwrap().stderr;
+    assert!(refusal().await.contains("`tombolo stop notes notes`"));
+    owner.expect(&["stop", "notes", "notes"]).await.unwrap();
+    assert!(refusal().await.contains("--replace"));
+    owner.expect(&["volume", "import", "notes", &folder, "--replace"]).await.unwrap();
+    assert_eq!(stored().await, "new");
+
+    owner.expect(&["volume", "backup", "notes"]).await.unwrap();
+    owner.expect(&["volume", "import", "notes", &archive, "--replace"]).await.unwrap();
+    assert_eq!(stored().await, page);
+    owner.expect(&["volume", "restore", "notes", "1", "--replace"]).await.unwrap();
+    assert_eq!(stored().await, "new");
+    owner.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
+    pair.provider.until("/v1/status", |_| leftovers(pair.provider.id()).is_empty()).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_changed_service_keeps_its_volume_also_through_versions_that_end() {
     if !create_image() {
         return;
