@@ -21,6 +21,7 @@ services:
     entrypoint: [/bin/sh, -c]
     command: ['test -e /data/$$NAME && exit 3; trap exit TERM; echo $$NAME; busybox sleep 3600 & wait']
   my_db: { <<: *service, environment: { NAME: db } }
+  page: { image: IMAGE, mem_limit: 64m, restart: always, stop_grace_period: 0s, command: /bin/busybox httpd -f -h /www }
 volumes: { data: { x-tombolo: { size: 64Mi } } }
 ";
 
@@ -106,6 +107,24 @@ async fn one_off_container_repairs_a_crashing_service_and_is_always_removed() {
             client.kill().await.unwrap();
             eventually(is_removed).await;
         }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn service_that_starts_later_is_reachable_without_its_owner() {
+    with_shop(async |Pair { consumer: node, provider, .. }| {
+        let fetch = ["busybox", "wget", "-qO-", "page"];
+        for (command, answers) in [("stop", false), ("start", true)] {
+            node.expect(&[command, "shop", "page"]).await.unwrap();
+            eventually(async || (in_db(node, &[&["--"], &fetch[..]].concat()).await.code == Some(0)) == answers).await;
+        }
+        node.stop().await.unwrap();
+        let label = format!("label=io.tombolo.node={}", provider.id());
+        let db = docker(&["ps", "-q", "--filter", &label, "--filter", "name=-1$"]).unwrap();
+        let page = docker(&[&["exec", &*db], &fetch[..]].concat());
+        node.start().await.unwrap();
+        assert_eq!(page.as_deref(), Some("page of a container"));
     })
     .await;
 }

@@ -268,7 +268,12 @@ impl WorkloadNetwork {
                 let backends = known.backends(name, protocol, port).unwrap_or_default();
                 let backend = self.0.rotation.next(&backends).ok_or(io::ErrorKind::ConnectionRefused)?;
                 let ListedBackend { token, port } = *backend;
-                if let Some(instance) = known.here.get(&token)
+                let instance = match known.here.get(&token) {
+                    Some(instance) => Some(instance.clone()),
+                    // The list may have arrived before the replica itself.
+                    None => parts.find_here(contract, &known.list, &known.more).await.remove(&token),
+                };
+                if let Some(instance) = &instance
                     && let Ok(stream) = match protocol {
                         Protocol::Tcp => parts.driver.connect(instance, port).await,
                         Protocol::Udp => parts.driver.connect_udp(instance, port).await,
