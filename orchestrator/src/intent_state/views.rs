@@ -170,7 +170,7 @@ impl IntentState {
             Condition::Running => self.schedules.trouble().map(str::to_owned),
             Condition::Starting => self.endpoints.address_trouble(&self.set).map(str::to_owned),
             Condition::Deleted => self.set.custody.has_data_to_delete().then(|| {
-                "its data will be deleted as soon as its provider is available. If a loan has ended, ask the lender to \
+                "its data will be deleted as soon as its provider is available. Otherwise, ask the provider to \
                      delete it with `tombolo release --delete-data`"
                     .to_owned()
             }),
