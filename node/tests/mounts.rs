@@ -13,7 +13,8 @@ struct App(Pair);
 impl App {
     async fn new() -> Option<Self> {
         containers::create_image().then_some(())?;
-        let app = Self(Pair::new(&container_offer("2", 8), SETTINGS).await);
+        let offer = container_offer("2", 8).replace("architecture", "storage = \"1Gi\", architecture");
+        let app = Self(Pair::new(&offer, SETTINGS).await);
         fs::create_dir(app.0.sandbox.path().join("conf")).unwrap();
         Some(app)
     }
