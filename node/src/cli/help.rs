@@ -8,9 +8,9 @@ use clap::{Command, CommandFactory as _};
 use super::Cli;
 
 /// The commands that `tombolo --help` lists.
-const EVERYDAY: [&str; 16] = [
-    "demo", "init", "run", "lend", "join", "submit", "job", "intents", "logs", "exec", "cp", "volume", "delete",
-    "status", "doctor", "ui",
+const EVERYDAY: [&str; 15] = [
+    "demo", "init", "run", "lend", "join", "submit", "job", "intents", "logs", "exec", "volume", "delete", "status",
+    "doctor", "ui",
 ];
 
 /// The heading of each group, and its commands in the order in which people need them.
