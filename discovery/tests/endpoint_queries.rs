@@ -415,3 +415,16 @@ fn node_does_not_query_itself() {
     }));
     assert_eq!(words(&world.discover(1, "", 5)), ["11", "discovered 1 silent 0"]);
 }
+
+#[test]
+fn a_stub_replaces_its_offer_and_is_not_listed() {
+    let mut world = world();
+    let gone = offer(2, 1, 1, 1);
+    world.up(2);
+    world.receive_offers(2, vec![gone.clone(), offer(2, 2, 1, 1)]);
+    let stub = rear_proto::stub::Stub::NotShared.flavour(gone.origin, gone.provider, gone.domain, Span::secs(9));
+    let asked = requests(&world.discover(1, "cpu>=4", 5));
+    world.answer(asked[0].0, 2, Ok(flavours(vec![stub])));
+    assert_eq!(world.find("", 9), [2]);
+    assert_eq!(world.manager.candidates(world.now).count(), 1);
+}

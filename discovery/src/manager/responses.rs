@@ -11,6 +11,7 @@ use rear_proto::{
     membership::Role,
     message::{Flavours, PublishedFlavours},
     published::Published,
+    stub::Stub,
 };
 
 use super::Manager;
@@ -340,6 +341,13 @@ impl Manager {
         let is_longer = |known: &Offer| known.flavour.epoch == epoch && known.outlasts(expires);
         if via != key.0 && self.index.offer(&key).is_some_and(is_longer) {
             return;
+        }
+        if Stub::of(&flavour).is_some() {
+            let is_replaced =
+                |it: &Offer| it.flavour.origin == flavour.origin && it.flavour.domain.key == flavour.domain.key;
+            let others = self.index.of_provider(&key.0).filter(|other| *other != key);
+            let replaced = others.filter(|other| self.index.offer(other).is_some_and(is_replaced)).collect();
+            self.drop_all(cx, replaced);
         }
         let reception = Reception { seen: now, via, expires };
         let is_same = |known: &Offer| {
