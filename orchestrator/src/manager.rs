@@ -279,11 +279,16 @@ impl Manager {
             ToOrchestrator::Volumes { request, state: volumes } => {
                 self.with_replica(cx, request, |state, cx, index| state.set[index].volumes_reported(cx, volumes));
             }
-            ToOrchestrator::VolumeUse { request, used } => self.with_replica(cx, request, |state, cx, index| {
-                if let Some(&data) = state.set[index].data() {
-                    state.set.note_use(cx, data.place.into(), used);
-                }
-            }),
+            ToOrchestrator::VolumeUse { request, used } => {
+                let Some(owner) = self.requests.owner(request) else { return };
+                self.with(cx, owner.intent, |state, cx| {
+                    if !state.set.is_current(owner.replica, request) {
+                        state.set.note_last_use(cx, request, &used);
+                    } else if let Some(&data) = state.set[owner.replica].data() {
+                        state.set.note_use(cx, data.place.into(), used);
+                    }
+                });
+            }
             ToOrchestrator::Warnings { request, warnings } => self.with_replica(cx, request, |state, cx, index| {
                 state.set[index].note_warnings(warnings);
                 cx.changed = true;

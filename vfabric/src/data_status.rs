@@ -30,10 +30,14 @@ pub(crate) struct DataStatus {
 }
 
 impl DataStatus {
+    pub(crate) fn use_in(report: &DataReport) -> BTreeMap<String, u64> {
+        report.usage.iter().map(|(key, usage)| (key.clone(), usage.bytes)).collect()
+    }
+
     /// Takes a report of the runtime; returns whether the owner should hear of it.
     pub(crate) fn update(&mut self, report: &DataReport) -> bool {
         let state = report.state().or(self.state);
-        let used: BTreeMap<_, _> = report.usage.iter().map(|(key, usage)| (key.clone(), usage.bytes)).collect();
+        let used = Self::use_in(report);
         let is_notable = |(now, told): (&u64, &u64)| now.abs_diff(*told) > told / PRECISION;
         let is_news = state != self.state
             || report.warnings != self.warnings

@@ -113,7 +113,9 @@ fn contract_without_capacity_deletes_data_and_runs_nothing() {
     test.effects_of(Input::Manager(ToVfabric::Activated { allocation, kept_for, becomes_overdue: false, trace }));
     let unlimited = Workload { resources: resources(0), ..pod(None) };
     assert!(
-        test.effects_of_request(FabricRequest::Deploy(unlimited)).concat().contains("can only be used to read or delete data")
+        test.effects_of_request(FabricRequest::Deploy(unlimited))
+            .concat()
+            .contains("can only be used to read or delete data")
     );
     test.receives(FabricRequest::Undeploy { workload: "web".to_owned() }, &["stop web in 10s"]);
     assert_eq!(stopped(&test), Some(DELETE));
@@ -310,4 +312,25 @@ fn a_stream_that_is_cut_with_its_contract_is_measured_too() {
 #[test]
 fn a_stream_stops_no_running_workload() {
     hosting(&["a"]).on(stream_opened(true), &[]).on(stream_closed(), &[]);
+}
+
+#[test]
+fn the_owner_learns_how_much_a_stopped_workload_has_left() {
+    let stop = |on| Input::Manager(ToVfabric::Undeploy { request: WEB, on, workload: "web".into(), keep: Keep::Data });
+    let mut own = ManagerTest::with(with_containers());
+    own.effects_of(deploy_with(HERE, pod(None), docker(0)));
+    own.effects_of(stop(HERE));
+    own.on(measured(70), &["used [70]", "store web", "undeployed 7"]);
+
+    let mut provider = ManagerTest::provider_with(with_containers());
+    provider.effects_of_request(FabricRequest::Deploy(pod(None)));
+    provider.effects_of(status("web", Status::Running));
+    let mut consumer = ManagerTest::consumer();
+    consumer.effects_of(stop(THERE));
+    let message = effect!(consumer, Effect::Send { message, .. } => (**message).clone()).unwrap();
+    let request = provider.request_input(message.request, message.extensions);
+    provider.effects_of(request);
+    provider.effects_of(measured(70));
+    let done = effect!(provider, Effect::Reply { response, .. } => (**response).clone()).unwrap();
+    consumer.responds_with("Undeploy", done.answer, done.extensions, &["used [70]", "undeployed 7"]);
 }

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use kernel::RequestId;
 use rear_proto::{Code, Refusal, pod::Mount};
 
 use super::{
+    idle::Notice,
     inventory::{Contents, Inventory},
     keep::Stop,
     set::ReplicaSet,
@@ -115,6 +117,19 @@ impl ReplicaSet {
         cx.is_dirty |= !old.is_reported || !old.existing().map(|it| it.0).eq(new.existing().map(|it| it.0));
         cx.changed = true;
         self.custody.inventory.put(data.place, new);
+    }
+
+    /// Stores the amounts that a stopped replica has left in its volumes.
+    pub(crate) fn note_last_use(&mut self, cx: &mut Context<'_>, request: RequestId, used: &BTreeMap<String, u64>) {
+        let left = self.releases.iter().find(|it| it.request == request).and_then(|it| it.on);
+        let idle = self.custody.idle.iter().find(|it| matches!(it.notice, Notice::Stopping(on, _) if Some(on) == left));
+        let Some(place) = idle.map(|it| it.data.place) else { return };
+        let Ok(mut contents) = self.holding(place.into()).map(|it| it.contents.clone()) else { return };
+        for (key, volume) in &mut contents.volumes {
+            volume.used = used.get(key).copied().or(volume.used);
+        }
+        self.custody.inventory.put(place, contents);
+        cx.mark_changed();
     }
 
     /// Notes the deletion of a volume. After the last one, nothing ties its workload to the provider.

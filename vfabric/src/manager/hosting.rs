@@ -8,14 +8,16 @@ use manager_messages::{Keep, ToRear};
 use rear_proto::{
     Code, Refusal, Row, Table,
     data::{DataOptions, DataReport},
+    extensions::deployed,
     fabric::FabricResponse,
     local::Placement,
     workload::{CONTAINERS, Cause, Image, Reason, Status, Workload},
 };
 
-use super::{Manager, dormant::Dormant, ended};
+use super::{Manager, dormant::Dormant, ended, stopping::report_last_use};
 use crate::{
     config::Config,
+    data_status::DataStatus,
     hosted_allocation::{AllocationUser, ClearingState, HostedWorkload},
     hosted_data::HostedData,
     last_lines::{LogTail, Part, TailReader},
@@ -191,9 +193,13 @@ impl Manager {
             let text = format!("workload '{}' was stopped before it started", instance.workload);
             cx.emit(refuse(ticket, Code::Closed, text));
         }
-        for ticket in stopping {
-            cx.emit(response(ticket, plain(FabricResponse::Done)));
+        let used = data.as_ref().map(DataStatus::use_in).unwrap_or_default();
+        for request in self.stopping_with_name(Placement::Local(instance.allocation), &instance.workload) {
+            report_last_use(cx, request, used.clone());
         }
+        let mut done = plain(FabricResponse::Done);
+        DataStatus { used, ..DataStatus::default() }.write(deployed::VOLUMES, &mut done.extensions);
+        cx.emit_all(stopping.into_iter().map(|ticket| response(ticket, done.clone())));
         self.remove_hosted(cx, instance, |hosted| Dormant::stopped(hosted, data));
         self.handle_instance_end(cx, instance);
         if self.timers.has(&Timer::Vacate(instance.allocation)) {

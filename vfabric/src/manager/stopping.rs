@@ -1,12 +1,14 @@
 //! Stops replicas, here or at the remote party of a contract. The request is repeated until the replica has stopped,
 //! but the orchestrator waits only until the replica counts as unreachable.
 
+use std::collections::BTreeMap;
+
 use kernel::{ContractId, RequestId, Span, Time};
 use manager_messages::{Keep, ToOrchestrator};
 use rear_proto::{
     Code, Epoch, Trace,
     extensions::{
-        Extended as _,
+        Extended as _, deployed,
         fabric_request::{KEEP_DATA, VERSION, WANTED},
     },
     fabric::FabricRequest,
@@ -15,6 +17,7 @@ use rear_proto::{
 
 use super::{Manager, replica::is_temporary};
 use crate::{
+    data_status::DataStatus,
     messages::{Context, Effect, Instance},
     peerings::Phase,
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
@@ -149,7 +152,10 @@ impl Manager {
         result: &RequestResult,
     ) {
         let done = match result {
-            RequestResult::Answer(..) => true,
+            RequestResult::Answer(_, extensions) => {
+                report_last_use(cx, request, DataStatus::read(deployed::VOLUMES, extensions).used);
+                true
+            }
             // A provider that does not know the peering runs nothing of it. But once the peering is open again, a
             // late Deploy could start the replica, so the Undeploy is repeated until it is accepted.
             RequestResult::Refused(refusal) if matches!(refusal.code(), Code::Closed | Code::NotFound) => {
@@ -225,5 +231,12 @@ impl Manager {
     pub(crate) fn stopping_under(&self, contract: ContractId) -> Vec<RequestId> {
         let on = Placement::Remote(contract);
         self.stopping_replicas.iter().filter(|(_, replica)| replica.on == on).map(|(request, _)| *request).collect()
+    }
+}
+
+/// Tells the orchestrator how much a replica has left in its volumes, if its provider has measured that.
+pub(super) fn report_last_use(cx: &mut Context<'_>, request: RequestId, used: BTreeMap<String, u64>) {
+    if !used.is_empty() {
+        cx.emit(Effect::Orchestrator(ToOrchestrator::VolumeUse { request, used }));
     }
 }

@@ -169,3 +169,13 @@ fn the_last_mount_stays_at_a_provider_of_an_earlier_version() {
     assert!(requests_in(&update(&mut running(intent.clone()), unmounted()))[0].contains("Keep one mount"));
     assert_eq!(keeps(&update(&mut at_engine(intent), unmounted())), [Keep::Wanted]);
 }
+
+#[test]
+fn the_use_at_a_stop_is_stored() {
+    let mut harness = at_engine(shop());
+    control(&mut harness, Control::Stop(Vec::new()));
+    let used = [(volume(&harness).key, 12_345)].into();
+    send(&mut harness, ToOrchestrator::VolumeUse { request: RequestId(1), used });
+    harness.restart();
+    assert_eq!(volume(&harness).used, Some(12_345));
+}
