@@ -162,7 +162,8 @@ impl Environment for TestEnvironment {
         match message.request {
             FabricRequest::Undeploy { workload } => Err(Refusal::new(Code::NotFound, workload)),
             FabricRequest::ResourceRequest { .. } if !message.extensions.is_empty() => {
-                let answer = FabricResponse::ResourceOffer { resources: Default::default(), runtimes: Vec::new() };
+                let resources = kernel::Resources { pods: kernel::Quantity::units(1), ..Default::default() };
+                let answer = FabricResponse::ResourceOffer { resources, runtimes: Vec::new() };
                 Ok(FabricResponseMessage { answer, ..done() })
             }
             _ => Ok(done()),
