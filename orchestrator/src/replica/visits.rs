@@ -74,7 +74,7 @@ impl ReplicaSet {
         Some(on.map_or(DataAccess::Pending, |on| DataAccess::Ready { on, workload: holding.name.to_owned() }))
     }
 
-    /// Places the orders that are due, and ends the visits that can't go on.
+    /// Places the orders that are due, and ends the visits that can't continue.
     pub(super) fn tend_visits(&mut self, cx: &mut Context<'_>) {
         let mut visits = std::mem::take(&mut self.custody.visits);
         let mut times = Vec::new();

@@ -6,7 +6,7 @@
 //!                                                │                     ▼
 //!                                                └─ a command ──► `delete_data` ──► Released ── Cleared ──► freed
 //! ```
-//! Only the time in which this node runs counts: it is subtracted in steps. It goes on under a contract without capacity.
+//! The retention period counts down in steps, and only while this node is running. A contract without capacity does not pause it.
 
 use kernel::{
     AllocationId, ContractId, Key, Span, Ticket, Time,

@@ -34,7 +34,7 @@ pub(crate) struct Patience {
 }
 
 impl Patience {
-    /// Repeats an attempt until it succeeds, fails for good, or has made no progress for too long.
+    /// Repeats an attempt until it succeeds, fails permanently, or has made no progress for too long.
     pub(super) async fn retry<T>(
         self,
         global: &Global,

@@ -102,7 +102,7 @@ impl Sink for StoreSink {
         let file = NamedTempFile::new_in(&self.chunks.folder)?;
         Snapshot::write(file.as_file(), drafts)?;
         let mut snapshot = Snapshot::open(file.path())?;
-        // It goes on after a damaged chunk, so that one more copy repairs all of them.
+        // Check every chunk, even after a damaged one, so that the next copy can repair them all.
         let mut verified = Ok(());
         while let Some(id) = snapshot.next_chunk()? {
             verified = verified.and(self.chunks.load_or_discard(id).map(drop));
