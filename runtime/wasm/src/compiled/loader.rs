@@ -33,7 +33,9 @@ impl Loader {
     pub(super) fn open(directory: PathBuf, config: &mut wasmtime::Config) -> wasmtime::Result<Self> {
         // The directories stay, since a full disk has no space for new ones.
         for file in files(&directory) {
-            fs::remove_file(file)?;
+            // The cache of an earlier engine in this process may still be renaming its temporary files.
+            fs::remove_file(file)
+                .or_else(|error| (error.kind() == io::ErrorKind::NotFound).then_some(()).ok_or(error))?;
         }
         let mut cache = CacheConfig::new();
         // Otherwise wasmtime would replace the link of a much used entry by a copy.
