@@ -73,6 +73,8 @@ pub struct DataReport {
     pub volumes: BTreeSet<String>,
     /// Whether the pod can't start because an expected volume doesn't exist.
     pub is_missing: bool,
+    /// Whether the pod mounts files that become persistent volumes when it changes them.
+    pub has_writable_files: bool,
     /// The bytes in its volumes and containers, as last measured.
     pub bytes: u64,
     /// The persistent volumes that exist, by their keys in the pod.
@@ -99,6 +101,8 @@ pub enum VolumeState {
     Present,
     /// An expected one doesn't exist, so the workload doesn't start.
     Missing,
+    /// There are none yet, but a mounted file becomes one if the workload changes it, which may be as late as its exit.
+    Possible,
 }
 
 impl DataOptions {
@@ -133,12 +137,15 @@ impl DataOptions {
 }
 
 impl DataReport {
-    /// Returns the state of the pod's persistent volumes; `None` if it has none so far.
+    /// Returns the state of the pod's persistent volumes; `None` if there is nothing to tell.
     pub fn state(&self) -> Option<VolumeState> {
         if self.is_missing {
             return Some(VolumeState::Missing);
         }
-        (!self.volumes.is_empty()).then_some(VolumeState::Present)
+        if self.volumes.is_empty() {
+            return self.has_writable_files.then_some(VolumeState::Possible);
+        }
+        Some(VolumeState::Present)
     }
 }
 
