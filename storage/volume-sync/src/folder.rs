@@ -6,10 +6,12 @@
 //! | `root.rs`, `walk.rs` | opens paths without following links; visits all of them |
 //! | `attributes.rs`, `contents.rs` | the owner, mode and time of a file; its data |
 //! | `cache.rs` | the digests of files that have not changed |
+//! | `renames.rs` | the files that only have a new name |
 
 mod attributes;
 mod cache;
 mod contents;
+mod renames;
 mod root;
 mod sink;
 mod source;

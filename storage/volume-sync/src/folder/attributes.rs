@@ -71,7 +71,7 @@ pub(super) fn keeping_time(folder: &File, change: impl FnOnce() -> Result<(), Er
     Ok(fs::futimens(folder, &timestamps(before))?)
 }
 
-fn modified(metadata: &Metadata) -> (i64, u32) {
+pub(super) fn modified(metadata: &Metadata) -> (i64, u32) {
     (metadata.mtime(), metadata.mtime_nsec() as u32)
 }
 

@@ -7,11 +7,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use rustix::fs::{AtFlags, Mode, OFlags, linkat, mkdirat, symlinkat, syncfs, unlinkat};
+use rustix::fs::{AtFlags, Mode, OFlags, linkat, mkdirat, renameat, symlinkat, syncfs, unlinkat};
 
 use super::{
     attributes::{self, keeping_time},
     contents,
+    renames::Renames,
     root::Root,
     walk::{Found, Walk, allocated, has_other_names, inode, measure},
 };
@@ -46,10 +47,19 @@ struct Pass {
     /// The chunks after the previous pass, and after this one.
     before: KnownChunks,
     after: KnownChunks,
-    /// Whether this pass has created the current file, so that `before` doesn't apply.
-    is_new: bool,
+    renames: Renames,
+    /// Where the current file comes from.
+    origin: Origin,
     /// The number of blocks that were asked for, but have not arrived.
     missing: u64,
+}
+
+#[derive(PartialEq, Eq)]
+enum Origin {
+    /// It was at the same path after the previous pass, so its chunks may be known.
+    Kept,
+    Renamed,
+    Created,
 }
 
 impl FolderSink {
@@ -106,7 +116,8 @@ impl Sink for FolderSink {
             claimed: BTreeSet::new(),
             before: self.prepared.get_mut(&volume).ok_or(Error::Protocol)?.take().unwrap_or_default(),
             after: KnownChunks::default(),
-            is_new: false,
+            renames: Renames::default(),
+            origin: Origin::Kept,
             missing: 0,
         });
         Ok(())
@@ -165,7 +176,7 @@ impl Pass {
             return Err(Error::Failed("the volume of a mounted file can only hold regular files".to_owned()));
         }
         if piece.kind != Kind::Special && piece.span().is_none_or(|span| span.start == 0) {
-            self.create(piece)?;
+            self.origin = self.create(piece)?;
         }
         match &piece.kind {
             Kind::File(span) => return self.compare(piece, span),
@@ -176,20 +187,29 @@ impl Pass {
     }
 
     /// Keeps the file or folder at the piece's path, or replaces whatever else is there.
-    fn create(&mut self, Piece { path, attributes, kind }: &Piece) -> Result<(), Error> {
+    fn create(&mut self, piece: &Piece) -> Result<Origin, Error> {
+        let Piece { path, attributes, kind } = piece;
         let present = self.root.metadata(path)?;
-        self.is_new = !present.as_ref().is_some_and(|present| match kind {
+        let is_kept = present.as_ref().is_some_and(|present| match kind {
             Kind::Folder => present.is_dir(),
             Kind::File(_) => present.is_file() && (!has_other_names(present) || self.claimed.insert(inode(present))),
             Kind::Symlink(_) | Kind::HardLink(_) | Kind::Special => false,
         });
-        if !self.is_new {
-            return Ok(());
+        if is_kept {
+            return Ok(Origin::Kept);
         }
         if let Some(present) = present {
             self.remove(path, &present)?;
         }
         let (folder, name) = self.root.locate(path)?;
+        if let Some(earlier) = self.renames.earlier_name(&self.root, piece)?
+            && self.outline.is_folder(&earlier).is_none()
+            && self.root.metadata(&earlier)?.is_some()
+        {
+            let (from, earlier) = self.root.locate(&earlier)?;
+            keeping_time(&folder, || keeping_time(&from, || Ok(renameat(&from, earlier, &folder, name)?)))?;
+            return Ok(Origin::Renamed);
+        }
         keeping_time(&folder, || match kind {
             Kind::Folder => Ok(mkdirat(&folder, name, Mode::RWXU)?),
             Kind::File(_) => Ok(self.root.open(path, OFlags::CREATE | OFlags::EXCL).map(drop)?),
@@ -202,7 +222,8 @@ impl Pass {
                 Ok(linkat(target_folder, target, &folder, name, AtFlags::empty())?)
             }
             Kind::Special => Ok(()),
-        })
+        })?;
+        Ok(Origin::Created)
     }
 
     fn compare(&mut self, Piece { path, attributes, .. }: &Piece, span: &Span) -> Result<Mask, Error> {
@@ -211,12 +232,12 @@ impl Pass {
             file.set_len(span.file_size)?;
         }
         let id = span.digests.id();
-        let missing = if self.is_new {
+        let missing = if self.origin == Origin::Created {
             span.digests.non_zero()
         } else if span.is_zero() {
             contents::clear(&file, span.start, span.end)?;
             Mask::default()
-        } else if self.before.get(path, span) == Some(id) {
+        } else if self.origin == Origin::Kept && self.before.get(path, span) == Some(id) {
             Mask::default()
         } else {
             span.digests.missing_in(&contents::digests(&file, span.start, span.length())?)

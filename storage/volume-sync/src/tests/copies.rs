@@ -22,6 +22,44 @@ async fn only_changed_blocks_are_sent_and_stored() {
 }
 
 #[tokio::test]
+async fn renamed_file_is_not_sent_again() {
+    let [source, target] = folders();
+    let sink = local(&target);
+    fs::create_dir(source.path().join("c")).unwrap();
+    fs::write(source.path().join("b"), noise(0, 1 << 20)).unwrap();
+    copy(&local(&source), &sink).await.unwrap();
+    for (from, to) in [("b", "c/d"), ("c/d", "a")] {
+        fs::rename(source.path().join(from), source.path().join(to)).unwrap();
+        assert_eq!(copy(&local(&source), &sink).await, Ok(0));
+        assert_eq!(describe(&target), describe(&source));
+    }
+}
+
+#[tokio::test]
+async fn files_that_only_look_renamed_are_copied_exactly() {
+    let [source, target] = folders();
+    let write = |name, content, seconds| {
+        let path = source.path().join(name);
+        fs::write(&path, noise(content, 1 << 20)).unwrap();
+        let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(seconds);
+        fs::File::open(path).unwrap().set_modified(time).unwrap();
+    };
+    let transfer = Transfer {
+        source: &local(&source),
+        sink: &local(&target),
+        volumes: &[(ONLY, ONLY)],
+        progress: &Progress::default(),
+    };
+    write("b", 1, 1);
+    write("c", 2, 2);
+    transfer.precopy().await.unwrap();
+    write("a", 3, 1);
+    write("b", 1, 2);
+    transfer.run().await.unwrap();
+    assert_eq!(describe(&target), describe(&source));
+}
+
+#[tokio::test]
 async fn remembered_digests_end_with_a_change_that_keeps_size_and_time() {
     // Digests are not remembered for files in memory.
     let source = tempfile::tempdir().unwrap();
