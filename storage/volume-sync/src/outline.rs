@@ -25,6 +25,8 @@ pub struct Summary {
     /// The disk space that they need.
     pub bytes: u64,
     pub skipped: Skipped,
+    /// The folder that contains all entries of an archive, which its user may have meant to strip.
+    pub top_folder: Option<String>,
 }
 
 /// The sockets, pipes, devices and extended attributes that were not copied.

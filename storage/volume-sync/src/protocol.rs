@@ -104,6 +104,11 @@ impl FromStr for VolumeId {
 }
 
 impl Listing {
+    pub fn readable(&self, id: VolumeId) -> Result<&VolumeInfo, Error> {
+        let volume = self.volumes.iter().find(|volume| volume.id == id).ok_or(Error::NotFound)?;
+        if volume.is_incomplete { Err(Error::Incomplete) } else { Ok(volume) }
+    }
+
     /// Checks that volumes of these sizes fit, in place of the listed ones with the same ids. `spare` is the free disk space.
     pub fn check_room(&self, incoming: &[(VolumeId, u64)], limit: u64, spare: u64) -> Result<(), Error> {
         let present = self.volumes.iter().map(|volume| (volume.id, volume.bytes));

@@ -48,6 +48,12 @@ impl Store {
         Ok(Self { snapshots, chunks: Chunks { folder: chunks, keep_free, lock: Arc::new(lock) } })
     }
 
+    /// Opens a store without locking it, only for reading. That fails if the snapshot is removed meanwhile.
+    pub fn open_to_read(folder: &Path) -> Result<Self, Error> {
+        let chunks = Chunks { folder: folder.join("chunks"), keep_free: u64::MAX, lock: Arc::new(File::open(folder)?) };
+        Ok(Self { snapshots: folder.join("snapshots"), chunks })
+    }
+
     /// Returns a sink whose commit creates or replaces a snapshot.
     pub fn sink(&self, name: &str) -> Volumes {
         let sink = StoreSink::new(self.chunks.clone(), self.snapshots.join(name));

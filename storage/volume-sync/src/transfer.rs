@@ -84,11 +84,7 @@ impl Transfer<'_> {
         let listing = self.source.list().await?;
         let mut sizes = Vec::new();
         for (from, to) in self.volumes {
-            let volume = listing.volumes.iter().find(|volume| volume.id == *from).ok_or(Error::NotFound)?;
-            if volume.is_incomplete {
-                return Err(Error::Incomplete);
-            }
-            sizes.push((*to, volume.bytes));
+            sizes.push((*to, listing.readable(*from)?.bytes));
         }
         self.progress.total.store(sizes.iter().map(|(_, bytes)| *bytes).fold(0, u64::saturating_add), Relaxed);
         self.sink.call(Request::Prepare(sizes)).await?;

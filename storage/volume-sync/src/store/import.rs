@@ -37,12 +37,13 @@ pub(super) fn read(mut sink: StoreSink, input: &mut dyn Read, strip: usize) -> R
     sink.prepare(vec![VolumeId::ONLY])?;
     sink.start_pass(VolumeId::ONLY)?;
     let mut import = Import { sink, outline: Outline::default() };
-    let mut is_empty = true;
+    let mut common: Option<PathBuf> = None;
     archive::read(&mut input, |mut entry| {
         if strip > 0 && !shorten(&mut entry, strip)? {
             return Ok(());
         }
-        is_empty = false;
+        let top: PathBuf = entry.path.components().take(1).collect();
+        common = Some(if common.as_ref().is_none_or(|it| *it == top) { top } else { PathBuf::new() });
         match import.add(&mut entry) {
             Err(Error::Protocol) => Err(refusal(&entry, "is invalid, or conflicts with an earlier entry")),
             result => result,
@@ -56,8 +57,9 @@ pub(super) fn read(mut sink: StoreSink, input: &mut dyn Read, strip: usize) -> R
         let length = rest.len();
         input.consume(length);
     }
-    if is_empty {
-        return Err(Error::Archive("the archive is empty".to_owned()));
+    let common = common.ok_or_else(|| Error::Archive("the archive is empty".to_owned()))?;
+    if common.parent().is_some() && import.outline.is_folder(&common) == Some(true) {
+        import.outline.summary.top_folder = Some(common.display().to_string());
     }
     import.sink.end_pass()?;
     import.sink.commit()?;
