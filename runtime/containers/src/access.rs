@@ -6,8 +6,10 @@
 //! | `helper.rs` | the container that reads and writes the files |
 //! | `changes.rs` | creates and deletes volumes |
 //! | `pause.rs` | pauses a pod for a consistent copy |
+//! | `guard.rs` | ends that pause if the node is killed |
 
 mod changes;
+pub(crate) mod guard;
 mod helper;
 mod pause;
 mod session;

@@ -110,7 +110,7 @@ mod workload;
 
 use std::collections::BTreeSet;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -152,7 +152,6 @@ pub use self::finding::{EngineProblem, check_engine, find_engine, judge_engine, 
 pub use self::gpu_watch::find_gpus;
 pub use self::images::image_ids;
 pub use self::leftovers::remove_containers;
-pub use self::namespace::serve_sockets;
 pub use self::own_image::{create_image, remove_image};
 pub use self::platforms::native_hosts;
 pub use self::registry::registry_of;
@@ -364,7 +363,9 @@ impl Containers {
             (Some(workload), None) => workload.parts().await?,
             (None, None) => self.engine.parts(id).await?,
         };
-        let left = self.engine.release(id, parts, grace.min(self.longest_grace), files).await?;
+        let mut left = self.engine.release(id, parts, grace.min(self.longest_grace), ContainerFiles::Keep).await?;
+        Box::pin(self.engine.keep_changed_files(id, &mut left, &self.program, &self.config.serve_args)).await;
+        let left = self.engine.release(id, left, Duration::ZERO, files).await?;
         if !left.has_data() {
             return Ok(None);
         }
@@ -393,6 +394,17 @@ impl Containers {
             return Err(ConnectError::NotServing(id.to_owned()));
         }
         Ok(workload)
+    }
+}
+
+/// Runs a helper process of the driver. In a container, it serves the daemon's requests until it is ended.
+///
+/// # Errors
+/// If the Unix socket can't be created in `folder`.
+pub fn serve_sockets(folder: &Path) -> io::Result<()> {
+    match std::env::var(access::guard::VARIABLE) {
+        Ok(pod) => access::guard::run(folder, &pod),
+        Err(_) => namespace::serve(folder),
     }
 }
 

@@ -52,10 +52,7 @@ const LEAST_FILE: u64 = 512;
 const BLOCK: u64 = 512;
 
 /// Serves the requests of a node's daemon in this process's network namespace, until the process is ended.
-///
-/// # Errors
-/// If the Unix socket can't be created in `folder`.
-pub fn serve_sockets(folder: &Path) -> io::Result<()> {
+pub(super) fn serve(folder: &Path) -> io::Result<()> {
     let path = folder.join(SOCKET);
     let _ = fs::remove_file(&path);
     let namespace = Arc::new(Namespace::new()?);

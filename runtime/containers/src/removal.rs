@@ -12,6 +12,7 @@ use super::engine::Engine;
 use super::errors::unless_missing;
 use super::parts::Parts;
 use super::pod_folder;
+use super::volume_notes::Note;
 
 impl Engine {
     /// Stops a pod, and removes everything of it except its data, which it returns.
@@ -40,9 +41,10 @@ impl Engine {
         for name in take(&mut parts.members).into_iter().chain(parts.namespace.take()) {
             self.discard(id, &name).await?;
         }
-        self.remove_scratch(&mut parts).await?;
+        self.remove_scratch(id, &mut parts).await?;
         if !(parts.keeps_files && parts.has_data()) {
             let _ = tokio::fs::remove_dir_all(folder).await;
+            let _ = tokio::fs::remove_dir(self.notes_folder(id)).await;
         }
         Ok(parts)
     }
@@ -55,9 +57,10 @@ impl Engine {
     }
 
     /// Removes the volumes that are not persistent.
-    pub(super) async fn remove_scratch(&self, parts: &mut Parts) -> Result<(), Error> {
+    pub(super) async fn remove_scratch(&self, id: &str, parts: &mut Parts) -> Result<(), Error> {
         for name in take(&mut parts.scratch).union(&take(&mut parts.in_memory)) {
             unless_missing(self.docker.remove_volume(name, None::<RemoveVolumeOptions>).await)?;
+            let _ = self.store_note(id, name, Note::Description, None).await;
         }
         Ok(())
     }

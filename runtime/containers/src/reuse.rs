@@ -80,7 +80,9 @@ impl Workload {
             engine.remove(name).await?;
         }
         self.namespace.send_replace(joinable.pop().filter(|_| keeps_any).unwrap_or_else(|| engine.namespace(&spec.id)));
-        engine.remove_scratch(if keeps_any { &mut unused } else { &mut parts }).await?;
+        // A single file may have changed while the node or the namespace was down.
+        parts.scratch.retain(|_| !self.keeps_files());
+        engine.remove_scratch(&spec.id, if keeps_any { &mut unused } else { &mut parts }).await?;
         Ok(stays)
     }
 

@@ -1,14 +1,18 @@
 //! Notices the first change to a single mounted file. Until then it isn't data, so its pod can still move to another provider.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use driver::clock::now;
 
+use super::engine::Engine;
+use super::parts::Parts;
 use super::pod_folder;
+use super::program::Program;
 use super::sockets::{self, Command};
 use super::workload::Workload;
 
-/// The owner must know of a change before its next update, which would otherwise start from the submitted file.
+/// Until the owner knows of a change, a failover would start from the submitted file.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 /// The pause after a look is this many times as long as it, so that large files take little processor time.
 const REST: u32 = 50;
@@ -34,14 +38,34 @@ impl Workload {
                 let volume = &self.planned()[*number];
                 pod_folder::mark(&self.folder, &self.engine.volume(&self.spec.id, volume)).await;
                 // The owner learns its key from the report of its use. Later measurements make up for a failure.
-                let _ = self.engine.describe_volume(&self.spec.id, &volume.key, None).await;
                 let _ = self.measure_mounted(&[*number]).await;
             }
         }
         self.unwritten_files() != unwritten
     }
 
-    fn unwritten_files(&self) -> Vec<usize> {
+    pub(super) fn unwritten_files(&self) -> Vec<usize> {
         self.volume_numbers(|volume| volume.is_single_file() && self.keeps_files() && !self.is_persistent(volume))
+    }
+}
+
+impl Engine {
+    /// Keeps the files that a stopped pod has changed while the node or the namespace was down, and those that can't be checked.
+    pub(super) async fn keep_changed_files(&self, id: &str, parts: &mut Parts, program: &Program, args: &[String]) {
+        // With Docker's lifetimes, all other volumes on the disk are persistent.
+        if !parts.keeps_files || parts.scratch.is_empty() {
+            return;
+        }
+        let folder = self.pod_folder(id);
+        let locks = self.locks.of(&folder);
+        let _turn = locks.volumes.lock().await;
+        let mut is_changed: BTreeMap<_, _> = parts.scratch.iter().map(|name| (name.clone(), 1)).collect();
+        if let Err(error) = self.read_volumes(id, &mut is_changed, Command::IsChanged, program, args).await {
+            tracing::warn!(id, %error, "cannot check the mounted files of a pod");
+        }
+        for name in parts.scratch.extract_if(.., |name| is_changed[name] == 1) {
+            pod_folder::mark(&folder, &name).await;
+            parts.persistent.insert(name);
+        }
     }
 }

@@ -150,7 +150,7 @@ impl PodTask {
     async fn repeat(&self, members: &Members) -> Status {
         let mut restarts = Restarts::new(Restart::OnFailure, self.backoff);
         loop {
-            let ended = match self.run_once(members).await {
+            let ended = match Box::pin(self.run_once(members)).await {
                 Ok(status) => return status,
                 Err(ended) => ended,
             };
@@ -186,7 +186,7 @@ impl PodTask {
         let ((volumes, started_at), mut names) =
             tokio::try_join!(self.start_namespace(members, is_adopted), names.map(Ok))?;
         let volumes = Arc::new(volumes);
-        Box::pin(self.workload.measure_unmounted(&self.serve_args)).await;
+        Box::pin(self.workload.measure_except(&volumes, &self.serve_args)).await;
         self.workload.open_account(is_adopted).await?;
         names.publish().await.map_err(|error| {
             tracing::warn!(id = spec.id, %error, "cannot set up the host names that a pod can resolve");
@@ -237,7 +237,12 @@ impl PodTask {
             return Ok((volumes, engine.started_at(&self.workload.namespace()).await.map_err(lost)?));
         }
         let settings = self.clear(members).await.map_err(lost)?;
-        self.create_volumes().await?;
+        if let Err(ended) = self.create_volumes().await {
+            // This tells the owner which volumes still exist.
+            Box::pin(self.workload.measure_except(&[], &self.serve_args)).await;
+            self.workload.report_usage();
+            return Err(ended);
+        }
         // An engine checks and fills the volumes of a container when it creates that.
         let can_be_early = planned.is_empty();
         let setup = Setup {
@@ -286,13 +291,14 @@ impl PodTask {
 
     async fn report_volumes(&self) {
         let workload @ Workload { spec, engine, .. } = &*self.workload;
-        for volume in workload.planned().iter().filter(|volume| workload.is_persistent(volume)) {
+        for volume in workload.planned().iter().filter(|it| workload.is_persistent(it) || it.is_single_file()) {
             if let Err(error) = engine.describe_volume(&spec.id, &volume.key, volume.size(&spec.pod)).await {
                 tracing::warn!(id = spec.id, %error, "cannot write a file of a pod");
             }
         }
         let volumes = workload.volume_names(|volume| workload.is_persistent(volume));
         workload.data.found(volumes.into_iter().collect(), &workload.lifecycle).await;
+        workload.data.found_files(!workload.unwritten_files().is_empty(), &workload.lifecycle).await;
     }
 
     /// Reports the volumes that become persistent while the pod runs.

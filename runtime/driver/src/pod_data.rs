@@ -96,7 +96,10 @@ impl PodData {
         }
         let mut report = self.report.lock();
         let report = report.get_or_insert_default();
-        (report.is_missing, report.volumes) = (true, known.clone());
+        if !std::mem::replace(&mut report.is_missing, true) {
+            report.usage.clear();
+        }
+        report.volumes = known.clone();
         Err(Ended::Failure(Reason::new(
             Cause::NotStarted,
             "a volume with the workload's data is missing at the provider",
@@ -114,6 +117,14 @@ impl PodData {
             has_changed
         };
         if has_changed {
+            lifecycle.report(lifecycle.status()).await;
+        }
+    }
+
+    /// Notes whether the pod mounts files that may become volumes, and reports a change.
+    pub async fn found_files(&self, has_any: bool, lifecycle: &Lifecycle) {
+        let had_any = std::mem::replace(&mut self.report.lock().get_or_insert_default().has_writable_files, has_any);
+        if had_any != has_any {
             lifecycle.report(lifecycle.status()).await;
         }
     }

@@ -9,6 +9,7 @@ use driver::data::VolumeAccess;
 use driver::lifecycle::Registry;
 use driver::{CallError, Stream};
 use tokio::io::DuplexStream;
+use tokio::process::Child;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use volume_sync::protocol::{IDLE_TIMEOUT, Reply, Request, Response};
@@ -42,6 +43,7 @@ pub(crate) struct Session {
     helper: Option<Helper>,
     /// Since when this stream has paused the pod.
     paused_at: Option<Instant>,
+    guard: Option<Child>,
     standstill: Option<Starts>,
 }
 
@@ -62,6 +64,7 @@ impl Session {
             locks,
             helper: None,
             paused_at: None,
+            guard: None,
             standstill: None,
         };
         let (near, far) = tokio::io::duplex(BUFFER);
@@ -226,6 +229,8 @@ impl Session {
             return Err(Error::Busy);
         }
         self.paused_at = Some(now());
+        // Without a guard, the node's next run ends the pause.
+        self.guard = self.engine.start_guard(&self.id, &self.config.serve_args).ok();
         let paused = match self.engine.pause(&self.id).await {
             Ok(()) => self.engine.standstill(&self.id).await.map_err(failed).and_then(|it| it.ok_or(Error::Changed)),
             Err(error) => {
@@ -251,6 +256,9 @@ impl Session {
         self.standstill = None;
         if self.paused_at.is_some() {
             self.engine.resume(&self.id).await.map_err(failed)?;
+            if let Some(mut guard) = self.guard.take() {
+                let _ = guard.start_kill();
+            }
             self.paused_at = None;
             self.locks.is_paused.send_replace(false);
         }

@@ -37,26 +37,41 @@ impl Engine {
         let _turn = locks.volumes.lock().await;
         // The engine would create a volume that was deleted in the meantime.
         measured.retain(|name, _| !self.has_note(id, name, Note::Deleted));
+        if let Err(error) =
+            self.read_volumes(id, &mut measured, |number| Command::Measure(vec![number]), program, args).await
+        {
+            tracing::warn!(id, %error, "cannot measure the volumes of a pod");
+        }
+        measured
+    }
+
+    /// Fills in the answer to a command for each volume. The caller holds the lock on the volumes.
+    pub(crate) async fn read_volumes(
+        &self,
+        id: &str,
+        answers: &mut BTreeMap<String, u64>,
+        command: fn(usize) -> Command,
+        program: &Program,
+        args: &[String],
+    ) -> io::Result<()> {
         let name = format!("{}-meter", self.name(id));
         let folder = self.folder.join(&name);
-        let measuring = async {
+        let reading = async {
             pod_folder::create(&folder)?;
-            let server = settings::server(program, args, &folder, &Vec::from_iter(measured.keys().cloned()));
+            let server = settings::server(program, args, &folder, &Vec::from_iter(answers.keys().cloned()));
             let settings = ContainerCreateBody { labels: Some(self.labels(id, "")), ..server };
             self.create_empty(&name, settings).await.map_err(io::Error::other)?;
             self.start(&name, false).await.map_err(io::Error::other)?;
-            for (number, bytes) in measured.values_mut().enumerate() {
-                let found = sockets::send_first(&folder, Command::Measure(vec![number])).await?;
-                *bytes = if found < u64::MAX { found } else { 0 };
+            for (number, answer) in answers.values_mut().enumerate() {
+                let found = sockets::send_first(&folder, command(number)).await?;
+                *answer = if found < u64::MAX { found } else { 0 };
             }
             io::Result::Ok(())
         };
-        if let Err(error) = measuring.await {
-            tracing::warn!(id, %error, "cannot measure the volumes of a pod");
-        }
+        let result = reading.await;
         // Otherwise it goes with the pod's next start or deletion.
         let _ = self.remove(&name).await;
         let _ = tokio::fs::remove_dir_all(folder).await;
-        measured
+        result
     }
 }

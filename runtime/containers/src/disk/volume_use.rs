@@ -22,13 +22,12 @@ impl Workload {
         Ok(sum)
     }
 
-    /// Once for each run is enough, since no container can change them.
-    pub(crate) async fn measure_unmounted(&self, serve_args: &[String]) {
+    /// Measures the volumes that aren't `mounted`. Once for each run is enough, since no container can change them.
+    pub(crate) async fn measure_except(&self, mounted: &[String], serve_args: &[String]) {
         if self.data.known().is_empty() {
             return;
         }
         let Ok(mut parts) = self.parts().await else { return };
-        let mounted = self.volume_names(|_| true);
         parts.persistent.retain(|name| !mounted.contains(name));
         let measured = self.engine.measure_volumes(&self.spec.id, &parts.persistent, &self.program, serve_args).await;
         *self.volume_bytes.lock() = measured;
