@@ -126,6 +126,8 @@ impl Replica {
         let DataStatus { state, used, warnings } = data;
         if let Some(state) = state.filter(|state| self.data.state != Some(*state)) {
             self.data.state = Some(state);
+            // The list tells which volumes aren't missing.
+            self.data.used.clear();
             cx.emit(Effect::Orchestrator(ToOrchestrator::Volumes { request, state }));
         }
         if !used.is_empty() && used != self.data.used {

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use kernel::Ticket;
 use rear_proto::{
     Code, Refusal,
+    extensions::deployed,
     fabric::{FabricResponse, FabricResponseMessage},
 };
 
-use crate::messages::Effect;
+use crate::{data_status::DataStatus, messages::Effect};
 
 /// Makes the response to a request; the agent adds the steps.
 pub(crate) fn response(ticket: Ticket, answer: impl Into<FabricResponseMessage>) -> Effect {
@@ -23,4 +24,11 @@ pub(crate) const fn plain(answer: FabricResponse) -> FabricResponseMessage {
 /// Makes a refusal.
 pub(crate) fn refuse(ticket: Ticket, code: Code, text: impl Into<String>) -> Effect {
     response(ticket, plain(FabricResponse::Refused(Refusal::new(code, text))))
+}
+
+/// Returns the response to an Undeploy, with the bytes that are left in each volume.
+pub(crate) fn stopped(used: BTreeMap<String, u64>) -> FabricResponseMessage {
+    let mut done = plain(FabricResponse::Done);
+    DataStatus { used, ..DataStatus::default() }.write(deployed::VOLUMES, &mut done.extensions);
+    done
 }

@@ -328,9 +328,12 @@ fn the_owner_learns_how_much_a_stopped_workload_has_left() {
     let mut consumer = ManagerTest::consumer();
     consumer.effects_of(stop(THERE));
     let message = effect!(consumer, Effect::Send { message, .. } => (**message).clone()).unwrap();
-    let request = provider.request_input(message.request, message.extensions);
+    let request = provider.request_input(message.request.clone(), message.extensions.clone());
     provider.effects_of(request);
     provider.effects_of(measured(70));
     let done = effect!(provider, Effect::Reply { response, .. } => (**response).clone()).unwrap();
+    let repeated = provider.request_input(message.request, message.extensions);
+    provider.effects_of(repeated);
+    assert_eq!(effect!(provider, Effect::Reply { response, .. } => (**response).clone()), Some(done.clone()));
     consumer.responds_with("Undeploy", done.answer, done.extensions, &["used [70]", "undeployed 7"]);
 }

@@ -8,7 +8,6 @@ use manager_messages::{Keep, ToRear};
 use rear_proto::{
     Code, Refusal, Row, Table,
     data::{DataOptions, DataReport},
-    extensions::deployed,
     fabric::FabricResponse,
     local::Placement,
     workload::{CONTAINERS, Cause, Image, Reason, Status, Workload},
@@ -23,7 +22,7 @@ use crate::{
     last_lines::{LogTail, Part, TailReader},
     messages::{Context, Effect, Instance, RuntimeCommand},
     record,
-    responses::{plain, refuse, response},
+    responses::{plain, refuse, response, stopped},
     timers::{Timer, Tries},
 };
 
@@ -197,8 +196,7 @@ impl Manager {
         for request in self.stopping_with_name(Placement::Local(instance.allocation), &instance.workload) {
             report_last_use(cx, request, used.clone());
         }
-        let mut done = plain(FabricResponse::Done);
-        DataStatus { used, ..DataStatus::default() }.write(deployed::VOLUMES, &mut done.extensions);
+        let done = stopped(used);
         cx.emit_all(stopping.into_iter().map(|ticket| response(ticket, done.clone())));
         self.remove_hosted(cx, instance, |hosted| Dormant::stopped(hosted, data));
         self.handle_instance_end(cx, instance);

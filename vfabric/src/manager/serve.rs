@@ -21,7 +21,7 @@ use crate::{
     data_status::DataStatus,
     hosted_allocation::{AllocationUser, HostedAllocation, HostedWorkload, Tenant, push_waiting},
     messages::{Context, Effect, Instance},
-    responses::{plain, refuse, response},
+    responses::{plain, refuse, response, stopped},
 };
 
 /// A customer's peering request that waits until Contract has looked up the contract.
@@ -293,7 +293,9 @@ impl Manager {
             hosted_allocation.record_undeploy(name, version);
         }
         if overtaken || !self.stop_here(cx, &instance, keep) {
-            cx.emit(response(ticket, plain(FabricResponse::Done)));
+            // The response to an earlier request may have been lost.
+            let usage = self.dormant.get(&instance).into_iter().flat_map(|it| &it.record.usage);
+            cx.emit(response(ticket, stopped(usage.map(|(key, it)| (key.clone(), it.bytes)).collect())));
         } else if let Some(stopping) = self.hosted(&instance).and_then(|hosted| hosted.stopping.as_mut()) {
             add_waiting(cx, stopping, ticket);
         }
