@@ -42,6 +42,15 @@ impl Component {
         declared
     }
 
+    /// Returns whether it mounts a submitted file whose changes are kept.
+    pub fn has_writable_files(&self) -> bool {
+        let Some(pod) = self.pod().filter(|_| self.workload.data.keeps_files()) else { return false };
+        let mut files = pod.volumes.iter().filter(|it| matches!(it.source, VolumeSource::Files { .. }));
+        files.any(|file| {
+            pod.all_containers().flat_map(|it| &it.mounts).any(|it| it.volume == file.name && !it.read_only)
+        })
+    }
+
     /// Changes the size of a persistent volume, and the storage that the workload reserves for it.
     pub fn resize_volume(&mut self, name: &str, new: u64) {
         let Image::Pod(pod) = &mut self.workload.image else { return };

@@ -277,7 +277,7 @@ impl Manager {
                 self.with_replica(cx, request, |state, cx, index| state.set[index].learn_place(cx, place));
             }
             ToOrchestrator::Volumes { request, state: volumes } => {
-                self.with_replica(cx, request, |state, cx, index| state.set[index].volumes_reported(cx, volumes));
+                self.with_replica(cx, request, |state, cx, index| state.set.volumes_reported(cx, index, volumes));
             }
             ToOrchestrator::VolumeUse { request, used } => {
                 let Some(owner) = self.requests.owner(request) else { return };
@@ -322,7 +322,7 @@ impl kernel::Manager for Manager {
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
             Input::Submit { ticket, id, intent, contract } => {
-                respond(ticket, id, self.submit(cx, id, intent, contract), cx)
+                respond(ticket, id, self.submit(cx, id, intent, contract, None), cx)
             }
             Input::Update { ticket, id, intent } => self.update(cx, ticket, id, intent, false),
             Input::Delete { ticket, id, deletes_data } => respond(ticket, id, self.delete(cx, id, deletes_data), cx),

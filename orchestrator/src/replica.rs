@@ -44,3 +44,4 @@ mod visit;
 mod visits;
 pub(crate) mod volumes;
 mod waiting;
+mod writable_files;

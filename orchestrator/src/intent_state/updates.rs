@@ -14,6 +14,7 @@ use crate::{
 impl IntentState {
     /// Checks that a command may change the intent.
     pub(crate) fn check_live(&self) -> Result<(), Refusal> {
+        self.check_restored()?;
         if self.relocation.is_some() {
             let text = format!(
                 "'{}' is moving: wait until it has finished, or cancel the move by submitting its previous version",
@@ -30,8 +31,19 @@ impl IntentState {
         Ok(())
     }
 
+    /// Any change would end a restore, and let the services start empty.
+    fn check_restored(&self) -> Result<(), Refusal> {
+        let Some(number) = self.relocation.as_ref().and_then(|it| it.backup()) else { return Ok(()) };
+        let text = format!(
+            "'{0}' is being restored from backup {number}: wait for that, or cancel it with `tombolo delete {0}`",
+            self.intent().name
+        );
+        Err(Refusal::new(Code::Unavailable, text))
+    }
+
     /// Checks a change, and asks the providers that must agree to it.
     pub(crate) fn propose(&mut self, cx: &mut Context<'_>, mut proposal: Proposal) -> Result<(), Refusal> {
+        self.check_restored()?;
         if self.proposal.is_some() {
             let text = format!("another change of '{}' is in progress: try again in a few seconds", self.intent().name);
             return Err(Refusal::new(Code::Unavailable, text));
@@ -78,6 +90,9 @@ impl IntentState {
         self.endpoints.keep_addresses(&self.set, rollout.intent());
         self.schedules.follow_update(cx.now, self.set.intent(), rollout.intent());
         self.submissions.follow_update(self.set.intent(), rollout.intent());
+        if !self.set.intent().place.implies(&revision.intent.place) {
+            self.set.custody.leave_container_files(&revision.settled);
+        }
         rollout.stop_old(cx, &mut self.set);
         if !rollout.keeps_job() {
             if let Some(batch) = &mut self.batch {

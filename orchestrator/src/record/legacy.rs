@@ -162,6 +162,7 @@ fn restored_data((data, details): (StoredData, DataDetails)) -> ReplicaData {
         is_in_engine: details.is_in_engine,
         began_in_image: details.began_in_image,
         may_be_absent: false,
+        has_writable_files: false,
         ..ReplicaData::new(place, data.node, data.kept_for)
     }
 }

@@ -1,5 +1,8 @@
 //! The idle data of an intent.
 
+use std::collections::BTreeMap;
+
+use kernel::RequestId;
 use manager_messages::{DataPlace, Keep};
 
 use super::{
@@ -17,6 +20,8 @@ pub(crate) struct Custody {
     pub(super) idle: Vec<IdleData>,
     pub(super) inventory: Inventory,
     pub(super) visits: Vec<Visit>,
+    /// The orders of ended visits, until they are released. Their providers refuse other orders for the data meanwhile.
+    pub(super) closing: BTreeMap<RequestId, DataPlace>,
 }
 
 impl Custody {
@@ -29,12 +34,23 @@ impl Custody {
     }
 
     pub(super) fn is_visited(&self, place: DataPlace) -> bool {
-        self.visits.iter().any(|it| it.place == place && it.excludes_orders())
+        self.visits.iter().any(|it| it.place == place && it.excludes_orders()) || self.is_closing(place)
+    }
+
+    pub(super) fn is_closing(&self, place: DataPlace) -> bool {
+        self.closing.values().any(|it| *it == place)
     }
 
     /// Lets another workload claim the idle data in a place.
     pub(crate) fn reassign(&mut self, place: DataPlace, component: &str) {
         self.idle_at(place).into_iter().for_each(|idle| component.clone_into(&mut idle.component));
+    }
+
+    /// Keeps replicas from returning to their containers' files, except in the places that are known to suit a new `where`.
+    pub(crate) fn leave_container_files(&mut self, settled: &[DataPlace]) {
+        for idle in &mut self.idle {
+            idle.is_stale |= idle.is_of_containers() && !settled.contains(&idle.data.place);
+        }
     }
 
     pub(super) fn take_idle(&mut self, cx: &mut Context<'_>, at: usize) -> IdleData {

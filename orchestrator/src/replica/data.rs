@@ -88,6 +88,9 @@ impl Replica {
     }
 
     pub(super) fn tie(&self) -> Option<Tie> {
+        if self.lacks_data() {
+            return Some(Tie::MissingData);
+        }
         let data = self.needed_data().filter(|_| self.awaits_data())?;
         if self.has_data_to_find() {
             Some(if data.is_gone { Tie::MissingData } else { Tie::Data(data.node) })
@@ -156,10 +159,13 @@ impl Replica {
     }
 
     /// Handles a provider's report on the volumes of a replica.
-    pub(crate) fn volumes_reported(&mut self, cx: &mut Context<'_>, state: VolumeState) {
+    pub(super) fn volumes_reported(&mut self, cx: &mut Context<'_>, state: VolumeState) {
         let are_persistent = self.has_volumes() || self.policy.data.keeps_files();
         let State::Deployed { run, .. } = &mut self.state else { return };
-        if are_persistent {
+        if state == VolumeState::Possible {
+            self.data.iter_mut().for_each(|data| data.has_writable_files = true);
+            cx.is_dirty = true;
+        } else if are_persistent {
             run.lacks_data = state == VolumeState::Missing;
             cx.changed = true;
             self.update_data(cx, Volumes::Certain);
@@ -398,9 +404,13 @@ impl Placer {
             waits += ". The data is overdue, so the provider may delete it";
         }
         if has_own_data && data.is_claimed && refusal.code() != Code::NotShared {
-            let remedy = ". If you have increased the workload's resources, submit it again with the previous amounts";
-            waits += remedy;
-            why += remedy;
+            let remedy = format!(
+                ". It starts as soon as there is room. You can also submit it with fewer resources, undo a `volume resize`, or run \
+                 `tombolo move {} --to DOMAIN`",
+                set.intent.name
+            );
+            waits += &remedy;
+            why += &remedy;
         }
         if has_own_data {
             let remedy = format!("{EMPTY_START}, which deletes the data");

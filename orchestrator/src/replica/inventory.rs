@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use kernel::Digest;
 use manager_messages::DataPlace;
+use rear_proto::pod::MAX_VOLUMES;
 use serde::{Deserialize, Serialize};
 
 use crate::intent::{Component, Constraints};
@@ -33,12 +35,23 @@ pub(crate) struct Volume {
     pub(crate) used: Option<u64>,
     /// Whether its owner has deleted it, and no start has created it again.
     pub(crate) is_deleted: bool,
+    /// Whether its provider has reported missing data, and hasn't listed it since.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_missing: bool,
 }
 
 impl Inventory {
     pub(crate) fn at(&self, place: DataPlace) -> &Contents {
         static NOTHING: Contents = Contents { volumes: BTreeMap::new(), is_reported: false, constraints: None };
         self.0.iter().find(|(at, _)| *at == place).map_or(&NOTHING, |(_, contents)| contents)
+    }
+
+    /// Marks all volumes in a place as missing or not, and returns whether that changes any.
+    pub(super) fn mark_missing(&mut self, place: DataPlace, is_missing: bool) -> bool {
+        let volumes = self.0.iter_mut().filter(|(at, _)| *at == place).flat_map(|(_, it)| it.volumes.values_mut());
+        volumes.fold(false, |has_changed, it| {
+            has_changed | (std::mem::replace(&mut it.is_missing, is_missing) != is_missing)
+        })
     }
 
     pub(crate) fn put(&mut self, place: DataPlace, contents: Contents) {
@@ -68,15 +81,33 @@ impl Contents {
         }
     }
 
-    /// Takes the provider's list. Only declared volumes outlast it, so a provider can't make the row grow.
-    pub(super) fn report(&mut self, used: BTreeMap<String, u64>) {
+    /// Adds the volumes of single files in the provider's list, and returns whether any is new.
+    pub(super) fn add_files(&mut self, used: &BTreeMap<String, u64>) -> bool {
+        let known = self.existing().count();
+        for key in used.keys().filter(|key| key.ends_with(".file")) {
+            self.is_reported = true;
+            self.volumes.entry(key.clone()).or_default().is_deleted = false;
+        }
+        self.existing().count() > known
+    }
+
+    /// Takes the provider's list. Only declared volumes and a few missing ones outlast it, so a provider can't make the row grow.
+    pub(super) fn report(&mut self, mut used: BTreeMap<String, u64>) {
+        for key in self.volumes.keys() {
+            // Until a copied volume is mounted, its provider only knows its `VolumeId`.
+            let id = format!("{:.12}", Digest::of(key.as_bytes()).to_string());
+            let bytes = used.remove(&id).or_else(|| used.remove(&format!("{id}-file")));
+            used.extend(bytes.map(|bytes| (key.clone(), bytes)));
+        }
         self.is_reported = true;
-        self.volumes.retain(|key, volume| volume.size.is_some() || used.contains_key(key));
-        self.volumes.values_mut().for_each(|volume| volume.used = None);
+        let has_room = self.volumes.len() <= MAX_VOLUMES;
+        self.volumes.retain(|key, it| it.size.is_some() || it.is_missing && has_room || used.contains_key(key));
+        self.volumes.values_mut().filter(|it| !it.is_missing).for_each(|volume| volume.used = None);
         for (key, bytes) in used {
             let volume = self.volumes.entry(key).or_default();
             volume.used = Some(bytes);
             volume.is_deleted = false;
+            volume.is_missing = false;
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::{
     context::Context,
     intent::Intent,
     messages::Effect,
-    volumes::{DataAccess, DataCopy, PlaceId},
+    volumes::{CopySource, DataAccess, DataCopy, PlaceId},
 };
 
 /// How long the contract at the target lasts without contact. It is short, because the workload may be down meanwhile.
@@ -45,6 +45,11 @@ kernel::rebase!(Relocation: parts, blocked_since);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Part {
     pub(crate) sources: Vec<Source>,
+    /// Takes the place of the sources.
+    pub(crate) backup: Option<BackupSource>,
+    /// The bytes that its latest copy has done, and their total.
+    #[serde(skip)]
+    pub(crate) bytes: (u64, u64),
     /// The provider's name of the replica.
     name: String,
     /// Its workload in the next version.
@@ -73,6 +78,15 @@ pub(crate) struct Source {
     progress: Copied,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BackupSource {
+    pub(crate) number: u64,
+    /// The names of the volumes in the backup, and their new keys.
+    pub(crate) keys: BTreeMap<String, String>,
+    #[serde(skip)]
+    pub(crate) progress: Copied,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) enum Copied {
     #[default]
@@ -82,6 +96,12 @@ pub(crate) enum Copied {
     All,
     /// The search has led to the provider that already has the volumes.
     Needless,
+}
+
+impl Relocation {
+    pub(crate) fn backup(&self) -> Option<u64> {
+        Some(self.parts.first()?.backup.as_ref()?.number)
+    }
 }
 
 impl Source {
@@ -118,6 +138,8 @@ impl Part {
     pub(crate) fn new(sources: Vec<Source>, heir: &str, number: u16, name: &str) -> Self {
         Self {
             sources,
+            backup: None,
+            bytes: (0, 0),
             name: name.to_owned(),
             heir: heir.to_owned(),
             number,
@@ -129,7 +151,12 @@ impl Part {
     }
 
     pub(crate) fn progress(&self) -> Copied {
-        self.sources.iter().map(|it| it.progress).min().unwrap_or_default()
+        self.sources
+            .iter()
+            .map(|it| it.progress)
+            .chain(self.backup.as_ref().map(|it| it.progress))
+            .min()
+            .unwrap_or_default()
     }
 
     /// Returns whether it copies the same volumes as another part.
@@ -162,15 +189,28 @@ impl Part {
     /// Returns whether a source or the target is unavailable.
     pub(crate) fn is_blocked(&self, set: &ReplicaSet) -> bool {
         self.sources.iter().any(|it| it.progress < Copied::All && self.copy_of(it, set).is_none())
+            || self.backup.is_some() && !matches!(self.order, Some((_, Some(_))))
     }
 
     /// Returns the copy that is due. A place takes one writer at a time.
     pub(crate) fn next_copy(&self, set: &ReplicaSet) -> Option<DataCopy> {
+        if let Some(backup) = self.backup.as_ref().filter(|it| it.progress < Copied::All) {
+            let (request, to) = self.order?;
+            return Some(DataCopy {
+                intent: set.id,
+                id: request.0,
+                from: CopySource::Backup { application: set.intent.name.clone(), number: backup.number },
+                to: (to?, self.name.clone()),
+                keys: Some(backup.keys.clone()),
+                is_final: true,
+            });
+        }
         self.copy_of(self.sources.iter().find(|it| it.progress < it.goal(set))?, set)
     }
 
     /// Notes that the copy that was due has succeeded.
     pub(crate) fn note_copy(&mut self, set: &ReplicaSet) {
+        self.backup.iter_mut().for_each(|it| it.progress = Copied::All);
         if let Some(source) = self.sources.iter_mut().find(|it| it.progress < it.goal(set)) {
             source.progress = source.goal(set);
         }
@@ -188,7 +228,7 @@ impl Part {
         Some(DataCopy {
             intent: set.id,
             id,
-            from: (from, workload),
+            from: CopySource::Replica(from, workload),
             to: (to?, self.name.clone()),
             keys: source.keys.clone(),
             is_final,
@@ -205,7 +245,14 @@ impl Part {
     ) {
         let Some((request, _)) = self.order else { return };
         let (on, node, place, terms) = match *message {
-            ToOrchestrator::LookedUp { local: None, .. } => return self.request_target(cx, next, request, false),
+            ToOrchestrator::LookedUp { local: None, .. } => {
+                return match next.local_build(&self.heir) {
+                    Some(build) => {
+                        self.lose_target(cx, build.explain(format!("'{}' would leave this node", self.heir)))
+                    }
+                    None => self.request_target(cx, next, request, false),
+                };
+            }
             ToOrchestrator::LookedUp { local: Some(allocation), .. } => {
                 let terms = DataTerms {
                     kept_for: cx.config.keep_data,
@@ -269,7 +316,13 @@ impl Part {
             }
             set.custody.inventory.put(target.place, contents);
         }
+        // The replica may have left its writable files unchanged.
+        let volumes = self.sources.iter().filter_map(|it| Some(set.custody.idle_at(it.place)?.data.volumes)).max();
+        let empty = self.target.filter(|_| volumes == Some(Volumes::None));
         self.leave_target(cx, set, Stop::Pause);
+        if let Some(idle) = empty.and_then(|it| set.custody.idle_at(it.place)) {
+            idle.data.volumes = Volumes::None;
+        }
     }
 
     /// Deletes the copy, on which nothing has run.
@@ -348,6 +401,7 @@ impl Part {
         self.order.take().into_iter().for_each(|(request, _)| cx.release(request));
         self.next_order = cx.now + ORDER_RETRY_PAUSE;
         self.sources.iter_mut().for_each(|it| it.progress = Copied::Nothing);
+        self.backup.iter_mut().for_each(|it| it.progress = Copied::Nothing);
         self.obstacle = Some(why);
         cx.changed = true;
     }

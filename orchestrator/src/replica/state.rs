@@ -136,6 +136,9 @@ pub(crate) struct ReplicaData {
     /// Whether the replica was stopped before its provider had reported creating any volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) may_be_absent: bool,
+    /// Whether its provider has reported mounted files that may become volumes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_writable_files: bool,
 }
 
 kernel::rebase!(ReplicaData: until);
@@ -264,6 +267,7 @@ impl ReplicaData {
             is_in_engine: false,
             began_in_image: false,
             may_be_absent: false,
+            has_writable_files: false,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Lends executors a placement that leads to volumes: that of their replica, or else an [order for nothing](super::data_orders).
 
 use kernel::{RequestId, Span, Time};
+use manager_messages::{DataPlace, ToRear};
 use rear_proto::{Code, Refusal};
 
 use super::{
@@ -13,6 +14,7 @@ use super::{
 };
 use crate::{
     context::{Context, TimerKind},
+    messages::Effect,
     volumes::{DataAccess, PlaceId},
 };
 
@@ -55,11 +57,25 @@ impl ReplicaSet {
         let Some(at) = visits.iter_mut().position(|it| it.accesses.remove(&access) && it.accesses.is_empty()) else {
             return;
         };
-        let mut visit = visits.remove(at);
-        visit.end_order(cx);
-        let replica = self.holding(visit.place.into()).ok().and_then(|it| it.replica);
+        let Visit { place, order, .. } = visits.remove(at);
+        let Some((request, _)) = order else { return self.wake_user(cx, place) };
+        cx.emit(Effect::Rear(ToRear::Release { request }));
+        self.custody.closing.insert(request, place);
+    }
+
+    pub(super) fn visit_released(&mut self, cx: &mut Context<'_>, request: RequestId) {
+        let Some(place) = self.custody.closing.remove(&request) else { return };
+        cx.requests.close(request);
+        if self.is_over() {
+            cx.mark_changed();
+        }
+        self.wake_user(cx, place);
+    }
+
+    fn wake_user(&mut self, cx: &mut Context<'_>, place: DataPlace) {
+        let replica = self.holding(place.into()).ok().and_then(|it| it.replica);
         if let Some(index) = replica.filter(|index| matches!(self[*index].state, State::Waiting { .. })) {
-            self.wait(cx, index, ORDER_RETRY_PAUSE);
+            self.wait(cx, index, Span::ZERO);
         }
     }
 
@@ -117,6 +133,9 @@ impl ReplicaSet {
 
     /// Returns whether an order would replace no other contract. A reader lets a replica try to get its own first.
     fn may_order(&self, holding: &Holding<'_>, writes: bool) -> bool {
+        if self.custody.is_closing(holding.data.place) {
+            return false;
+        }
         let Some(index) = holding.replica else {
             let mut idle = self.custody.idle.iter().filter(|it| it.data.place == holding.data.place);
             return idle.all(|it| matches!(it.notice, Notice::Due | Notice::Confirmed));
@@ -148,18 +167,23 @@ impl ReplicaSet {
         let is_meant = |visit: &&mut Visit| visit.order.is_some_and(|(own, _)| own == request);
         let Some(visit) = self.custody.visits.iter_mut().find(is_meant) else { return };
         cx.changed = true;
+        // A provider that lists volumes accepts an order for no resources, as long as it has the data.
+        let lacks_data = refusal.is_some_and(|it| it.code() == Code::BelowMinimum)
+            && self.custody.inventory.at(visit.place).is_reported;
         match news {
             OrderNews::Found(on, _) => visit.order = Some((request, Some(on))),
-            OrderNews::Gone => {
-                visit.fail(cx, Refusal::new(Code::NotFound, "the provider no longer has this volume"));
-                let place = visit.place;
-                self.custody.idle_at(place).into_iter().for_each(|idle| idle.data.is_gone = true);
-                cx.is_dirty = true;
-            }
-            OrderNews::Confirmed | OrderNews::Failed => {
+            OrderNews::Confirmed | OrderNews::Failed if !lacks_data => {
                 visit.end_order(cx);
                 visit.refusal = refusal.cloned();
                 visit.next_order = cx.now + ORDER_RETRY_PAUSE;
+            }
+            OrderNews::Gone | OrderNews::Confirmed | OrderNews::Failed => {
+                visit.fail(cx, Refusal::new(Code::NotFound, "the provider no longer has this volume"));
+                let place = visit.place;
+                self.custody.inventory.mark_missing(place, true);
+                // A refusal could also come from an earlier relay, so it is no reason to forget the key.
+                self.custody.idle_at(place).into_iter().for_each(|idle| idle.data.is_gone |= !lacks_data);
+                cx.is_dirty = true;
             }
         }
     }

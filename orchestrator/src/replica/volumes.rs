@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::RequestId;
-use rear_proto::{Code, Refusal, pod::Mount};
+use rear_proto::{Code, Refusal, data::VolumeState, pod::Mount};
 
 use super::{
     idle::Notice,
@@ -15,7 +15,7 @@ use super::{
 use crate::{
     context::Context,
     intent::{Component, label},
-    volumes::{PlaceId, VolumeMount, VolumeUse, VolumeView},
+    volumes::{PlaceId, VolumeMount, VolumeOrigin, VolumeUse, VolumeView},
 };
 
 /// The volumes in one place.
@@ -35,20 +35,30 @@ pub(crate) struct Holding<'a> {
 
 impl Holding<'_> {
     pub(crate) fn can_be_copied(&self) -> bool {
-        self.contents.is_reported && self.data.kept_for > kernel::Span::ZERO && !self.data.is_gone
+        (self.contents.is_reported || self.data.has_writable_files)
+            && self.data.kept_for > kernel::Span::ZERO
+            && !self.data.is_gone
     }
 }
 
 impl ReplicaSet {
     /// Returns the places with volumes, the latest ones first.
     pub(crate) fn holdings(&self) -> Vec<Holding<'_>> {
+        self.places(|data| data.volumes != Volumes::None)
+    }
+
+    /// Returns the places with [files](super::writable_files) that may become volumes.
+    pub(crate) fn places_with_files(&self) -> Vec<Holding<'_>> {
+        self.places(|data| data.has_writable_files)
+    }
+
+    fn places(&self, is_meant: fn(&ReplicaData) -> bool) -> Vec<Holding<'_>> {
         let inventory = &self.custody.inventory;
         let mut all = Vec::new();
         for (index, replica) in self.replicas.iter().enumerate() {
             let declares =
                 || self.intent.component(&replica.component).is_some_and(|it| it.workload.declares_volumes());
-            let has_some =
-                |data: &&ReplicaData| data.volumes != Volumes::None || self.may_have_run(replica) && declares();
+            let has_some = |data: &&ReplicaData| is_meant(data) || self.may_have_run(replica) && declares();
             all.extend(replica.data.as_ref().filter(|_| !replica.is_slot()).filter(has_some).map(|data| Holding {
                 component: &replica.component,
                 number: replica.number,
@@ -59,7 +69,7 @@ impl ReplicaSet {
                 is_latest: true,
             }));
         }
-        for idle in self.custody.idle.iter().rev().filter(|it| it.data.volumes != Volumes::None && !it.is_given_up()) {
+        for idle in self.custody.idle.iter().rev().filter(|it| is_meant(&it.data) && !it.is_given_up()) {
             let is_latest = !idle.is_stale
                 && !all.iter().any(|it: &Holding<'_>| it.component == idle.component && it.number == idle.number);
             all.push(Holding {
@@ -76,7 +86,8 @@ impl ReplicaSet {
     }
 
     pub(crate) fn holding(&self, place: PlaceId) -> Result<Holding<'_>, Refusal> {
-        let found = self.holdings().into_iter().find(|it| place == it.data.place.into());
+        let found =
+            self.holdings().into_iter().chain(self.places_with_files()).find(|it| place == it.data.place.into());
         found.ok_or_else(|| Refusal::new(Code::NotFound, format!("'{}' no longer has this volume", self.intent.name)))
     }
 
@@ -109,21 +120,34 @@ impl ReplicaSet {
         unmounted.into_iter().for_each(|(index, bytes)| self.replicas[index].course.unmounted_bytes = bytes);
     }
 
+    /// Handles a provider's report on a replica's volumes. If some are missing, a list of any others follows.
+    pub(crate) fn volumes_reported(&mut self, cx: &mut Context<'_>, index: usize, state: VolumeState) {
+        self[index].volumes_reported(cx, state);
+        if let Some(data) = self[index].data {
+            cx.is_dirty |= self.custody.inventory.mark_missing(data.place, state == VolumeState::Missing);
+        }
+    }
+
     pub(crate) fn note_use(&mut self, cx: &mut Context<'_>, place: PlaceId, used: BTreeMap<String, u64>) {
         let Ok(Holding { data: &data, contents: old, .. }) = self.holding(place) else { return };
         let mut new = old.clone();
-        new.report(used);
+        new.report(used.clone());
         // New amounts alone are not worth a write.
-        cx.is_dirty |= !old.is_reported || !old.existing().map(|it| it.0).eq(new.existing().map(|it| it.0));
+        let [before, after] = [old, &new].map(|it| it.existing().map(|(key, volume)| (key, volume.is_missing)));
+        cx.is_dirty |= before.ne(after) || !old.is_reported;
         cx.changed = true;
+        self.note_saved_files(cx, data.place, &used);
         self.custody.inventory.put(data.place, new);
     }
 
     /// Stores the amounts that a stopped replica has left in its volumes.
     pub(crate) fn note_last_use(&mut self, cx: &mut Context<'_>, request: RequestId, used: &BTreeMap<String, u64>) {
-        let left = self.releases.iter().find(|it| it.request == request).and_then(|it| it.on);
-        let idle = self.custody.idle.iter().find(|it| matches!(it.notice, Notice::Stopping(on, _) if Some(on) == left));
-        let Some(place) = idle.map(|it| it.data.place) else { return };
+        let Some(release) = self.releases.iter().find(|it| it.request == request) else { return };
+        let idle =
+            self.custody.idle.iter().find(|it| matches!(it.notice, Notice::Stopping(on, _) if Some(on) == release.on));
+        let heir = self.replicas.get(release.replica).filter(|_| self.awaits_stop(release.replica));
+        let Some(ReplicaData { place, .. }) = idle.map(|it| it.data).or_else(|| heir?.data) else { return };
+        self.note_saved_files(cx, place, used);
         let Ok(mut contents) = self.holding(place.into()).map(|it| it.contents.clone()) else { return };
         for (key, volume) in &mut contents.volumes {
             volume.used = used.get(key).copied().or(volume.used);
@@ -164,7 +188,7 @@ impl ReplicaSet {
             let idle = self.custody.idle.iter().find(|it| it.data.place == data.place);
             for (key, volume) in contents.existing() {
                 let mounts = self.user_of(&holding).map(|it| mounts(it, key)).unwrap_or_default();
-                let state = if data.is_gone || volume.used.is_none() && replica.is_some_and(|it| it.lacks_data()) {
+                let state = if data.is_gone || volume.is_missing {
                     VolumeUse::Missing
                 } else if mounts.is_empty() {
                     VolumeUse::Unused
@@ -191,6 +215,14 @@ impl ReplicaSet {
                     state,
                     until: data.until.filter(|_| !is_placed),
                     becomes_overdue: idle.map_or(data.becomes_overdue, |it| it.becomes_overdue()),
+                    origin: VolumeOrigin {
+                        component: holding.component.to_owned(),
+                        replica: holding.number,
+                        key: key.clone(),
+                        name: volume.name.clone(),
+                        size: volume.size,
+                        resized_from: volume.resized_from,
+                    },
                 });
             }
         }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use rear_proto::{Code, Refusal};
+
 use crate::{
     intent::{Component, Intent},
     replica::{
@@ -36,6 +38,13 @@ pub(crate) fn heirs<'a>(set: &'a ReplicaSet, new: &Intent) -> Heirs<'a> {
             } else {
                 heirs.whole.push((**holding, heir.clone()));
             }
+        }
+    }
+    for holding in set.places_with_files() {
+        let name = holding.component;
+        let has_volumes = heirs.regrouped.contains_key(name) || heirs.whole.iter().any(|(_, heir)| heir == name);
+        if !has_volumes && holding.replica.is_some_and(|index| set.may_save_files(index, new)) {
+            heirs.whole.push((holding, name.to_owned()));
         }
     }
     heirs
@@ -88,25 +97,62 @@ fn users<'a>(
     let replaces =
         |it: &Component| old.component(holding.component).is_some() && old.component(&it.workload.name).is_none();
     let expects = |it: &&Component| match (&volume.name, volume.size) {
-        (Some(name), _) => {
-            it.declared_volumes().values().any(|declared| it.volume_names.get(declared.name) == Some(name))
+        // Unrelated services have their own copies of a single file.
+        (Some(name), None) => {
+            let services = old.component(holding.component).map(Component::service_names).unwrap_or_default();
+            let has_service = it.service_names().iter().any(|service| services.contains(service));
+            (is_own(it) || replaces(it) || has_service) && it.volume_names.values().any(|other| other == name)
         }
+        (Some(name), Some(_)) => declares(it, name),
         (None, Some(_)) => (is_own(it) || replaces(it)) && it.declared_volumes().contains_key(key),
         (None, None) => key.contains(':') && (is_own(it) || it.workload.data.resumes) && !mounts(it, key).is_empty(),
     };
     let is_same = |(other_key, other): (&String, &Volume)| {
         other.name == volume.name && (other.name.is_some() || other_key == key)
     };
+    // A copy that a workload has left earlier is no substitute for the one in use.
     let has_its_own = |it: &Component| {
-        all.iter().any(|other| other.component == it.workload.name && other.contents.existing().any(is_same))
+        !(volume.name.is_some() && volume.size.is_some() && replaces(it))
+            && all.iter().any(|other| other.component == it.workload.name && other.contents.existing().any(is_same))
     };
     let users = || new.workloads.iter().filter(|it| it.tasks.is_none()).filter(expects);
+    let is_needed = users().any(|it| it.replicas > 0);
+    let users = || users().filter(|it| it.replicas > 0 || !is_needed);
     let stays = users().any(is_own);
     users().filter(|it| if stays { is_own(it) } else { !has_its_own(it) }).map(|it| &*it.workload.name).collect()
 }
 
+fn declares(component: &Component, name: &str) -> bool {
+    component.declared_volumes().values().filter_map(|it| component.volume_names.get(it.name)).any(|it| it == name)
+}
+
+/// Refuses to spread the mounts of an existing volume over more pods, since each would have its own copy.
+pub(crate) fn check_undivided(set: &ReplicaSet, new: &Intent) -> Result<(), Refusal> {
+    let volumes = set.holdings().into_iter().filter(|it| it.is_latest).flat_map(|it| it.contents.existing());
+    for name in volumes.filter_map(|(_, volume)| volume.name.as_ref()) {
+        // Further replicas get their own anonymous volumes, and the submitted files of a folder.
+        let most = if name.contains('/') { 1 } else { u16::MAX };
+        let pods = |intent: &Intent| -> usize {
+            intent.workloads.iter().filter(|it| declares(it, name)).map(|it| usize::from(it.replicas.min(most))).sum()
+        };
+        if pods(new) > pods(set.full_intent()).max(1) {
+            let text = format!(
+                "the containers that mount '{name}' would run separately, so only one would have its files. In the compose file, \
+                 give each of these services one replica, and let at least one mount it without ':ro'"
+            );
+            return Err(Refusal::new(Code::Malformed, text));
+        }
+    }
+    Ok(())
+}
+
 /// Gives the volumes of a submitted intent the keys under which their data is stored, and the sizes that commands have set.
 pub(crate) fn inherit_volumes(set: &ReplicaSet, new: &mut Intent) {
+    for holding in set.holdings().iter().filter(|it| it.is_latest && it.can_be_copied()) {
+        for (_, volume) in holding.contents.existing() {
+            keep_for_reader(new, volume);
+        }
+    }
     let Heirs { whole, regrouped } = heirs(set, new);
     for component in &mut new.workloads {
         for (holding, keys) in regrouped.get(&component.workload.name).into_iter().flatten() {
@@ -123,7 +169,7 @@ pub(crate) fn inherit_volumes(set: &ReplicaSet, new: &mut Intent) {
     }
 }
 
-fn keep_size(component: &mut Component, key: &str, volume: &Volume) {
+pub(super) fn keep_size(component: &mut Component, key: &str, volume: &Volume) {
     let unchanged = component.declared_volumes().remove(key).filter(|it| Some(it.size) == volume.resized_from);
     if let Some((name, size)) = unchanged.map(|it| it.name.to_owned()).zip(volume.size) {
         component.resize_volume(&name, size);
@@ -139,6 +185,19 @@ fn keep_folders(component: &mut Component, contents: &Contents) {
         {
             component.keep_folder(key, size);
         }
+    }
+}
+
+/// Lets the last service that mounts a folder see what others have written to it.
+fn keep_for_reader(new: &mut Intent, volume: &Volume) {
+    let mut mounts = new.workloads.iter().enumerate().flat_map(|(index, it)| {
+        let same = it.volume_names.iter().filter(|(_, name)| Some(*name) == volume.name.as_ref());
+        same.map(move |(key, _)| (index, key.clone()))
+    });
+    if let (Some((index, key)), None, Some(size)) = (mounts.next(), mounts.next(), volume.resized_from.or(volume.size))
+        && new.workloads[index].replicas == 1
+    {
+        new.workloads[index].keep_folder(&key, size);
     }
 }
 

@@ -51,7 +51,8 @@ impl Versions<'_> {
             return Ok(Some(Parting::Deletes));
         }
         let is_stopped = self.kind == UpdateKind::Stop && next.is_none();
-        if !self.old.may_have_volumes(index) {
+        let has_files = holding.is_some() && next.is_some_and(|next| self.awaits_files(index, next));
+        if !self.old.may_have_volumes(index) && !has_files {
             let has_account =
                 replica.has_data_to_find() || replica.failure().is_some() && self.old.custody.has_left_account(replica);
             if has_account && self.moves(replica) {
@@ -116,6 +117,12 @@ impl Versions<'_> {
     /// Returns the `where` that a place is known to suit.
     pub(super) fn constraints_of<'a>(&'a self, holding: &Holding<'a>) -> &'a Constraints {
         holding.contents.constraints.as_ref().unwrap_or(&self.old.intent().place)
+    }
+
+    /// Returns whether `next` starts on the files that a replica may save when it stops.
+    fn awaits_files(&self, index: usize, next: &Replica) -> bool {
+        let is_settled = self.old[index].data().is_some_and(|it| self.settled.contains(&it.place));
+        self.old.may_save_files(index, self.new.intent()) && (is_settled || !self.moves(next))
     }
 
     fn moves(&self, replica: &Replica) -> bool {
@@ -196,8 +203,9 @@ fn is_of_image(holding: &Holding<'_>) -> bool {
 /// Returns why a provider can't give its volumes the form that a workload declares, with the remedy.
 pub(super) fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, component: &Component) -> Option<String> {
     let declared = component.declared_volumes();
+    let is_listed = contents.is_reported || data.has_writable_files;
     // A cluster knows a volume by its position, and can't resize it.
-    let may_be_cluster = !(data.is_in_engine || data.began_in_image || contents.is_reported);
+    let may_be_cluster = !(data.is_in_engine || data.began_in_image || is_listed);
     let stored = contents.existing().map(|(key, it)| (key, it.size, it.position));
     if may_be_cluster && !stored.eq(declared.iter().map(|(key, it)| (key, Some(it.size), it.position))) {
         return Some(format!(
@@ -205,7 +213,7 @@ pub(super) fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, co
              data. Keep their names, sizes and order, or {ANEW}"
         ));
     }
-    if declared.is_empty() && !data.began_in_image && !contents.is_reported {
+    if declared.is_empty() && !data.began_in_image && !is_listed {
         let why = "its provider runs an earlier version, which deletes the volumes of a workload that mounts none. Keep one \
                    mount, or ask the provider to upgrade";
         return Some(why.to_owned());

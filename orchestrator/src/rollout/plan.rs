@@ -13,7 +13,7 @@ use rear_proto::{
 };
 
 use super::{
-    heirs::{Heirs, heirs},
+    heirs::{Heirs, check_undivided, heirs},
     parting::{Parting, Versions, has_newer_image},
     proposal::Proposal,
     regrouping::gather,
@@ -73,6 +73,7 @@ impl Rollout {
                  one",
             ));
         }
+        check_undivided(set, intent)?;
         let mut new = set.next_version(intent.clone(), stopped);
         keep_names(set, &mut new, kind);
         let successors = successors(set, &new);
@@ -221,11 +222,14 @@ impl Rollout {
             old.workload() == replacement.workload() && has_protocols && has_images && same_place && !learns_names;
         // A submission gives a failed replica another try, and the others may need an ended service again.
         let tries_again = self.kind.is_submission() && old.failure().is_some();
+        let has_files = same_place
+            && set.may_save_files(before, new.intent())
+            && old.data().is_some_and(|data| self.heirs.iter().any(|(place, _)| *place == data.place));
         Some(if self.partings.contains_key(&before) {
             Fate::Replaced
         } else if is_same && !tries_again && !has_ended {
             Fate::Unchanged
-        } else if set.may_have_volumes(before) {
+        } else if set.may_have_volumes(before) || has_files {
             Fate::ChangedInPlace
         } else {
             Fate::Replaced
@@ -246,7 +250,8 @@ impl Rollout {
         };
         let claim = |index| {
             let was_stopped = set.intent().component(self.new[index].component()).is_some_and(|it| it.replicas == 0);
-            (index, if was_stopped { Claim::DataOrFiles } else { Claim::Data })
+            let returns = self.partings.keys().any(|old| self.successors.get(old) == Some(&index));
+            (index, if was_stopped || returns { Claim::DataOrFiles } else { Claim::Data })
         };
         let claims = (0..self.new.replicas().len()).filter(may_claim).map(claim).collect();
         set.adopt(cx, self.new, &self.successors, &self.fates, self.kind.is_submission());
@@ -272,6 +277,7 @@ fn keep_names(set: &ReplicaSet, new: &mut ReplicaSet, kind: UpdateKind) {
         let renamed = Workload { name: old.workload().name.clone(), ..new[first].workload().clone() };
         // Its provider finds its volumes by that name.
         if old.own_data().is_some()
+            || set.replicas().iter().position(is_first).is_some_and(|index| set.may_save_files(index, new.intent()))
             || may_keep && (old.on().is_some() || old.exit().is_some()) && renamed == *old.workload()
         {
             new[first].assign(renamed);
