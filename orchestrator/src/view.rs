@@ -127,6 +127,9 @@ pub struct IntentView {
     /// Why its latest move has failed.
     #[serde(skip)]
     pub move_failure: Option<String>,
+    /// The domains in its `where`.
+    #[serde(skip)]
+    pub domains: Vec<String>,
     /// The counts of its tasks, if it has some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tasks: Option<TasksView>,

@@ -61,6 +61,9 @@ pub struct Intent {
     /// Why the latest move of volumes was abandoned; left out unless it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub move_failure: Option<String>,
+    /// The domains in which it may run; left out if any will do. A move changes them when it has copied the volumes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub domains: Vec<String>,
     /// The intent's schedules; left out if it has none, and in the list of intents.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub schedules: Vec<Schedule>,

@@ -452,6 +452,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         stopping: view.is_stopping,
         moving: view.is_moving,
         move_failure: view.move_failure.clone(),
+        domains: view.domains.clone(),
         tasks: view.tasks.as_ref().map(crate::jobs::tasks),
         position: view.position.map(crate::jobs::position),
         schedules: Vec::new(),

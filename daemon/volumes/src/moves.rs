@@ -1,30 +1,36 @@
 //! Runs the copies that the orchestrator needs to move volumes. The data passes through this node, but isn't stored here.
 
-use std::{collections::BTreeMap, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    collections::BTreeMap,
+    pin::pin,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use agent::Command;
 use daemon_host::clock::Stopwatch;
 use futures::future::BoxFuture;
 use orchestrator::{
     messages::Control,
-    volumes::{DataCopy, VolumeUse},
+    volumes::{CopySource, DataCopy, VolumeUse},
 };
 use rear_proto::{Code, Refusal};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use volume_sync::{Error, Progress, Transfer, VolumeId, Volumes};
 
-use crate::access::Providers;
+use crate::{access::Providers, backups::Backups};
 
 /// The shortest time between two checks for new copies. It adds to a service's downtime.
-const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a copy may keep failing without progress: enough for a provider to reboot.
 const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Starts each copy that the orchestrator lists, and cancels it when it leaves the list.
-pub fn follow_moves(providers: Providers) -> BoxFuture<'static, ()> {
+pub fn follow_moves(providers: Providers, backups: Arc<Backups>) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let mut running = BTreeMap::<u64, AbortOnDropHandle<()>>::new();
         loop {
@@ -35,24 +41,32 @@ pub fn follow_moves(providers: Providers) -> BoxFuture<'static, ()> {
             };
             running.retain(|id, _| wanted.iter().any(|copy| copy.id == *id));
             for copy in wanted {
-                running
-                    .entry(copy.id)
-                    .or_insert_with(|| AbortOnDropHandle::new(tokio::spawn(run(providers.clone(), copy))));
+                running.entry(copy.id).or_insert_with(|| {
+                    AbortOnDropHandle::new(tokio::spawn(run(providers.clone(), Arc::clone(&backups), copy)))
+                });
             }
             let _ = tokio::join!(timeout(MAX_CHECK_INTERVAL, changes.recv()), sleep(MIN_CHECK_INTERVAL));
         }
     })
 }
 
-async fn run(providers: Providers, copy: DataCopy) {
+async fn run(providers: Providers, backups: Arc<Backups>, copy: DataCopy) {
     let mut failing_since = None;
     let result = loop {
         let progress = Progress::default();
-        let (reason, is_transient) = match connect(&providers, &copy).await {
+        let mut work = pin!(attempt(&providers, &backups, &copy, &progress));
+        let outcome = loop {
+            if let Ok(outcome) = timeout(REPORT_INTERVAL, &mut work).await {
+                break outcome;
+            }
+            let bytes = (progress.compared.load(Relaxed), progress.total.load(Relaxed));
+            providers.agent.report(Command::Control(copy.intent, Control::Copying { id: copy.id, bytes })).await;
+        };
+        let (reason, is_transient) = match outcome {
+            Ok(Ok(())) => break Ok(()),
             // A provider that has just restarted may not know the contract yet.
             Err(refusal) => (refusal.text(), refusal.code() != Code::UnsupportedVersion),
-            Ok((source, sink)) => {
-                let Err(error) = transfer(&providers, &copy, &source, &sink, &progress).await else { break Ok(()) };
+            Ok(Err(error)) => {
                 if error == Error::Disconnected && progress.sent.load(Relaxed) > 0 {
                     failing_since = None;
                 }
@@ -68,20 +82,36 @@ async fn run(providers: Providers, copy: DataCopy) {
     providers.agent.report(Command::Control(copy.intent, Control::Copied { id: copy.id, result })).await;
 }
 
-async fn connect(providers: &Providers, DataCopy { from, to, .. }: &DataCopy) -> Result<(Volumes, Volumes), Refusal> {
-    tokio::try_join!(async { providers.stream(from.0, &from.1, false).await.map(Volumes::connect) }, async {
-        providers.stream(to.0, &to.1, true).await.map(Volumes::connect)
-    },)
+/// Returns the result of the copy, unless a provider refuses its stream.
+async fn attempt(
+    providers: &Providers,
+    backups: &Backups,
+    copy: &DataCopy,
+    progress: &Progress,
+) -> Result<Result<(), Error>, Refusal> {
+    let sink = async { providers.stream(copy.to.0, &copy.to.1, true).await.map(Volumes::connect) };
+    Ok(match &copy.from {
+        CopySource::Replica(on, workload) => {
+            let source = async { providers.stream(*on, workload, false).await.map(Volumes::connect) };
+            let (source, sink) = tokio::try_join!(source, sink)?;
+            transfer(providers, copy, workload, &source, &sink, progress).await
+        }
+        CopySource::Backup { application, number } => {
+            backups.restore(application, *number, &copy.keys.clone().unwrap_or_default(), &sink.await?, progress).await
+        }
+    })
 }
 
 async fn transfer(
     providers: &Providers,
     copy: &DataCopy,
+    workload: &str,
     source: &Volumes,
     sink: &Volumes,
     progress: &Progress,
 ) -> Result<(), Error> {
-    let listing = source.list().await?;
+    // Each provider starts a container for its first request.
+    let (listing, _) = tokio::try_join!(source.list(), sink.list())?;
     if copy.is_final && listing.is_running {
         return Err(Error::InUse);
     }
@@ -94,7 +124,7 @@ async fn transfer(
     let intent = copy.intent;
     let known = providers.agent.read(move |managers, _| managers.orchestrator.volumes_of(&intent)).await;
     for volume in known.map_err(|_| Error::Disconnected)? {
-        let has_data = volume.workload == copy.from.1 && volume.state != VolumeUse::Unused && volume.used > Some(0);
+        let has_data = volume.workload == workload && volume.state != VolumeUse::Unused && volume.used > Some(0);
         if has_data && !listing.volumes.iter().any(|it| it.id == VolumeId::of(&volume.key)) {
             return Err(Error::Failed(format!("the provider no longer has the volume '{}'", volume.name)));
         }

@@ -16,10 +16,17 @@ use super::{
     complete, intents,
     patient::PatientClient,
     response::read,
-    submit::progress::{Patience, wait_until_running},
+    services,
+    submit::{
+        moving,
+        progress::{Patience, wait_until_running},
+    },
     terminal,
 };
 use crate::exit::AlreadyReported;
+
+/// How long `move` waits for the services after the copy: enough to pull a large image.
+const START_TIMEOUT: Span = Span::secs(600);
 
 #[derive(Debug, Args)]
 struct Services {
@@ -71,8 +78,13 @@ pub(crate) struct MoveArgs {
 impl Services {
     async fn send(self, client: &Client, action: &'static str) -> anyhow::Result<IntentId> {
         let body = ServiceNames { services: [self.names, self.workload].concat() };
+        let before: Intent = client.read(intents::path(&self.id)?).await?;
         let Submitted { id } =
             read(&client.post(intents::path(&self.id)?.push("services").push(action), &body).await?)?;
+        let after: Intent = client.read(intents::path(&id.to_string())?).await?;
+        let mut all = services::of(client, id).await;
+        all.services.retain(|service| after.workloads.iter().any(|it| it.workload == service.workload));
+        services::print_restarts(&all, &before.stopped, &after.stopped);
         Ok(id)
     }
 }
@@ -108,20 +120,25 @@ pub(crate) async fn start(global: &Global, args: StartArgs) -> anyhow::Result<()
 pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<()> {
     let mut client = PatientClient::find(global)?;
     let Submitted { id } =
-        read(&client.now().post(intents::path(&args.id)?.push("move"), &MoveBody { to: args.to }).await?)?;
-    let watch = Stopwatch::start();
-    while let Err(error) = wait(global, client.now(), id, args.timeout).await {
-        if watch.elapsed() >= args.timeout.to_std() || !client.waits_after(&error).await {
-            return Err(error);
-        }
-    }
-    let Intent { name, move_failure, .. } = read(&client.get(intents::path(&id.to_string())?).await?)?;
+        read(&client.now().post(intents::path(&args.id)?.push("move"), &MoveBody { to: args.to.clone() }).await?)?;
+    moving::follow(&mut client, id, Some(args.timeout)).await?;
+    let Intent { name, move_failure, domains, .. } = read(&client.get(intents::path(&id.to_string())?).await?)?;
     if let Some(failure) = move_failure {
         bail!("{}: {}", name.cell(), failure.cell());
+    }
+    if !domains.contains(&args.to) {
+        bail!("{}: another command has replaced the move to {}", name.cell(), args.to.cell());
     }
     terminal::eprint_line(
         "note: if the application's file has a `where`, update it, or the next `submit` may move it back",
     );
+    let timeout = args.timeout.min(START_TIMEOUT);
+    let watch = Stopwatch::start();
+    while let Err(error) = wait(global, client.now(), id, timeout).await {
+        if watch.elapsed() >= timeout.to_std() || !client.waits_after(&error).await {
+            return Err(error);
+        }
+    }
     Ok(())
 }
 

@@ -34,6 +34,8 @@ impl IntentState {
         let parts = Rollout::plan(&self.set, revision)?.moves;
 
         self.supersede_move(cx);
+        // The sender of another move would take the failure for its own.
+        self.move_failure.take_if(|_| !parts.is_empty() || !revision.kind.is_submission());
         if parts.is_empty() {
             return self.update(cx, revision);
         }
@@ -112,13 +114,18 @@ impl IntentState {
     /// Gives up a move, and starts the services that it has stopped.
     fn cancel_move(&mut self, cx: &mut Context<'_>, why: &str) {
         let Some(relocation) = self.relocation.take() else { return };
+        let backup = relocation.backup();
         let Relocation { parts, stopped_before, .. } = *relocation;
         cx.cancel_timer(TimerKind::Move);
         cx.mark_changed();
         parts.into_iter().for_each(|part| part.discard(cx, &mut self.set));
+        if let Some(number) = backup {
+            return self.placer.fail(cx, &mut self.set, format!("cannot restore backup {number}: {why}"));
+        }
         self.move_failure = Some(format!("the move of its volumes was abandoned, so they stay where they were: {why}"));
         let back = Revision { stopped: stopped_before, ..Revision::of(&self.set, UpdateKind::Adjustment) };
-        if back.changes(&self.set)
+        if self.set.is_live()
+            && back.changes(&self.set)
             && let Err(refusal) = self.update(cx, &back)
         {
             self.move_failure = Some(refusal.text());
@@ -128,6 +135,13 @@ impl IntentState {
     pub(crate) fn data_copies(&self) -> impl Iterator<Item = DataCopy> {
         let parts = self.relocation.iter().flat_map(|it| &it.parts);
         parts.filter_map(|part| part.next_copy(&self.set))
+    }
+
+    pub(crate) fn copying(&mut self, cx: &mut Context<'_>, id: u64, bytes: (u64, u64)) {
+        let mut parts = self.relocation.iter_mut().flat_map(|it| &mut it.parts);
+        if let Some(part) = parts.find(|it| it.next_copy(&self.set).is_some_and(|copy| copy.id == id)) {
+            cx.changed |= std::mem::replace(&mut part.bytes, bytes) != bytes;
+        }
     }
 
     pub(crate) fn copied(&mut self, cx: &mut Context<'_>, id: u64, result: Result<(), String>) {
@@ -152,6 +166,15 @@ impl IntentState {
             .iter_mut()
             .filter(|it| it.has_ordered(request))
             .for_each(|it| it.order_news(cx, &self.set, intent, message));
+    }
+
+    /// Returns the status of a move, with the amounts of its running copies.
+    pub(super) fn move_progress(&self) -> Option<String> {
+        let status = self.move_status()?;
+        let parts = self.relocation.iter().flat_map(|it| &it.parts).filter(|it| it.next_copy(&self.set).is_some());
+        let done: u64 = parts.clone().map(|it| it.bytes.0 >> 20).sum();
+        let total: u64 = parts.map(|it| it.bytes.1 >> 20).sum();
+        Some(if total == 0 { status.to_owned() } else { format!("{status} ({} of {total} MiB)", done.min(total)) })
     }
 
     /// Returns the present step of a move, or why the latest one has failed.

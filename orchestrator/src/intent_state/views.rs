@@ -63,6 +63,7 @@ impl IntentState {
             steps,
             kept: self.set.custody.kept_data(),
             stopped: self.set.stopped().into_iter().filter(|_| self.set.is_live()).collect(),
+            domains: self.intent().place.domains.clone(),
             is_moving: self.relocation.is_some(),
             move_failure: self.move_failure.clone(),
             is_stopping: self.set.has_stopped_parts() && self.set.is_releasing(),
@@ -179,7 +180,7 @@ impl IntentState {
 Condition::Done | Condition::Restarting | Condition::Silent => None,
         });
         let restarts = self.set.restarts();
-        let moving = self.move_status().map(str::to_owned);
+        let moving = self.move_progress();
         let problem = if self.relocation.is_some() { moving } else { problem.or(moving) };
         let problem = self.job_wait().map(str::to_owned).or(problem);
         Standing { condition, restarts, problem, deadline: self.placer.queue.queue_deadline(&self.set) }

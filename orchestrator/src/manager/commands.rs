@@ -3,7 +3,7 @@
 use kernel::{ContractId, IntentId, Ticket};
 use rear_proto::{Code, Refusal};
 
-use super::{Manager, respond};
+use super::{Manager, is_live, respond};
 use crate::{
     context::Context,
     intent::Intent,
@@ -11,10 +11,12 @@ use crate::{
     messages::{Control, Effect},
     replica::capacity::CapacityState,
     rollout::{
-        heirs::{Heirs, heirs, inherit_volumes},
+        heirs::{Heirs, check_undivided, heirs, inherit_volumes},
+        restoring::plan_restore,
         revision::Revision,
         submissions::learn_images,
     },
+    volumes::BackupContents,
 };
 
 impl Manager {
@@ -24,12 +26,23 @@ impl Manager {
         id: IntentId,
         mut intent: Intent,
         contract: Option<ContractId>,
+        backup: Option<BackupContents>,
     ) -> Result<(), Refusal> {
         if let Some(known) = self.intents.get(&id) {
             let text = format!("a different intent with id {id} already exists");
             return if *known.intent() == intent { Ok(()) } else { Err(Refusal::new(Code::KeyReused, text)) };
         }
         intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
+        let is_in_the_way = |it: &IntentState| {
+            it.intent().name == intent.name && !it.set.is_deleting() && (is_live(it) || !it.set.holdings().is_empty())
+        };
+        if backup.is_some() && self.intents.values().any(is_in_the_way) {
+            let text = format!(
+                "'{0}' already exists: use `tombolo volume restore`, or run `tombolo delete {0}` first",
+                intent.name
+            );
+            return Err(Refusal::new(Code::Closed, text));
+        }
         let requests = intent.requests();
         if contract.is_some() && intent.port_words().contains(&crate::intent::UDP) {
             let text =
@@ -72,9 +85,10 @@ impl Manager {
         if let Some(run) = intent.run.clone() {
             self.with(cx, run.of, |state, cx| state.schedules.note_run(cx, &run.schedule, run.at));
         }
-        let predecessors = if contract.is_none() { self.predecessors(&intent) } else { Vec::new() };
+        let predecessors = if contract.is_none() && backup.is_none() { self.predecessors(&intent) } else { Vec::new() };
         if let Some(latest) = predecessors.first().and_then(|id| self.intents.get_mut(id)) {
             inherit_volumes(&latest.set, &mut intent);
+            check_undivided(&latest.set, &intent)?;
             let Heirs { whole, regrouped } = heirs(&latest.set, &intent);
             if let Some(heir) = regrouped.keys().next() {
                 let text = format!(
@@ -87,6 +101,11 @@ impl Manager {
             heirs.iter().for_each(|(place, heir)| latest.set.custody.reassign(*place, heir));
         }
         let mut state = IntentState::new(id, intent, cx.now, contract);
+        if let Some(backup) = backup {
+            let restore = plan_restore(state.intent().clone(), backup)?;
+            state.set = state.set.next_version(restore.intent.clone(), &restore.stopped_before);
+            state.relocation = Some(Box::new(restore));
+        }
         for earlier in predecessors {
             self.with(cx, earlier, |earlier, cx| earlier.set.bequeath(cx, &mut state.set));
         }
@@ -146,8 +165,11 @@ impl Manager {
     ) {
         match control {
             Control::UpdateDeletingData(intent) => self.update(cx, ticket, id, *intent, true),
+            Control::SubmitFromBackup(intent, backup) => {
+                respond(ticket, id, self.submit(cx, id, *intent, None, Some(backup)), cx)
+            }
             Control::Scale(replicas) => self.revise(cx, ticket, id, |set| Revision::scale(set, &replicas)),
-            Control::Move(domain) => self.revise(cx, ticket, id, |set| Ok(Revision::move_to(set, domain))),
+            Control::Move(domain) => self.move_to(cx, ticket, id, domain),
             Control::Stop(names) => self.revise(cx, ticket, id, |set| Revision::stop(set, &names)),
             Control::Start(names) => self.revise(cx, ticket, id, |set| Revision::start(set, &names)),
             Control::ResizeVolume { place, key, size } => {
@@ -175,6 +197,10 @@ impl Manager {
                     .placer
                     .restart_replicas(cx, &mut state.set, workload.as_deref())
                     .inspect(|()| state.submissions.renew()),
+                Control::Copying { id, bytes } => {
+                    state.copying(cx, id, bytes);
+                    Ok(())
+                }
                 Control::Copied { id, result } => {
                     state.copied(cx, id, result);
                     Ok(())
@@ -198,6 +224,7 @@ impl Manager {
                     Ok(())
                 }
                 Control::UpdateDeletingData(_)
+                | Control::SubmitFromBackup(..)
                 | Control::Scale(_)
                 | Control::Move(_)
                 | Control::Stop(_)

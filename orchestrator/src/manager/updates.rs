@@ -50,6 +50,25 @@ impl Manager {
         respond(ticket, id, Ok(()), cx);
     }
 
+    /// Begins a move. It replaces a running one, unless that leads to the same domain.
+    pub(super) fn move_to(
+        &mut self,
+        cx: &mut kernel::Context<'_, Effect>,
+        ticket: Ticket,
+        id: IntentId,
+        domain: String,
+    ) {
+        let Some((set, running)) = self.intents.get(&id).and_then(|it| Some((&it.set, it.relocation.as_ref()?))) else {
+            return self.revise(cx, ticket, id, |set| Ok(Revision::move_to(set, domain)));
+        };
+        let revision = Revision { stopped: running.stopped_before.clone(), ..Revision::move_to(set, domain) };
+        match revision.intent.check() {
+            Err(invalid) => respond(ticket, id, Err(Refusal::new(Code::Malformed, invalid.why)), cx),
+            Ok(()) if running.intent.place.domains == revision.intent.place.domains => respond(ticket, id, Ok(()), cx),
+            Ok(()) => self.propose(cx, id, Proposal::new(ticket, revision, None)),
+        }
+    }
+
     /// Carries out a command that derives the next version of an intent from the present one.
     pub(super) fn revise(
         &mut self,

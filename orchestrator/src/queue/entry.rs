@@ -123,6 +123,8 @@ impl QueueEntry {
     pub(crate) fn update_line(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
         self.leave_line(set);
         self.track_queued_job(cx, set);
+        cx.line.swapping.remove(&set.id());
+        cx.line.swapping.extend(set.swaps_contract().then_some(set.id()));
         cx.line.set(set.id(), self.in_line.as_ref().map(|in_line| (rank(set), in_line.need)));
     }
 

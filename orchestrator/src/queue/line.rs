@@ -75,6 +75,8 @@ pub(crate) struct Line {
     /// The needs whose first intent should search now.
     due: BTreeSet<Key>,
     pub(crate) turn: Option<Turn>,
+    /// The intents that have freed capacity only to order it again. The line must not take it.
+    pub(crate) swapping: BTreeSet<IntentId>,
 }
 
 impl Rebase for Line {

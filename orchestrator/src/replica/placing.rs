@@ -26,6 +26,8 @@ use crate::{
 
 /// How often a new replica lets one with data go first: for half a minute, with the default pause.
 const MAX_YIELDS: u32 = 120;
+/// The refusals after which a returning replica has lost its room. The first ones may be due to an outdated offer.
+const SWAP_REFUSALS: u32 = 3;
 
 impl Replica {
     /// Returns whether it needs a place anywhere, and has none.
@@ -59,6 +61,19 @@ impl ReplicaSet {
             && replica.needed_data().is_none()
             && replica.attempt < MAX_YIELDS
             && self.replicas.iter().any(|it| it.course.is_returning)
+    }
+
+    /// Returns whether a replica with data has stopped, and is about to get a new contract from the same provider.
+    pub(crate) fn swaps_contract(&self) -> bool {
+        let is_stopping = |index| self.releases.iter().any(|it| it.replica == index && it.stopping);
+        let mut returning = self.replicas.iter().enumerate().filter(|(_, it)| it.course.is_returning);
+        self.is_live()
+            && returning.any(|(index, it)| {
+                it.losses < SWAP_REFUSALS
+                    && it.searches == 0
+                    && !is_stopping(index)
+                    && it.data.is_some_and(|data| !self.custody.is_visited(data.place))
+            })
     }
 
     /// Requests capacity on other nodes.
@@ -266,7 +281,8 @@ impl Placer {
         if set.awaits_stop(index) {
             return set.wait(cx, index, cx.config.longest_retry);
         }
-        if set.must_yield(index) {
+        let is_queued = self.queue.is_in_line() && set[index].needs_place();
+        if set.must_yield(index) || is_queued && !cx.line.swapping.is_empty() {
             return set.wait(cx, index, cx.config.first_retry);
         }
         if set[index].data.is_some_and(|data| set.custody.is_visited(data.place)) {

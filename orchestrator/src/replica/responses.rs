@@ -84,6 +84,7 @@ impl ReplicaSet {
 
     /// Forgets a request whose allocation REAR has released; returns whether its workload has stopped there.
     pub(crate) fn released(&mut self, cx: &mut Context<'_>, request: RequestId) -> bool {
+        self.visit_released(cx, request);
         let Some(index) = self.releases.iter().position(|release| release.request == request && !release.stopping)
         else {
             return false;
@@ -96,7 +97,7 @@ impl ReplicaSet {
         cx.requests.close(request);
         self.custody.data_released(cx, release.on, release.is_confirmed);
         cx.is_dirty |= release.on.is_some() || self.is_over();
-        cx.changed |= self.is_over();
+        cx.changed |= self.is_deleting() && !self.is_releasing();
         release.is_confirmed
     }
 

@@ -195,7 +195,10 @@ impl ReplicaSet {
 
     /// Returns whether the intent was deleted, everything is released, and no provider keeps data of it.
     pub(crate) fn is_over(&self) -> bool {
-        matches!(self.target, TargetState::Deleting { .. }) && !self.is_releasing() && !self.custody.has_idle_data()
+        matches!(self.target, TargetState::Deleting { .. })
+            && !self.is_releasing()
+            && !self.custody.has_idle_data()
+            && self.custody.closing.is_empty()
     }
 
     /// Adds a step that a manager did for one of the intent's requests.

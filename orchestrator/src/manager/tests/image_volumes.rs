@@ -59,7 +59,7 @@ fn other_resources_get_a_new_contract_at_the_same_place() {
     // Somebody has taken the room meanwhile, so its owner goes back.
     send(&mut harness, ToOrchestrator::Failed { request: RequestId(3), refusal: no_capacity() });
     let problem = harness.view().standing.problem.unwrap();
-    assert!(problem.contains("with the previous amounts") && problem.contains("which deletes"), "{problem}");
+    assert!(problem.contains("with fewer resources") && problem.contains("which deletes"), "{problem}");
     assert_eq!(asked(&update(&mut harness, service())), Some((RequestId(4), 5)));
 }
 

@@ -14,7 +14,7 @@ fn web(image: &str) -> Intent {
     intent
 }
 
-fn pinned() -> String {
+pub(super) fn pinned() -> String {
     LocalBuild { name: "app".to_owned(), id: Digest([1; 32]) }.to_string()
 }
 

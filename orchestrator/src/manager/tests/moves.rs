@@ -3,10 +3,12 @@
 use manager_messages::Keep;
 
 use super::{data::*, volume_changes::*, *};
+use crate::volumes::CopySource;
 
 fn finish_copy(harness: &mut Harness, is_final: bool, result: Result<(), String>) -> Vec<Effect> {
     let [copy] = &harness.manager.data_copies()[..] else { panic!("expected one copy") };
-    assert_eq!([copy.from.0, copy.to.0], [5, 6].map(|it| Placement::Remote(contract(it))));
+    let CopySource::Replica(from, _) = copy.from else { panic!("expected a replica") };
+    assert_eq!([from, copy.to.0], [5, 6].map(|it| Placement::Remote(contract(it))));
     assert_eq!(copy.is_final, is_final);
     control(harness, Control::Copied { id: copy.id, result })
 }
@@ -62,7 +64,9 @@ fn a_failed_or_cancelled_move_returns_to_the_original() {
         let mut harness = almost_moved();
         let out =
             if fails { finish_copy(&mut harness, true, Err("full".into())) } else { update(&mut harness, shop()) };
-        assert_eq!((keeps(&out), asked(&out)), (vec![DELETED], Some((RequestId(4), 5))));
+        assert_eq!(keeps(&out), [DELETED]);
+        send(&mut harness, ToOrchestrator::Released { request: RequestId(3) });
+        assert_eq!(asked(&harness.wake()), Some((RequestId(4), 5)));
         assert!(requests_in(&out).contains(&"undeploy 2 db contract 6".to_owned()));
         assert!(harness.view().move_failure.is_some());
     }
@@ -82,6 +86,19 @@ fn a_move_to_the_present_provider_copies_nothing() {
     let mut harness = searching();
     assert_eq!(requests_in(&place(&mut harness, 2, 5)), ["release 2"]);
     assert_eq!(harness.view().phase, Phase::Running);
+}
+
+#[test]
+fn a_move_stays_away_from_providers_that_lack_a_local_image() {
+    let mut intent = shop();
+    let crate::intent::Image::Pod(pod) = &mut intent.workloads[0].workload.image else { unreachable!() };
+    pod.containers[0].image = local_images::pinned();
+    intent.place.domains = vec!["second".into()];
+    let mut harness = at_engine(shop());
+    update(&mut harness, intent);
+    let out = send(&mut harness, ToOrchestrator::LookedUp { request: RequestId(2), local: None });
+    assert_eq!(requests_in(&out), ["release 2"]);
+    assert!(harness.view().reason.unwrap().contains("the local image app"));
 }
 
 #[test]

@@ -30,6 +30,8 @@ fn a_writer_excludes_others_and_holds_back_the_start() {
     assert_eq!(requests_in(&control(&mut harness, Control::Start(Vec::new()))), ["respond 2"]);
     assert!(is_ready(&harness));
     assert_eq!(requests_in(&control(&mut harness, Control::CloseData { access: 7 })), ["release 2", "respond 2"]);
+    assert_eq!(asked(&harness.wake()), None);
+    send(&mut harness, ToOrchestrator::Released { request: RequestId(2) });
     assert_eq!(asked(&harness.wake()), Some((RequestId(3), 5)));
 }
 
