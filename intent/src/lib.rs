@@ -75,7 +75,7 @@ pub use policy::Policy;
 pub use ports::{ALL_PORTS, Port, PortSource, Protocol, UDP};
 pub use resubmission::{NO_HOSTS, PERMITTED_HOSTS};
 pub use schedule::{Overlap, Run, Schedule};
-pub use service_names::{ServicePlace, label};
+pub use service_names::{ServicePlace, current_name, label};
 pub use services::{Service, ServicePort};
 pub use tasks::{INDEX_VARIABLE, MAX_RETRIES, MAX_SLOTS, Priority, Tasks, Worker};
 pub use uses::UsedService;
@@ -179,6 +179,9 @@ pub struct Component {
     /// The workloads that must reach a state before its first start, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub after: BTreeMap<String, Condition>,
+    /// The services that `start` also starts, by the name of the service that depends on them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub depends_on: BTreeMap<String, Vec<String>>,
     /// Further names under which the workloads of the intent reach all its ports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<String>,
@@ -421,6 +424,7 @@ impl Component {
             shared: BTreeMap::new(),
             after: BTreeMap::new(),
             aliases: Vec::new(),
+            depends_on: BTreeMap::new(),
             port_sources: BTreeMap::new(),
             volume_names: BTreeMap::new(),
             resized_from: BTreeMap::new(),

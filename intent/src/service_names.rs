@@ -12,6 +12,12 @@ pub fn label(text: &str) -> String {
     name.trim_end_matches('-').to_owned()
 }
 
+/// Returns what users call a replica. If it has taken over the volumes of another workload, its provider still uses that one's name.
+pub fn current_name<'a>(replica: &'a str, workload: &'a str) -> &'a str {
+    let number = replica.strip_prefix(workload).and_then(|rest| rest.strip_prefix('-'));
+    if number.is_some_and(|it| it.parse::<u16>().is_ok()) { replica } else { workload }
+}
+
 /// The place of a service in its intent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServicePlace {

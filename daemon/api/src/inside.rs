@@ -19,7 +19,10 @@ use futures::StreamExt as _;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use kernel::IntentId;
-use orchestrator::{intent::ServicePlace, messages::Control};
+use orchestrator::{
+    intent::{ServicePlace, current_name},
+    messages::Control,
+};
 use rear_proto::{
     Code, Refusal,
     local::Placement,
@@ -100,6 +103,10 @@ impl Target {
 /// Returns the named container, or else the first one, of the named service or replica, or else of the first one that runs.
 fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option<String>) -> Result<Target, Refusal> {
     let missing = |text: String| Refusal::new(Code::NotFound, text);
+    let stopped = |service: &str| {
+        let why = services::stopped(service).text();
+        missing(format!("{why}. To repair its files, submit it with 'entrypoint: [sleep, infinity]'"))
+    };
     let mut replicas = managers.orchestrator.workloads(id);
     let place = wanted.map(|name| services::find(managers, id, name)).transpose()?;
     if let Some(place) = &place {
@@ -114,7 +121,7 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
     let is_pod = |image: &Image| matches!(image, Image::Oci(_) | Image::Pod(_));
     let (image, on, workload) = placed.min_by_key(|(image, ..)| !is_pod(image)).ok_or_else(|| {
         if let Some(service) = wanted.filter(|_| services::is_compose(managers, id)) {
-            return services::stopped(service);
+            return stopped(service);
         }
         let intent = managers.orchestrator.name(id).map_or_else(|| id.to_string(), str::to_owned);
         let which = wanted.map(|name| format!(" '{name}'")).unwrap_or_default();
@@ -134,7 +141,7 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
     };
     let service = place.and_then(|place| place.container);
     if let Some(service) = service.as_ref().filter(|service| name.is_none() && !names.contains(service)) {
-        return Err(services::stopped(service));
+        return Err(stopped(service));
     }
     let container = name.or(service).or_else(|| names.first().cloned()).unwrap_or_default();
     if !names.contains(&container) {
@@ -370,7 +377,8 @@ async fn restart_alone(state: &State, id: IntentId, workload: String, service: S
         let replicas = managers.orchestrator.workloads(&id).into_iter();
         let named = replicas.filter(|it| it.name == workload || it.component == workload);
         let targets = named.filter(|it| placement(managers, &id, it).is_some()).map(|replica| {
-            target(managers, &id, Some(&replica.name), Some(service.clone())).map_err(|_| services::stopped(&service))
+            let name = current_name(&replica.name, &replica.component);
+            target(managers, &id, Some(name), Some(service.clone())).map_err(|_| services::stopped(&service))
         });
         targets.collect::<Result<Vec<_>, _>>()
     };

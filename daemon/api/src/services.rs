@@ -2,7 +2,7 @@
 
 use agent::Managers;
 use kernel::IntentId;
-use orchestrator::intent::{Component, ServicePlace};
+use orchestrator::intent::{Component, ServicePlace, current_name};
 use rear_proto::{Code, Refusal};
 
 /// Returns the place of a service. Other names pass unchanged, except for those that a compose file doesn't have.
@@ -14,7 +14,7 @@ pub(crate) fn find(managers: &Managers, id: &IntentId, name: &str) -> Result<Ser
     }
     if !is_compose(managers, id)
         || intent.component(name).is_some()
-        || managers.orchestrator.workloads(id).iter().any(|it| it.name == name)
+        || managers.orchestrator.workloads(id).iter().any(|it| current_name(&it.name, &it.component) == name)
     {
         return Ok(unchanged);
     }

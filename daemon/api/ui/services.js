@@ -10,8 +10,9 @@ export const useServices = ({ id }) =>
 /** Returns the names that lead to a replica: one for each of its services, with the replica's number if there are several. */
 export function namesOf(replica, services) {
   const own = services.filter((it) => it.workload === replica.workload);
-  const number = replica.name.startsWith(`${replica.workload}-`) ? replica.name.slice(replica.workload.length) : "";
-  return own.length > 1 ? own.map((it) => it.name + number) : [replica.name];
+  const [, stem, ending] = /^(.*)(-\d+)$/.exec(replica.name) ?? [];
+  const number = stem === replica.workload ? ending : "";
+  return own.length ? own.map((it) => it.name + number) : [replica.name];
 }
 
 export function OpenPorts({ intent }) {

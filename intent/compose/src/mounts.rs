@@ -190,8 +190,17 @@ fn volume(
     let is_external = declared.get("external").is_some_and(|external| external.is_map() || declared.is_set("external"));
     if is_external || declared.get("driver_opts").is_some() {
         declared.note("the provider creates a new volume, without the files from your machine");
+    } else if let Some(name) = declared.get("name") {
+        name.note(format!(
+            "ignored: the data belongs to the key '{source}' in this application, so don't rename that key"
+        ));
     }
     let folder = field.get("volume").and_then(|volume| volume.word("subpath"));
+    if folder.is_some() {
+        field.note(format!(
+            "a subpath gets a separate volume: remove it to share files with other mounts of '{source}'"
+        ));
+    }
     let store = Store::Named(source.to_owned(), folder.map(str::to_owned));
     Some(Source::Kept { store, size: settings::size(&[&declared, field, service, top]), start })
 }

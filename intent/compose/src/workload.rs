@@ -42,6 +42,15 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
         // A provider with this field also answers at Docker's name server.
         pod.open_unready |=
             container.readiness_probe.is_some() || container.image_check || volumes::names_resolver(service);
+        if role == Role::Main
+            && service.restart != Restart::Always
+            && let Some(Service { name, .. }) = members().find(|it| it.restart == Restart::Always)
+        {
+            service.field.note(format!(
+                "it restarts whenever it exits, because it shares a workload with {name}. If it should only run once, make {name} \
+                 depend on it with 'condition: service_completed_successfully'"
+            ));
+        }
         match role {
             Role::Init => {
                 pod.init_containers.push(Container { readiness_probe: None, image_check: false, ..container })
@@ -65,6 +74,10 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
     component.workload.data = DataRules { disk, ..keeper.data };
     for service in members() {
         add_ports(service, &mut component);
+        for need in &service.needs {
+            let needed = services[need.service].container.name.clone();
+            component.depends_on.entry(service.container.name.clone()).or_default().push(needed);
+        }
         let reach = &mut component.workload.reach;
         let more: Vec<_> = service.reach.iter().filter(|host| !reach.contains(host)).cloned().collect();
         reach.extend(more);

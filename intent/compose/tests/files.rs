@@ -215,3 +215,17 @@ volumes: { data: }";
     sample(&text.replace("9000", "80")).file("conf/a", "a").is_refused(&["web listens on port 80, too"]);
     web("volumes: ['./data:/data'], scale: 2").is_refused(&["2 replicas cannot share"]);
 }
+
+#[test]
+fn differences_in_shared_volumes_are_pointed_out() {
+    let text = "services:
+  web: { image: a, restart: always, volumes: ['data:/a'], depends_on: [my_part] }
+  seed: { image: a, volumes: ['data:/a'] }
+  my_part: { image: a, volumes: [{ type: volume, source: data, target: /a, volume: { subpath: x } }] }
+volumes: { data: { name: production } }";
+    let app = sample(text).runs();
+    for note in ["restarts whenever it exits", "a subpath gets a separate volume", "belongs to the key 'data'"] {
+        app.has_note(note);
+    }
+    assert_eq!(app.component("web").depends_on["web"], ["my-part"]);
+}

@@ -119,7 +119,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     let usage: Option<Usage> = client.read(path(id)?.push("usage")).await.ok();
     let services = services::of(&client, intent.id).await;
     for workload in &intent.workloads {
-        let name = workload.name.cell();
+        let name = services::name_of(&services, workload).cell();
         let usage = usage.iter().flat_map(|usage| &usage.replicas).find(|it| it.workload == workload.name);
         terminal::print_line(&format!("{name}: {}", describe(workload, usage)))?;
         if let Some(names) = services::sharing(&services, &workload.workload) {

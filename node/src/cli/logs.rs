@@ -88,7 +88,8 @@ pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()>
         };
         let Some(response) = response else { return Ok(()) };
         let log: Logs = read(&response)?;
-        let replica = log.workload.as_ref().filter(|replica| workload != Some(replica.as_str()));
+        let replica = source.intent.workloads.iter().find(|it| Some(&it.name) == log.workload.as_ref());
+        let replica = replica.map(|it| services::name_of(&services, it)).filter(|name| workload != Some(*name));
         if let Some(replica) = replica.filter(|_| !std::mem::replace(&mut has_noted, true)) {
             note(&format!("this is the log of '{replica}', one of {replicas} replicas; --workload NAME shows another"));
         }

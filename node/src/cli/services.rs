@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
-use daemon::api::schema::{IntentServices, PublishedPort};
+use daemon::api::schema::{IntentServices, PublishedPort, Workload};
 use kernel::IntentId;
-use orchestrator::intent::label;
+use orchestrator::intent::{current_name, label};
 
 use super::{api_path::ApiPath, cells::Cell as _, client::Client, terminal};
 
@@ -19,6 +19,22 @@ pub(super) async fn of(client: &Client, id: IntentId) -> IntentServices {
 /// Returns the workload of a service. Any other name stays as it is.
 pub(super) fn workload_of<'a>(all: &'a IntentServices, name: &'a str) -> &'a str {
     all.services.iter().find(|service| service.name == label(name)).map_or(name, |service| &service.workload)
+}
+
+/// Returns the name by which commands find a replica.
+pub(super) fn name_of<'a>(all: &IntentServices, Workload { name, workload, .. }: &'a Workload) -> &'a str {
+    if all.services.iter().any(|it| it.workload == *workload) { current_name(name, workload) } else { name }
+}
+
+/// Names the services that restart because the list of stopped ones has changed.
+pub(super) fn print_restarts(IntentServices { services, .. }: &IntentServices, before: &[String], after: &[String]) {
+    for service in services.iter().filter(|it| !before.contains(&it.name) && !after.contains(&it.name)) {
+        let mut changed = services.iter().filter(|it| before.contains(&it.name) != after.contains(&it.name));
+        if let Some(other) = changed.find(|it| it.workload == service.workload) {
+            let [name, other] = [service, other].map(|it| it.name.cell());
+            terminal::eprint_line(&format!("note: {name} restarts, because it shares a workload with {other}"));
+        }
+    }
 }
 
 /// Lists the services of a workload, if it has several.

@@ -86,7 +86,8 @@ impl Manager {
             }
         }
         for (new, stored) in intent.workloads.iter_mut().zip(&state.intent().workloads) {
-            // These only describe ports and volumes, and earlier versions have stored none.
+            // These don't affect what runs, and earlier versions have stored none.
+            new.depends_on.clone_from(&stored.depends_on);
             new.port_sources.clone_from(&stored.port_sources);
             new.volume_names.clone_from(&stored.volume_names);
         }
@@ -119,8 +120,15 @@ fn is_same(one: &Intent, other: &Intent) -> bool {
             .volume_names
             .values()
             .any(|name| !name.starts_with('.') && other.volume_names.values().any(|it| it == name));
+        // Many unrelated applications have a folder such as `./data`.
+        let has_folders = one.workload.declares_volumes()
+            && !one.volume_names.is_empty()
+            && one.volume_names.values().eq(other.volume_names.values())
+            && one.local == other.local;
         let has_service = one.service_names().iter().any(|name| other.service_names().contains(name));
-        one.workload.data.resumes && other.workload.data.resumes && (has_service || has_image && has_volume)
+        one.workload.data.resumes
+            && other.workload.data.resumes
+            && (has_service || has_image && (has_volume || has_folders))
     };
     one.namespace() == other.namespace()
         && (!pods(one).is_disjoint(&pods(other))

@@ -73,6 +73,13 @@ impl Placer {
                     .to_owned(),
             );
         }
+        let declared = component.declared_volumes();
+        for (key, volume) in contents.into_iter().flat_map(|it| it.existing()) {
+            if volume.size.is_some() && !declared.is_empty() && !declared.contains_key(key) {
+                let name = volume.name.as_ref().unwrap_or(key);
+                notes.push(format!("it no longer mounts '{name}', whose files are kept: see `tombolo volume list`"));
+            }
+        }
         if replica.is_unprotected() {
             notes.push(
                 "its provider deletes its volumes when the contract ends: ask the provider to upgrade or to \

@@ -75,9 +75,10 @@ impl Placer {
         let meant: Vec<_> = (0..set.replicas.len()).filter(is_meant).collect();
         if meant.is_empty() || !set.is_live() || set.buys_capacity() {
             let which = name.map_or_else(String::new, |name| format!(" '{}'", name.escape_debug()));
+            let remedy = if set.has_stopped_parts() { ": if it is stopped, use `tombolo start`" } else { "" };
             return Err(Refusal::new(
                 Code::NotFound,
-                format!("intent '{}' has no running workload{which}", set.intent.name),
+                format!("intent '{}' has no running workload{which}{remedy}", set.intent.name),
             ));
         }
         if let Some(once) = meant.iter().map(|index| &set[*index]).find(|it| !it.policy.may_repeat()) {

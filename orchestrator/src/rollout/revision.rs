@@ -112,14 +112,17 @@ impl Revision {
         Ok(next)
     }
 
-    /// Starts the named services and those that they wait for, or all.
+    /// Starts the named services and those that they depend on, or all.
     pub(crate) fn start(set: &ReplicaSet, names: &[String]) -> Result<Self, Refusal> {
         let mut next = Self::of(set, UpdateKind::Adjustment);
-        let mut due = resolve(set, names)?;
+        let named = resolve(set, names)?;
+        let mut due = named.clone();
+        let mut seen = BTreeSet::new();
         while let Some(name) = due.pop_first() {
             let component = next.intent.workloads.iter().find(|it| it.service_names().contains(&&*name));
-            let was_stopped = next.stopped.remove(&name);
-            let Some(component) = component.filter(|_| was_stopped) else { continue };
+            next.stopped.remove(&name);
+            let Some(component) = component.filter(|_| seen.insert(name.clone())) else { continue };
+            due.extend(component.depends_on.get(&name).into_iter().flatten().cloned());
             let others =
                 component.after.keys().filter_map(|it| next.intent.component(it)).flat_map(Component::service_names);
             let own = component
@@ -128,6 +131,17 @@ impl Revision {
                 .into_iter()
                 .flat_map(|pod| &pod.init_containers);
             due.extend(own.map(|it| &*it.name).take_while(|it| *it != name).chain(others).map(str::to_owned));
+        }
+        for component in
+            next.intent.clone().without_services(&next.stopped).workloads.iter().filter(|it| it.replicas == 0)
+        {
+            let among =
+                |names: &BTreeSet<String>| component.service_names().into_iter().rfind(|it| names.contains(*it));
+            if let Some((name, other)) = among(&named).zip(among(&next.stopped)) {
+                let text =
+                    format!("cannot start '{name}' alone, because it shares a workload with '{other}': start both");
+                return Err(Refusal::new(Code::Closed, text));
+            }
         }
         Ok(next)
     }

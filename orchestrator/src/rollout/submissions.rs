@@ -108,6 +108,7 @@ pub(crate) fn learn_rules(cx: &mut Context<'_>, set: &mut ReplicaSet, same: &Int
     for (stored, same) in set.intent_mut().workloads.iter_mut().zip(&same.workloads) {
         cx.is_dirty |= std::mem::replace(&mut stored.workload.kind, same.workload.kind) != same.workload.kind;
         cx.is_dirty |= std::mem::replace(&mut stored.workload.data, same.workload.data) != same.workload.data;
+        cx.is_dirty |= std::mem::replace(&mut stored.depends_on, same.depends_on.clone()) != same.depends_on;
         cx.is_dirty |= std::mem::replace(&mut stored.port_sources, same.port_sources.clone()) != same.port_sources;
         cx.is_dirty |= std::mem::replace(&mut stored.volume_names, same.volume_names.clone()) != same.volume_names;
     }

@@ -9,6 +9,7 @@ pub(super) async fn adapt(client: &Client, intent: &mut Intent) -> anyhow::Resul
     let mut plain = without_privilege_requests(intent.clone());
     // It would refuse these fields.
     for component in &mut plain.workloads {
+        component.depends_on.clear();
         component.port_sources.clear();
         component.volume_names.clear();
     }

@@ -91,3 +91,22 @@ fn a_service_only_starts_without_data_if_its_provider_would_have_reported_any() 
         );
     }
 }
+
+#[test]
+fn a_start_includes_dependencies_even_behind_a_running_service() {
+    let mut intent = application(&[(&["web", "api", "db", "other"], &["data"])]);
+    intent.workloads[0].depends_on = [("web".into(), vec!["api".into()]), ("api".into(), vec!["db".into()])].into();
+    let mut harness = at_engine(intent);
+    control(&mut harness, Control::Stop(vec!["web".into(), "db".into(), "other".into()]));
+    control(&mut harness, Control::Start(vec!["web".into()]));
+    assert_eq!(harness.view().stopped, ["other"]);
+}
+
+#[test]
+fn a_start_that_would_run_nothing_is_refused() {
+    let mut intent = application(&[(&["migrate", "web"], &["data"])]);
+    let pod = intent.workloads[0].workload.make_pod().unwrap();
+    pod.init_containers.push(pod.containers.remove(0));
+    let out = control(&mut stopped(intent), Control::Start(vec!["migrate".into()]));
+    assert!(requests_in(&out)[0].contains("start both"));
+}

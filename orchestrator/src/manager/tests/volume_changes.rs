@@ -179,3 +179,40 @@ fn the_use_at_a_stop_is_stored() {
     harness.restart();
     assert_eq!(volume(&harness).used, Some(12_345));
 }
+
+#[test]
+fn a_volume_goes_to_the_only_pod_that_needs_it_but_never_to_two() {
+    let mut harness = at_engine(application(&[(&["db", "web"], &["data"])]));
+    let mut apart = application(&[(&["db"], &["data"]), (&["web"], &["data"])]);
+    assert!(requests_in(&update(&mut harness, apart.clone()))[0].contains("would run separately"));
+    apart.workloads[0].replicas = 0;
+    update(&mut harness, apart);
+    assert!(harness.view().is_moving);
+}
+
+#[test]
+fn a_folder_goes_to_its_last_reader() {
+    let mut harness = at_engine(application(&[(&["build", "web"], &["out=./site"])]));
+    let mut reader = application(&[(&["web"], &["www=./site"])]);
+    let pod = reader.workloads[0].workload.make_pod().unwrap();
+    pod.volumes[0].source = VolumeSource::Files { files: Vec::new() };
+    pod.containers[0].mounts[0].read_only = true;
+    update(&mut harness, reader.clone());
+    grant(&mut harness, 2);
+    assert_eq!(volume(&harness).mounts[0].path, "/www");
+    assert!(harness.manager.is_submitted(&ID, &reader));
+}
+
+#[test]
+fn a_renamed_service_is_recognised_by_its_folders() {
+    let harness = at_engine(application(&[(&["db"], &["data=./data"])]));
+    let renamed = application(&[(&["postgres"], &["data=./data"])]);
+    assert_eq!(harness.manager.destination(&renamed, &["test".into()]), Destination::Live(ID, "test".into()));
+}
+
+#[test]
+fn the_owner_is_told_of_a_volume_that_another_one_replaces() {
+    let mut harness = at_engine(shop());
+    update(&mut harness, application(&[(&["db"], &["store"])]));
+    assert!(harness.view().workloads[0].notes.iter().any(|it| it.contains("no longer mounts 'data'")));
+}
