@@ -203,9 +203,9 @@ async fn serve_api(
 /// Starts the background work on the volumes of this node's applications.
 fn start_volumes(node: &RunningNode, folder: PathBuf, floor_mib: u64) -> Arc<Backups> {
     let providers = Providers { agent: node.agent_handle.clone(), tunnels: node.tunnels.clone() };
-    node.spawn(daemon_volumes::follow_moves(providers.clone()));
     // At the floor itself, the node would refuse new contracts.
-    let backups = Backups::open(providers, folder, floor_mib.saturating_mul(2 * MIB));
+    let backups = Backups::open(providers.clone(), folder, floor_mib.saturating_mul(2 * MIB));
+    node.spawn(daemon_volumes::follow_moves(providers, Arc::clone(&backups)));
     node.spawn(Arc::clone(&backups).follow_schedules());
     backups
 }

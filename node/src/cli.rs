@@ -256,7 +256,7 @@ enum Command {
         delete_data: bool,
     },
     /// Run an image, a compose file, Kubernetes manifests or intents
-    Submit(SubmitArgs),
+    Submit(Box<SubmitArgs>),
     /// Run a program once or many times, and fetch its results
     #[command(subcommand)]
     Job(job::JobCommand),
@@ -441,6 +441,10 @@ fn command_name(arguments: &[OsString]) -> Option<String> {
 
 async fn dispatch(cli: Cli) -> anyhow::Result<()> {
     let Cli { global, command } = cli;
+    if matches!(command, Command::Volume(_) | Command::Stop(_) | Command::Start(_) | Command::Move(_)) {
+        let is_earlier = client::Client::find(&global)?.predates_0_4().await?;
+        anyhow::ensure!(!is_earlier, local_images::older_daemon(&global));
+    }
     match command {
         Command::Demo(args) => crate::demo::run(&args, global.json(), global.is_verbose()).await,
         Command::Lend(args) => lend::lend(&global, args).await,

@@ -173,6 +173,10 @@ pub enum Control {
     Start(Vec<String>),
     /// Move the intent, with its volumes, to the domain with this name.
     Move(String),
+    /// Submit a new intent, which starts once its volumes have been restored from this backup.
+    SubmitFromBackup(Box<Intent>, crate::volumes::BackupContents),
+    /// Note the bytes that a copy has done, and their total.
+    Copying { id: u64, bytes: (u64, u64) },
     /// Take the result of a [copy](crate::volumes::DataCopy). A failure cancels the move.
     Copied { id: u64, result: Result<(), String> },
     /// Change the size of a volume, until a submission changes it.

@@ -5,5 +5,6 @@ mod parting;
 pub(crate) mod plan;
 pub(crate) mod proposal;
 mod regrouping;
+pub(crate) mod restoring;
 pub(crate) mod revision;
 pub(crate) mod submissions;

@@ -126,7 +126,7 @@ impl Manager {
     fn start_run(&mut self, cx: &mut kernel::Context<'_, Effect>, run: Run) -> Result<(), Refusal> {
         self.run_refusal.clone().map_or(Ok(()), Err)?;
         let Key(id) = Key::derive("run", &[run.of.as_bytes(), run.schedule.as_bytes(), &run.at.0.to_le_bytes()]);
-        self.run(run).map_or(Ok(()), |intent| self.submit(cx, IntentId(id), intent, None))
+        self.run(run).map_or(Ok(()), |intent| self.submit(cx, IntentId(id), intent, None, None))
     }
 
     /// Returns the intent for a run; `None` if its schedule is gone.

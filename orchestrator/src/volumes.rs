@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kernel::{IntentId, Key, NodeId, Time};
 use manager_messages::DataPlace;
 use rear_proto::{Refusal, local::Placement};
+use serde::{Deserialize, Serialize};
 
 /// Identifies the data of one replica at one provider, without revealing the key that leads to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +46,34 @@ pub struct VolumeView {
     /// When it expires or becomes overdue, if it has no contract.
     pub until: Option<Time>,
     pub becomes_overdue: bool,
+    pub origin: VolumeOrigin,
+}
+
+/// What a backup stores about a volume, to find its place in an application that is submitted again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeOrigin {
+    pub(crate) component: String,
+    pub(crate) replica: u16,
+    pub(crate) key: String,
+    /// What the whole application calls it.
+    pub(crate) name: Option<String>,
+    pub(crate) size: Option<u64>,
+    pub(crate) resized_from: Option<u64>,
+}
+
+impl VolumeOrigin {
+    /// Returns the origin of an undeclared volume of the same replica.
+    #[must_use]
+    pub fn beside(&self, key: String) -> Self {
+        Self { key, name: None, size: None, resized_from: None, ..self.clone() }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BackupContents {
+    pub number: u64,
+    /// By their names for users.
+    pub volumes: BTreeMap<String, VolumeOrigin>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,16 +103,27 @@ pub enum DataAccess {
     Failed(Refusal),
 }
 
-/// A copy of volumes that a move needs. Each end is a placement, and the provider's name of the replica.
+/// A copy of volumes that a move or a restore needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DataCopy {
     pub intent: IntentId,
     /// It changes whenever another field does.
     pub id: u64,
-    pub from: (Placement, String),
+    pub from: CopySource,
+    /// A placement, and the provider's name of the replica.
     pub to: (Placement, String),
     /// The keys of the volumes at the source and at the target; `None` for all volumes, under the same keys.
     pub keys: Option<BTreeMap<String, String>>,
     /// Whether the source has stopped. The copy must then be exact, and on disk.
     pub is_final: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CopySource {
+    Replica(Placement, String),
+    /// Its keys are the names of its volumes.
+    Backup {
+        application: String,
+        number: u64,
+    },
 }

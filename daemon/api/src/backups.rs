@@ -5,6 +5,7 @@ use std::{
     sync::Arc,
 };
 
+use agent::Command;
 use axum::body::Body;
 use daemon_http::{
     body::{Json, Path, UrlQuery},
@@ -12,6 +13,8 @@ use daemon_http::{
 };
 use daemon_volumes::Backups;
 use futures::stream;
+use kernel::IntentId;
+use orchestrator::messages::Control;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::sync::mpsc;
@@ -20,7 +23,10 @@ use super::{
     State,
     answer::Answer,
     inside::PIECE,
-    schema::{ApplicationBackups, BackupBody},
+    posted_intent,
+    runnable::check_images,
+    schema::{ApplicationBackups, BackupBody, SubmitBody, Submitted},
+    submission::follow_images,
 };
 
 pub(crate) async fn list(state: State) -> Answer<Vec<ApplicationBackups>> {
@@ -50,6 +56,24 @@ pub(crate) async fn end_schedule(state: State, name: Path<String>) -> Answer<App
 pub(crate) async fn delete(state: State, Path((name, number)): Path<(String, u64)>) -> Answer<ApplicationBackups> {
     backups(&state)?.delete(&name, number).await?;
     read(state, Path(name)).await
+}
+
+pub(crate) async fn submit(
+    state: State,
+    Path((name, number)): Path<(String, u64)>,
+    Json(body): Json<SubmitBody>,
+) -> Answer<Submitted> {
+    let contents = backups(&state)?.contents(&name, number)?;
+    let intent = posted_intent::read(&state, body.intent).await?;
+    if intent.name != name || body.contract.is_some() {
+        return Err(Problem::malformed(format!("the intent must be named '{name}', and have no contract")));
+    }
+    check_images(&state, &intent).await?;
+    let _turn = state.0.applying.lock().await;
+    let id = IntentId(rand::random());
+    state.0.agent.command(Command::Control(id, Control::SubmitFromBackup(Box::new(intent.clone()), contents))).await?;
+    follow_images(&state, id, intent);
+    Ok(axum::Json(Submitted { id }))
 }
 
 #[derive(Deserialize, JsonSchema)]

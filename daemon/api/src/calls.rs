@@ -142,6 +142,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Operate, "/v1/backups/{name}", backups::start, "Starts a backup, and optionally sets a schedule")
         .delete(Operate, "/v1/backups/{name}/schedule", backups::end_schedule, "Ends an application's backup schedule")
         .get(Operate, "/v1/backups/{name}/{number}", backups::archive, "A volume from a backup, as a tar archive")
+        .post(Operate, "/v1/backups/{name}/{number}", backups::submit, "Submits an application that starts from a backup")
         .delete(Operate, "/v1/backups/{name}/{number}", backups::delete, "Deletes a backup")
         .group("Jobs")
         .post(Operate, "/v1/inputs", jobs::input, "Makes uploaded files the input of a job")

@@ -85,7 +85,7 @@ pub(super) async fn update(state: &State, id: IntentId, intent: Intent, deletes_
 }
 
 /// Notes the images that this machine pulls for an intent, so that the next submission can tell a newer one from them.
-fn follow_images(state: &State, id: IntentId, intent: Intent) {
+pub(super) fn follow_images(state: &State, id: IntentId, intent: Intent) {
     if posted_intent::lacks_images(&intent) {
         tokio::spawn(tokio::time::timeout(START_TIMEOUT, learn_images(state.clone(), id, intent)));
     }

@@ -4,8 +4,9 @@
 //! was restored from elsewhere would list backups that aren't there.
 
 mod history;
+mod reading;
 
-use std::{collections::BTreeMap, io::Write, path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use daemon_host::clock::{self, Stopwatch};
 use daemon_schema::{self as schema, ApplicationBackups, BackupBody};
@@ -17,7 +18,7 @@ use orchestrator::volumes::{VolumeUse, VolumeView};
 use parking_lot::Mutex;
 use rear_proto::{Code, Refusal};
 use tokio::task::spawn_blocking;
-use volume_sync::{Error, Progress, Store, Transfer, VolumeId, Volumes};
+use volume_sync::{Progress, Store, Transfer, VolumeId, Volumes};
 
 use crate::access::{Providers, failed, progress, refusal};
 use history::{Backup, History};
@@ -149,21 +150,6 @@ impl Backups {
         self.prune(application, store).await
     }
 
-    /// Returns a blocking function that writes a volume of a backup as a tar archive.
-    pub fn archive<W: Write>(
-        &self,
-        application: &str,
-        number: u64,
-        volume: &str,
-    ) -> Result<impl FnOnce(W) -> Result<(), Error> + use<W>, Refusal> {
-        let backup = self.find(application, number)?;
-        let missing = || not_found(format!("backup {number} of {application} has no volume '{volume}'"));
-        let snapshot = backup.snapshot(*backup.volumes.get(volume).ok_or_else(missing)?);
-        let id = VolumeId::of(volume);
-        let store = self.store(application)?;
-        Ok(move |output| store.write_tar(&snapshot, id, output))
-    }
-
     fn spawn(self: &Arc<Self>, application: String) {
         let mut attempts = self.attempts.lock();
         if matches!(attempts.get(&application), Some(Attempt::Running(_))) {
@@ -198,18 +184,29 @@ impl Backups {
             number: self.history(application)?.last_number + 1,
             at: clock::wall(),
             volumes: all.iter().map(|volume| (volume.name.clone(), volume.place.0)).collect(),
+            origins: all.iter().map(|volume| (volume.name.clone(), volume.origin.clone())).collect(),
             bytes: 0,
         };
+        // All volumes are checked first, so that hopeless attempts neither pause services nor fill the store.
+        let mut places = Vec::new();
         for together in all.chunk_by(|one, other| one.place == other.place) {
-            let (_access, stream) = self.providers.open(&together[0], false).await?;
-            let source = &Volumes::connect(stream);
+            let (access, stream) =
+                self.providers.open(&together[0], false).await.map_err(|it| about(&together[0], &it))?;
+            let source = Volumes::connect(stream);
+            let listing = source.list().await.map_err(refusal)?;
+            for volume in together {
+                listing.readable(VolumeId::of(&volume.key)).map_err(|error| about(volume, &refusal(error)))?;
+            }
+            places.push((together, access, source, listing));
+        }
+        for (together, _access, ref source, listing) in places {
             let sink = &store.sink(&backup.snapshot(together[0].place.0));
             let mut ids: Vec<_> = together.iter().map(|it| (VolumeId::of(&it.key), VolumeId::of(&it.name))).collect();
             // A volume that the provider hasn't reported yet is saved under its id.
-            let listing = source.list().await.map_err(refusal)?;
             let known = self.providers.keys_beside(&together[0], &listing).await?;
             for id in listing.volumes.iter().map(|it| it.id).filter(|id| !known.contains_key(id)) {
                 backup.volumes.insert(id.to_string(), together[0].place.0);
+                backup.origins.insert(id.to_string(), together[0].origin.beside(id.to_string()));
                 ids.push((id, VolumeId::of(&id.to_string())));
             }
             backup.bytes += Transfer { source, sink, volumes: &ids, progress }.run().await.map_err(refusal)?.bytes;
@@ -242,10 +239,13 @@ impl Backups {
         found.ok_or_else(|| not_found(format!("'{application}' has no backup {number}")))
     }
 
-    /// Opens an application's store, which excludes all other users.
+    /// Opens an application's store, which excludes all other writers.
     fn store(&self, application: &str) -> Result<Store, Refusal> {
-        let folder = self.folder.join(format!("{:016x}", self.history(application)?.store));
-        Store::open(&folder, self.floor).map_err(refusal)
+        Store::open(&self.folder_of(application)?, self.floor).map_err(refusal)
+    }
+
+    fn folder_of(&self, application: &str) -> Result<PathBuf, Refusal> {
+        Ok(self.folder.join(format!("{:016x}", self.history(application)?.store)))
     }
 
     /// Frees the space of all snapshots that the index doesn't list.
@@ -270,6 +270,10 @@ impl Backups {
         });
         writing.await.map_err(failed)?.map_err(|error| failed(format!("cannot save the list of backups: {error}")))
     }
+}
+
+fn about(volume: &VolumeView, refusal: &Refusal) -> Refusal {
+    Refusal::new(refusal.code(), format!("cannot copy '{}': {}", volume.name, refusal.text()))
 }
 
 fn not_found(text: String) -> Refusal {

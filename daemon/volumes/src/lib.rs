@@ -5,7 +5,8 @@
 //! | `access.rs` | opens streams to volumes, with the orchestrator's permission |
 //! | `backups.rs` | copies volumes to this node, on demand or on a schedule |
 //! | `backups/history.rs` | decides when a backup is due, and which ones to keep |
-//! | `moves.rs` | copies volumes from one provider to another |
+//! | `backups/reading.rs` | writes a backup to an archive or a provider |
+//! | `moves.rs` | copies volumes to a new provider, from the old one or from a backup |
 //!
 //! Exports and imports run in the command line, to which the API relays a stream.
 

@@ -248,7 +248,7 @@ impl Plan {
 
 pub(super) fn older_daemon(global: &Global) -> String {
     let restart = restart_command(global);
-    format!("the running daemon is older than this command and can't use local images: restart it with `{restart}`")
+    format!("the running daemon is older than this command: restart it with `{restart}`")
 }
 
 async fn send(

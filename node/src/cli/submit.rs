@@ -3,6 +3,7 @@
 mod compose;
 mod earlier_daemon;
 mod image;
+pub(super) mod moving;
 mod plan;
 pub(super) mod progress;
 
@@ -41,9 +42,11 @@ use super::{
     intents, job,
     local_images::{LocalImageArgs, Plan, Replaces},
     logins::LoginArgs,
+    patient::PatientClient,
     response::read,
     services,
     terminal::{self, DIM},
+    volume::backup,
 };
 
 #[derive(Debug, Args)]
@@ -56,7 +59,7 @@ pub(crate) struct SubmitArgs {
     #[arg(long)]
     wait: bool,
     /// How long to wait [default: the time that the intent may wait for capacity plus 5s (at least 1m), plus its grace
-    /// period; 10m with --image]
+    /// period; 10m with --image; copying volumes doesn't count]
     #[arg(long, value_name = "SPAN")]
     timeout: Option<Span>,
     /// The application's name. Submitting a compose file or manifests under an existing name updates that application
@@ -71,6 +74,9 @@ pub(crate) struct SubmitArgs {
     /// can't take it to a new provider, start with empty volumes. So does an application that has ended
     #[arg(long, conflicts_with = "contract")]
     delete_data: bool,
+    /// Fill the volumes from this backup before any service starts; see `tombolo volume backups`
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["contract", "replace", "delete_data"])]
+    from_backup: Option<u64>,
     /// Print the workloads and any ignored fields, without running anything. With --image and `-o yaml`, print an
     /// intent that you can save as a file
     #[arg(long)]
@@ -177,7 +183,12 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     if document.is_some() && !args.replace && !args.delete_data {
         refuse_taken_names(&client, &intents).await?;
     }
-    if !args.delete_data && !global.json() && io::stdin().is_terminal() && io::stderr().is_terminal() {
+    if !args.delete_data
+        && args.from_backup.is_none()
+        && !global.json()
+        && io::stdin().is_terminal()
+        && io::stderr().is_terminal()
+    {
         for Described { intent, .. } in &intents {
             confirm_empty_start(&client, &intent.name).await?;
         }
@@ -209,6 +220,11 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     for Described { intent, origin, .. } in &intents {
         let value = serde_json::to_value(intent)?;
         let response = match (origin, &args.contract) {
+            _ if let Some(number) = args.from_backup => {
+                client
+                    .post(backup::path_of(&intent.name, number)?, &SubmitBody { intent: value, contract: None })
+                    .await?
+            }
             (Origin::Application { names }, None) => {
                 let body = ApplicationBody { intent: value, names: names.clone() };
                 let response = client.post(args.call("/v1/applications".into())?, &body).await?;
@@ -249,9 +265,11 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         }
         return Ok(());
     }
+    let mut client = PatientClient::find(global)?;
     let mut failed = false;
     for (id, Described { intent, .. }) in ids.iter().zip(&intents) {
-        failed |= !wait_until_running(global, &client, *id, args.patience(intent)).await?;
+        moving::follow(&mut client, *id, args.timeout).await?;
+        failed |= !wait_until_running(global, client.now(), *id, args.patience(intent)).await?;
     }
     if failed { Err(AlreadyReported.into()) } else { Ok(()) }
 }

@@ -1,9 +1,9 @@
 //! `tombolo volume`: its subcommands, and the ones that copy no data.
 
-mod backup;
+pub(super) mod backup;
 pub(super) mod export;
 mod import;
-mod meter;
+pub(super) mod meter;
 mod output;
 pub(super) mod remote;
 mod select;

@@ -314,6 +314,8 @@ impl Part {
                     idle.lower(keep);
                 }
             }
+            let restored = self.backup.iter().flat_map(|it| it.keys.values());
+            contents.volumes.extend(restored.map(|key| (key.clone(), Default::default())));
             set.custody.inventory.put(target.place, contents);
         }
         // The replica may have left its writable files unchanged.

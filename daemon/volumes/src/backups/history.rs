@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{Key, Span, Time};
+use orchestrator::volumes::VolumeOrigin;
 use serde::{Deserialize, Serialize};
 
 /// A week of daily backups.
@@ -26,6 +27,8 @@ pub(super) struct Backup {
     pub(super) at: Time,
     /// The name of each volume, and the place that it was copied from.
     pub(super) volumes: BTreeMap<String, Key>,
+    #[serde(default)]
+    pub(super) origins: BTreeMap<String, VolumeOrigin>,
     pub(super) bytes: u64,
 }
 
@@ -77,7 +80,7 @@ mod tests {
         let mut history = History { keep: 2, every: Some(Span::secs(60)), ..History::new(0) };
         for (number, place) in (1..).zip(places) {
             let volumes = [("data".to_owned(), Key([*place; 16]))].into();
-            history.add(Backup { number, at: Time(number * 1000), volumes, bytes: 0 });
+            history.add(Backup { number, at: Time(number * 1000), volumes, origins: BTreeMap::new(), bytes: 0 });
         }
         history
     }

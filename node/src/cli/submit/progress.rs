@@ -56,7 +56,6 @@ pub(crate) async fn wait_until_running(
     client.learn_names().await;
     let mut printed = Printed::default();
     let mut version = 0;
-    let mut was_move_possible = false;
     let mut running: Option<Duration> = None;
     let mut first_failure: Option<Duration> = None;
     loop {
@@ -66,17 +65,12 @@ pub(crate) async fn wait_until_running(
         let intent: Intent = read(&response)?;
         version = intent.version.unwrap_or(0);
         printed.add(global, &intent)?;
-        // A move that was abandoned before this wait doesn't count.
-        was_move_possible |= intent.move_failure.is_none();
         let phase = &*intent.phase;
         if phase != "Running" {
             running = None;
         } else if *running.get_or_insert_with(|| watch.elapsed()) + SETTLING > watch.elapsed() {
             // Other changes, such as a further step, don't shorten that time.
             continue;
-        }
-        if let Some(failure) = intent.move_failure.as_ref().filter(|_| was_move_possible) {
-            anyhow::bail!("{}: {}", intent.name.cell(), failure.cell());
         }
         let has_ended = matches!(phase, "Running" | "Succeeded" | "Failed" | "Deleted");
         if has_ended && global.json() {

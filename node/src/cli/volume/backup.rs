@@ -1,6 +1,11 @@
 //! The commands for backups of volumes, which the daemon makes and stores.
 
-use std::{num::NonZeroU16, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    io::{self, Read},
+    num::NonZeroU16,
+    sync::atomic::Ordering::Relaxed,
+    time::Duration,
+};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
@@ -61,15 +66,23 @@ pub(super) async fn back_up(global: &Global, args: &BackupArgs) -> anyhow::Resul
     }
     let body = BackupBody { every: args.every, keep: args.keep };
     let attempt = async |client: &Client, progress: &Progress| {
-        let mut state: ApplicationBackups = response::read(&client.post(path(name)?, &body).await?)?;
-        let previous = state.backups.last().cloned();
-        while let Some(running) = state.running {
-            progress.total.store(running.total_bytes, Relaxed);
-            progress.compared.store(running.done_bytes, Relaxed);
-            tokio::time::sleep(POLL_INTERVAL).await;
-            state = client.read(path(name)?).await?;
-        }
-        Ok((state.backups.pop().filter(|last| previous.as_ref() != Some(last)), state))
+        let finish = async |mut state: ApplicationBackups| {
+            while let Some(running) = state.running {
+                progress.total.store(running.total_bytes, Relaxed);
+                progress.compared.store(running.done_bytes, Relaxed);
+                tokio::time::sleep(POLL_INTERVAL).await;
+                state = client.read(path(name)?).await?;
+            }
+            anyhow::Ok(state)
+        };
+        // A backup that is already running may lack the latest writes.
+        let all: Vec<ApplicationBackups> = client.read("/v1/backups").await?;
+        let previous = match all.into_iter().find(|it| it.application == *name) {
+            Some(state) => finish(state).await?.backups.pop().map(|it| it.number),
+            None => None,
+        };
+        let mut state = finish(response::read(&client.post(path(name)?, &body).await?)?).await?;
+        Ok((state.backups.pop().filter(|last| Some(last.number) > previous), state))
     };
     let (backup, state) = PATIENCE.retry(global, &format!("backing up {name}"), attempt).await?;
     schedule(&state).iter().for_each(|text| terminal::eprint_line(&format!("note: {text}")));
@@ -125,20 +138,25 @@ pub(super) async fn find(client: &Client, application: &str, number: u64) -> any
 }
 
 /// Returns a volume of a backup as a tar archive.
-pub(super) async fn archive(
-    client: &Client,
-    application: &str,
-    number: u64,
-    volume: &str,
-) -> anyhow::Result<BlockingBody> {
-    client.reader(path_of(application, number)?.with_query("volume", volume)?).await
+pub(super) async fn archive(client: &Client, application: &str, number: u64, volume: &str) -> anyhow::Result<Archive> {
+    client.reader(path_of(application, number)?.with_query("volume", volume)?).await.map(Archive)
+}
+
+/// The daemon can only report a failure by cutting the archive off.
+pub(super) struct Archive(BlockingBody);
+
+impl Read for Archive {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let text = "the backup is damaged, or the daemon has stopped: see its log, and try another backup";
+        self.0.read(buffer).map_err(|_| io::Error::other(text))
+    }
 }
 
 fn path(application: &str) -> anyhow::Result<ApiPath> {
     Ok(ApiPath::from("/v1/backups").push_name("APP", application)?)
 }
 
-fn path_of(application: &str, number: u64) -> anyhow::Result<ApiPath> {
+pub(crate) fn path_of(application: &str, number: u64) -> anyhow::Result<ApiPath> {
     Ok(path(application)?.push_name("BACKUP", &number.to_string())?)
 }
 

@@ -6,7 +6,7 @@ use std::{
     path::PathBuf,
 };
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, anyhow, ensure};
 use clap::Args;
 use daemon::api::schema::Volume;
 use serde_json::json;
@@ -20,7 +20,7 @@ use super::{
     staging::{self, SNAPSHOT},
 };
 use crate::{
-    cells::{count, size},
+    cells::{Cell as _, count, size},
     cli::{Global, client::Client, complete, exit::WrongUsage, paths, terminal},
 };
 
@@ -98,7 +98,7 @@ pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Resul
         let volume = match all.iter().filter(has_id).collect::<Vec<_>>()[..] {
             [volume] => volume.clone(),
             _ => select::one(&all, &format!("{application}/{name}"))
-                .context("cannot restore the whole backup (APP/VOLUME restores a single volume)")?,
+                .map_err(|error| anyhow!("{error}. Restore single volumes as APP/VOLUME, or delete the application and submit it with --from-backup {number}"))?,
         };
         writer.check(global, &all, &volume).await?;
         let archive = backup::archive(&Client::find(global)?, application, number, &name).await?;
@@ -112,6 +112,13 @@ pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Resul
     }
     for (volume, source) in &volumes {
         writer.write(global, volume, source).await?;
+    }
+    let is_restored = |volume: &Volume| volumes.iter().any(|(it, _)| it == volume);
+    for other in all
+        .iter()
+        .filter(|it| only.is_none() && it.names().0 == application && !it.mounts.is_empty() && !is_restored(it))
+    {
+        terminal::eprint_line(&format!("note: {} isn't in this backup, so it is unchanged", other.name.cell()));
     }
     volumes.first().into_iter().for_each(|(volume, _)| note_next_step(volume));
     Ok(())
@@ -133,7 +140,15 @@ impl Source {
             Ok(filled.read_tar(SNAPSHOT, counter.wrap_read(archive), strip))
         });
         let summary = reading.await?.map_err(|error| staging::explain(error, folder.path()));
-        summary.with_context(|| format!("cannot read the tar archive, so {} is unchanged", volume.name))?;
+        let summary =
+            summary.with_context(|| format!("cannot read the tar archive, so {} is unchanged", volume.name))?;
+        if let Some(top) = summary.top_folder {
+            terminal::eprint_line(&format!(
+                "warning: all files are in the folder '{}'. If they belong at the top of the volume, repeat the import with --replace --strip-components {}",
+                top.cell(),
+                strip + 1
+            ));
+        }
         Ok(Self::Archive { store, _folder: folder })
     }
 

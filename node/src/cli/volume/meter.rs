@@ -16,7 +16,7 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 const REDRAWS_PER_LINE: u64 = 50;
 
 /// Shows `status` until `work` completes.
-pub(super) async fn showing<T>(status: impl Fn() -> String, work: impl Future<Output = T>) -> T {
+pub(crate) async fn showing<T>(status: impl Fn() -> String, work: impl Future<Output = T>) -> T {
     let line = ProgressBar::new_spinner().with_finish(ProgressFinish::AndClear);
     let mut work = pin!(work);
     loop {

@@ -1,0 +1,37 @@
+//! Waits while the volumes of an intent are copied, which can take hours.
+
+use std::{cell::RefCell, time::Duration};
+
+use anyhow::{anyhow, bail};
+use daemon::api::schema::Intent;
+use kernel::{IntentId, Span};
+
+use crate::{
+    cells::Cell as _,
+    cli::{intents, patient::PatientClient, response::read, volume::meter},
+};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(crate) async fn follow(client: &mut PatientClient<'_>, id: IntentId, timeout: Option<Span>) -> anyhow::Result<()> {
+    let mut fetch = async || -> anyhow::Result<Intent> { read(&client.get(intents::path(&id.to_string())?).await?) };
+    let mut intent = fetch().await?;
+    let name = intent.name.cell();
+    let status = RefCell::default();
+    let moved = meter::showing(|| String::clone(&status.borrow()), async {
+        while intent.moving {
+            status.replace(intent.problem.unwrap_or_default());
+            tokio::time::sleep(POLL_INTERVAL).await;
+            intent = fetch().await?;
+            if let Some(failure) = &intent.move_failure {
+                bail!("{name}: {}", failure.cell());
+            }
+        }
+        Ok(())
+    });
+    let Some(timeout) = timeout else { return moved.await };
+    tokio::time::timeout(timeout.to_std(), moved).await.map_err(|_| {
+        let status = status.take().cell();
+        anyhow!("the volumes of {name} haven't arrived after {timeout}: {status}. Follow them with `tombolo intents show {name}`")
+    })?
+}
