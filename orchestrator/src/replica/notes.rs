@@ -24,6 +24,11 @@ impl Replica {
 }
 
 impl ReplicaSet {
+    fn has_declared_volume(&self, name: &str) -> bool {
+        let mut volumes = self.holdings().into_iter().flat_map(|it| it.contents.existing());
+        volumes.any(|(_, it)| it.size.is_some() && it.name.as_deref() == Some(name))
+    }
+
     /// Returns why data of the intent may be lost without its owner's command.
     pub(crate) fn data_risk(&self, now: Time) -> Option<DataRisk> {
         let waiting = self.replicas.iter().filter(|it| it.on().is_none()).filter_map(Replica::own_data);
@@ -49,7 +54,7 @@ impl Placer {
         let may_hide = contents.is_some_and(|it| !it.is_reported || it.existing().any(|(key, _)| key.contains(':')));
         if replica.has_only_image_volumes() && volumes.any(|(_, volume)| volume.size.is_some()) {
             notes.push(
-                "it stays with its provider, which has volumes that it no longer mounts: see `tombolo volume list`"
+                "it stays with its provider, because its unused volumes are stored there: see `tombolo volume list`"
                     .to_owned(),
             );
         } else if replica.has_only_image_volumes() && !may_hide && !replica.has_siblings {
@@ -79,6 +84,13 @@ impl Placer {
                 let name = volume.name.as_ref().unwrap_or(key);
                 notes.push(format!("it no longer mounts '{name}', whose files are kept: see `tombolo volume list`"));
             }
+        }
+        let copied = component.volume_names.iter().filter(|(key, _)| !declared.values().any(|it| it.name == *key));
+        for (_, name) in copied.filter(|(_, name)| set.has_declared_volume(name)) {
+            notes.push(format!(
+                "it only sees your own files in '{name}', not those that containers wrote earlier: to see those, let one \
+                 service mount the folder without ':ro'"
+            ));
         }
         if replica.is_unprotected() {
             notes.push(

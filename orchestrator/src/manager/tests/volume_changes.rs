@@ -204,6 +204,20 @@ fn a_folder_goes_to_its_last_reader() {
 }
 
 #[test]
+fn readers_are_told_when_they_lose_sight_of_written_files() {
+    let mut harness = at_engine(application(&[(&["build", "web", "cdn"], &["out=./site"])]));
+    let mut readers = application(&[(&["web"], &["www=./site"]), (&["cdn"], &["www=./site"])]);
+    for reader in &mut readers.workloads {
+        let pod = reader.workload.make_pod().unwrap();
+        pod.volumes[0].source = VolumeSource::Files { files: Vec::new() };
+        pod.containers[0].mounts[0].read_only = true;
+    }
+    update(&mut harness, readers);
+    let notes = harness.view().workloads.into_iter().flat_map(|it| it.notes);
+    assert_eq!(notes.filter(|it| it.contains("only sees your own files in './site'")).count(), 2);
+}
+
+#[test]
 fn a_renamed_service_is_recognised_by_its_folders() {
     let harness = at_engine(application(&[(&["db"], &["data=./data"])]));
     let renamed = application(&[(&["postgres"], &["data=./data"])]);
