@@ -116,7 +116,10 @@ fn lock(folder: &Path) -> anyhow::Result<File> {
     let lock = open().with_context(|| format!("cannot create {}", folder.display()))?;
     // Network file systems lock only files.
     if matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
-        bail!("another tombolo uses {}: wait for it to finish, or name another folder with --to", folder.display());
+        bail!(
+            "another tombolo process is using {}: wait for it to finish, or name another folder with --to",
+            folder.display()
+        );
     }
     let unfinished = atomic::temporary_path(Path::new(&format!(".{EXTENSION}")));
     for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))?.flatten() {

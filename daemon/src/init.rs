@@ -319,12 +319,12 @@ fn silence(addresses: &[String]) -> String {
             "It listens only on its own machine: to join from another machine, change `listen` in its config.toml"
         }
         Reach::Site => {
-            "It has only addresses of its own network: to join from another network, forward its port at the \
+            "It can only be reached from its own network: to join from another network, forward its port at the \
              router and set `external-addresses` in its config.toml, or create the domain on a server"
         }
         Reach::World => "Open this port in its firewall, for UDP and TCP",
     };
-    format!("it does not respond at {places}. Check that it runs. {remedy}")
+    format!("it does not respond at {places}. Check that it is running. {remedy}")
 }
 
 #[cfg(test)]

@@ -47,7 +47,8 @@ impl Intent {
         }
         match self.workloads.iter().enumerate().find(|(_, component)| self.awaits_itself(component)) {
             Some((at, Component { workload, .. })) => {
-                let why = format!("'{}' would wait for itself: remove an entry of the cycle", workload.name);
+                let why =
+                    format!("'{}' would wait for itself: remove an 'after' entry to break the cycle", workload.name);
                 wrong(path(at), why)
             }
             None => Ok(()),

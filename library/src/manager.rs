@@ -345,9 +345,8 @@ impl Manager {
             ));
         }
         if known.is_some_and(|it| it.revisions.len() >= MAX_REVISIONS && !it.revisions.contains_key(revision)) {
-            let text = format!(
-                "an item can have at most {MAX_REVISIONS} revisions: publish further revisions under another name"
-            );
+            let text =
+                format!("an item can have at most {MAX_REVISIONS} revisions: publish new revisions under another name");
             return Err(Refusal::new(Code::Overloaded, text));
         }
         Ok(())

@@ -305,13 +305,13 @@ enum Command {
     Scale(scale::ScaleArgs),
     /// Stop an application or some of its services, and keep their data
     ///
-    /// This frees their CPUs and memory. Volumes, the containers' files and addresses stay. `start` or `submit` starts them again.
+    /// This frees their CPUs and memory. They keep their volumes, other files and addresses. `start` or `submit` starts them again.
     Stop(lifecycle::StopArgs),
-    /// Start stopped services, and those that they wait for
+    /// Start stopped services and their dependencies
     Start(lifecycle::StartArgs),
     /// Move an application to another provider, with its volumes
     ///
-    /// The volumes are copied while it runs, and it only stops for the latest changes. Files outside of volumes don't move.
+    /// The application keeps running while its volumes are copied, and only stops while the final changes are copied. Files outside of volumes don't move.
     Move(lifecycle::MoveArgs),
     /// Wait for an intent's jobs to finish
     ///

@@ -373,7 +373,10 @@ impl Search {
             return self.queue.push_front(Attempt { partition: Resources::default(), ..attempt });
         }
         let refusal = if attempt.partition.is_zero() && refusal.code() == Code::BelowMinimum {
-            Refusal::new(refusal.code(), "the provider no longer has the data, or needs an upgrade to serve it")
+            Refusal::new(
+                refusal.code(),
+                "the provider no longer has the data, or must be upgraded before you can access it",
+            )
         } else {
             explained(refusal, &self.selector.need(), &attempt.partition)
         };

@@ -57,7 +57,10 @@ impl Manager {
                 let reserved = hold.reserved.claimed().ok_or_else(not_held)?;
                 let order = reserved.order.claimed().ok_or_else(not_held)?;
                 if order.has(PROBE) {
-                    let text = format!("reservation {} only tests for room, and cannot be purchased", name.key);
+                    let text = format!(
+                        "reservation {} only checks whether there is enough capacity, and cannot be purchased",
+                        name.key
+                    );
                     return Err(Refusal::new(Code::Closed, text));
                 }
                 let held = PurchasedHold { reserved: hold.reserved.clone(), purchase: request.purchase.clone() };

@@ -364,7 +364,7 @@ pub(crate) async fn restart(
             return Ok(axum::Json(Restarted { id: intent, note }));
         }
         note = Some(format!(
-            "the services that share a workload with {service} restart too: it has ended, or its provider can't restart one alone"
+            "the services that share a workload with {service} restart too, because {service} has ended or the provider can't restart it separately"
         ));
     }
     let restarted = jobs::control(&state, &id, Control::Restart(place.map(|place| place.workload))).await?;

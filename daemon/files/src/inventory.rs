@@ -88,7 +88,11 @@ pub const ENTRIES: &[Entry] = {
         backed_up("archives", Folder, Felt("archived contracts are lost")),
         entry("results", Folders, Felt("results of jobs are lost")),
         entry("volume-backups", Folder, Felt("backups of volumes are lost, along with their schedules")),
-        entry("volume-backups/index.json", File, Felt("the backups of volumes are listed from its copy, if intact")),
+        entry(
+            "volume-backups/index.json",
+            File,
+            Felt("the list of volume backups is read from index.copy instead, if that file is intact"),
+        ),
         entry("volume-backups/index.copy", File, Rebuilt),
         entry("compiled", Own, Transient),
         entry("scratch", Folders, Transient),

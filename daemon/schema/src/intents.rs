@@ -58,7 +58,7 @@ pub struct Intent {
     /// Whether a change is waiting for volumes to be copied; left out if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub moving: bool,
-    /// Why the latest move of volumes was abandoned; left out unless it was.
+    /// Why the latest move of volumes was abandoned; left out if it wasn't abandoned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub move_failure: Option<String>,
     /// The domains in which it may run; left out if any will do. A move changes them when it has copied the volumes.

@@ -26,7 +26,7 @@ pub struct IntentService {
     pub workload: String,
 }
 
-/// A port of a service that leads to it from this machine.
+/// A service's port that can be reached through a port on this machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PublishedPort {
@@ -44,11 +44,11 @@ pub struct PublishedPort {
     pub local_port: Option<u16>,
     /// The IP address at which it is open to other machines, or `0.0.0.0` for all; `null` if it isn't.
     pub open_at: Option<IpAddr>,
-    /// Why it couldn't be opened, or that it is open although its compose file restricts it.
+    /// A warning if the port couldn't be opened, or if it is open although its compose file restricts it.
     pub warning: Option<String>,
 }
 
-/// The body of the calls that open and close a port. It must select exactly one.
+/// The body of the calls that open and close a port. Its fields must match exactly one port.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PortBody {

@@ -28,7 +28,7 @@ pub struct Volume {
     /// `InUse`; `Idle` if its services aren't running; `Unused` if no service mounts it; `Kept` if its application has been
     /// deleted; or `Missing` if the provider has lost it.
     pub state: EnumValue,
-    /// The node that stores it, or the supernode that leads there.
+    /// The node that stores it, or the supernode through which that node is reached.
     pub node: NodeId,
     /// Its size limit; `null` if it shares its workload's storage, like the volumes that an image declares.
     pub size_bytes: Option<u64>,
@@ -132,6 +132,6 @@ pub struct CopyProgress {
 pub struct BackupBody {
     /// Repeats the backup at this interval; by default, the schedule stays as it is.
     pub every: Option<Span>,
-    /// How many backups to keep from now on; initially 7.
+    /// How many backups to keep; the default is the number that you last set, or 7.
     pub keep: Option<std::num::NonZeroU16>,
 }

@@ -91,7 +91,7 @@ pub(crate) fn warning(managers: &Managers) -> Option<Warning> {
     let fullest = full.iter().max_by_key(|it| it.used_percent())?;
     let more = match full.len() {
         1 => String::new(),
-        count => format!(", and {count} volumes in all are nearly full (`tombolo volume list`)"),
+        count => format!(", and a total of {count} volumes are nearly full (`tombolo volume list`)"),
     };
     let text = format!("the volume {} is {} % full{more}", fullest.name, fullest.used_percent()?);
     let size = match fullest.size_bytes.max(fullest.used_bytes)?.div_ceil(1 << 20) * 2 {

@@ -167,7 +167,7 @@ fn ended_loans(managers: &Managers, now: Time) -> Option<Warning> {
     );
     Some(Warning::new(
         WarningKind::Data,
-        format!("the loan has ended for the machine with the data of {}", listed(&names)),
+        format!("the loan has ended for the machine that stores the data of {}", listed(&names)),
         remedy,
     ))
 }

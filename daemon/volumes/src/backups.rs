@@ -90,7 +90,7 @@ impl Backups {
         let scheduled = self.list().into_iter().filter(|it| it.every.is_some());
         let warning = |ApplicationBackups { application, failure, .. }| {
             let text = format!("the scheduled backup of {application} has failed ({})", failure?);
-            let remedy = format!("this node keeps trying; `tombolo volume backup {application}` tries now");
+            let remedy = format!("this node keeps trying; to retry now, run `tombolo volume backup {application}`");
             Some(Warning::new(WarningKind::Data, text, remedy))
         };
         scheduled.filter_map(warning).collect()

@@ -39,7 +39,7 @@ pub(crate) fn form<'a>(services: &'a [Service<'a>]) -> Vec<Group<'a>> {
             let replicas = services[*number].replicas;
             if replicas > 1 && !matches!(volumes::store(mount), Some(Store::Unnamed(..))) {
                 mount.field.refuse(format!(
-                    "{replicas} replicas cannot share written data, since each has its own volumes: use one replica, or \
+                    "{replicas} replicas cannot share a writable mount, since each has its own volumes: use one replica, or \
                      mount it with ':ro'"
                 ));
             }

@@ -42,7 +42,7 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
         match (written.contains(store), start) {
             (true, Start::Files(_)) => field.cx.note(
                 &shown,
-                "its files are copied to a volume at the provider; each submission sends your changes, but those of \
+                "its files are copied to a volume at the provider; each submission sends your changes, but changes made by \
                  containers stay there",
             ),
             (true, _) => field.cx.note(

@@ -49,7 +49,7 @@ pub(crate) fn read(container: &Written, inherited: Inherited, at: &At, scope: &m
     let has_devices = volume_devices.as_ref().is_some_and(|devices| !devices.is_empty());
     at.refuse_if(has_devices, "volumeDevices", "block devices are not supported: mount a volume");
     let has_rules = restart_policy_rules.as_ref().is_some_and(|rules| !rules.is_empty());
-    at.note_if(has_rules, "restartPolicyRules", "left out: the exit code has no influence on restarts");
+    at.note_if(has_rules, "restartPolicyRules", "left out: the exit code has no effect on restarts");
     let limits = scope.shares.limits_of(name);
     let probe = |probe: &Option<_>, field: &str| {
         probe.as_ref().and_then(|probe| probes::read(probe, scope.ports, &at.field(field)))

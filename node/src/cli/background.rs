@@ -123,7 +123,7 @@ async fn start(global: &Global, data: &DataDir, mut options: Vec<OsString>) -> a
         // The daemon moves the folder aside, and a node also starts on a full disk.
         Err(error) if error.kind() == io::ErrorKind::IsADirectory || ledger::is_disk_full(&error) => {
             terminal::eprint_line(&format!(
-                "note: this run has no log: cannot write {}: {error}",
+                "note: the daemon's log won't be saved: cannot write {}: {error}",
                 data.log().display()
             ));
             OpenOptions::new().write(true).open("/dev/null")

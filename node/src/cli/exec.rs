@@ -61,7 +61,7 @@ pub(crate) struct ExecArgs {
     /// Don't allocate a terminal for the command
     #[arg(short = 'T', long, conflicts_with = "tty")]
     no_tty: bool,
-    /// The program and its arguments; with --new, by default those of the service
+    /// The program and its arguments; with --new, the default is the service's own command
     #[arg(last = true, required_unless_present = "new")]
     command: Vec<String>,
 }
@@ -121,7 +121,7 @@ async fn run(global: &Global, mut args: ExecArgs) -> anyhow::Result<()> {
         End::Exited(0) => Ok(()),
         End::Exited(code) => Err(JobFailed(u8::try_from(code).unwrap_or(u8::MAX)).into()),
         End::Refused(reason) => bail!("cannot run the command: {}", terminal::escape_controls(&reason)),
-        End::Lost => bail!("lost the connection to the command, which may still run"),
+        End::Lost => bail!("lost the connection to the command, which may still be running"),
     }
 }
 

@@ -230,7 +230,7 @@ impl MachineArgs {
         if self.price.is_none() && self.reach.is_empty() && self.registry.is_empty() && self.address.is_none() {
             return Ok(());
         }
-        let text = "--price, --reach, --registry and --address work only for a node of this user: edit the config.toml of this node, \
+        let text = "--price, --reach, --registry and --address only work if your user owns the node: edit the config.toml of this node, \
                     and restart it";
         Err(WrongUsage(text.to_owned()))
     }

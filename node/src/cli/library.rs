@@ -244,7 +244,7 @@ pub(crate) async fn library(global: &Global, command: LibraryCommand) -> anyhow:
         LibraryCommand::Ask { id } => {
             let path = ApiPath::from("/v1/library/subscriptions").push_name("ID", &id.to_string())?.push("run");
             print_response(global, &client.post_empty(path).await?, |SubscriptionChanged { id }| {
-                format!("asking the partner of subscription {id}")
+                format!("checking subscription {id} for new revisions")
             })
         }
         LibraryCommand::Unsubscribe { id } => {

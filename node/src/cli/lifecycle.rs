@@ -33,7 +33,7 @@ struct Services {
     /// The intent's name, id, or a prefix of its id
     #[arg(add = complete::intents())]
     id: String,
-    /// Services, workloads or schedules [default: all]
+    /// The names of the services, workloads or schedules [default: all]
     #[arg(value_name = "SERVICE", add = complete::services())]
     names: Vec<String>,
     /// The same as SERVICE
@@ -54,7 +54,7 @@ pub(crate) struct StopArgs {
 pub(crate) struct StartArgs {
     #[command(flatten)]
     services: Services,
-    /// Wait until the services run
+    /// Wait until the services are running
     #[arg(long)]
     wait: bool,
     /// How long to wait
@@ -67,10 +67,10 @@ pub(crate) struct MoveArgs {
     /// The intent's name, id, or a prefix of its id
     #[arg(add = complete::intents())]
     id: String,
-    /// The partner to move to, or your own domain
+    /// The domain to move the application to: a partner's name, or that of your own domain
     #[arg(long, value_name = "DOMAIN")]
     to: String,
-    /// How long to wait; the move continues without this command
+    /// How long to wait; after that, the move continues in the background
     #[arg(long, default_value = "24h", value_name = "SPAN")]
     timeout: Span,
 }
@@ -130,7 +130,7 @@ pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<(
         bail!("{}: another command has replaced the move to {}", name.cell(), args.to.cell());
     }
     terminal::eprint_line(
-        "note: if the application's file has a `where`, update it, or the next `submit` may move it back",
+        "note: if your file sets `where`, update it too, or the next `submit` may move the application back",
     );
     let timeout = args.timeout.min(START_TIMEOUT);
     let watch = Stopwatch::start();

@@ -64,7 +64,10 @@ fn notes(report: &audit::Report) -> Vec<String> {
         notes.push(format!("not compared: {}, because an archive is missing", count(report.not_compared, "contract")));
     }
     if report.dropped > 0 {
-        notes.push(format!("dropped by one party, and never active: {}", count(report.dropped, "contract")));
+        notes.push(format!(
+            "never active, and since removed from one party's ledger: {}",
+            count(report.dropped, "contract")
+        ));
     }
     notes
 }

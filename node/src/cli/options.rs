@@ -62,7 +62,7 @@ pub(super) fn constraints(selector: Selector) -> anyhow::Result<Constraints> {
             Filter::Word(Field::Domain, WordTest::In(words)) => place.domains.extend(words),
             Filter::Word(Field::Domain, WordTest::NotIn(words)) => place.not_domains.extend(words),
             other => bail!(
-                "--where can't have '{other}': it takes domain, location, architecture, tags, latency and conditions on GPUs. Amounts \
+                "--where doesn't support '{other}': it accepts domain, location, architecture, tags, latency and conditions on GPUs. Amounts \
                  and the price have options of their own"
             ),
         }

@@ -45,7 +45,7 @@ impl<'a> PatientClient<'a> {
                 }
                 answer => {
                     if is_away && answer.is_ok() {
-                        terminal::eprint_line("tombolo: the daemon answers again");
+                        terminal::eprint_line("tombolo: the daemon is responding again");
                     }
                     self.has_answered |= answer.is_ok();
                     return answer;

@@ -26,7 +26,7 @@ pub(crate) enum PortCommand {
     Open {
         #[command(flatten)]
         port: PortArgs,
-        /// Open it only at this IP address of this machine, such as that of a VPN [default: 0.0.0.0, for all]
+        /// Listen only on this local IP address, such as your VPN address [default: 0.0.0.0, meaning all addresses]
         #[arg(long)]
         address: Option<IpAddr>,
     },
@@ -39,10 +39,10 @@ pub(crate) struct PortArgs {
     /// The intent's name, id, or a prefix of its id
     #[arg(add = complete::intents())]
     id: String,
-    /// The service or workload, if several have ports; or only the port's number
+    /// The service or workload, if more than one has ports; you can give a port number instead
     #[arg(add = complete::services())]
     service: Option<String>,
-    /// The port's name, or its number in the container or on this machine, if the service has several
+    /// Which port, if the service has several: its name, or its number in the container or on this machine
     port: Option<String>,
 }
 

@@ -27,7 +27,7 @@ pub(crate) struct ScaleArgs {
     /// The number of replicas: N for an intent with one workload, or WORKLOAD=N for each workload or service to change
     #[arg(required = true, value_name = "[WORKLOAD=]N", value_parser = parse_count, add = complete::services())]
     replicas: Vec<Count>,
-    /// Wait until all replicas run
+    /// Wait until all replicas are running
     #[arg(long)]
     wait: bool,
     /// How long to wait

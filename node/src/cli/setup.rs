@@ -81,7 +81,7 @@ impl<'a> ReadyNode<'a> {
         if status.version != env!("CARGO_PKG_VERSION") {
             let version = status.version.cell();
             terminal::eprint_line(&format!(
-                "note: the daemon runs with version {version}: restart it if this command fails"
+                "note: the daemon is running version {version}: restart it if this command fails"
             ));
         }
         Ok(Self { global, data, status, started })

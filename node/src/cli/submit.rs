@@ -338,7 +338,7 @@ async fn print_notes(
     }
     if !waits && all.iter().any(|it| it.moving && ids.contains(&it.id)) {
         terminal::eprint_line(&format!(
-            "note: the change takes effect once its volumes are copied: follow it with `tombolo intents show {name}`"
+            "note: the change takes effect once the volumes have been copied: check the progress with `tombolo intents show {name}`"
         ));
     }
     // A command that waits prints these as they come.

@@ -68,7 +68,7 @@ enum VolumeCommand {
     ///
     /// The services that use it must be stopped. If the import is interrupted, repeat the command to resume it.
     Import(import::ImportArgs),
-    /// Back up an application's volumes to this node, once or regularly
+    /// Back up an application's volumes to this node, once or on a schedule
     Backup(backup::BackupArgs),
     /// List the backups of volumes
     Backups,

@@ -97,7 +97,7 @@ impl IntentState {
             ..Revision::submission(intent, false)
         };
         if !Rollout::plan(&self.set, &revision)?.moves.iter().all(|needed| parts.iter().any(|it| it.is_like(needed))) {
-            return Err(Refusal::new(Code::Unavailable, "a workload has created volumes meanwhile: try again"));
+            return Err(Refusal::new(Code::Unavailable, "a workload created new volumes during the move: try again"));
         }
         self.relocation = None;
         cx.cancel_timer(TimerKind::Move);
@@ -188,7 +188,7 @@ impl IntentState {
         } else if self.set.stopped() == relocation.stopped_before {
             "copying the volumes"
         } else {
-            "stopped to copy the latest changes"
+            "stopped while the final changes to its volumes are copied"
         }))
     }
 }

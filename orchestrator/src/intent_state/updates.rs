@@ -45,7 +45,7 @@ impl IntentState {
     pub(crate) fn propose(&mut self, cx: &mut Context<'_>, mut proposal: Proposal) -> Result<(), Refusal> {
         self.check_restored()?;
         if self.proposal.is_some() {
-            let text = format!("another change of '{}' is in progress: try again in a few seconds", self.intent().name);
+            let text = format!("another change to '{}' is in progress: try again in a few seconds", self.intent().name);
             return Err(Refusal::new(Code::Unavailable, text));
         }
         self.set.update_inventory();
@@ -60,8 +60,8 @@ impl IntentState {
         let Some(mut proposal) = self.proposal.take_if(|it| it.awaits(request)) else { return };
         if let Some(refusal) = refusal {
             let why = format!(
-                "the provider with its data can't grant this ({}), so it keeps running as before. \
-                 Ask for less, or ask the provider for more",
+                "the provider that stores its data can't grant these resources ({}), so it keeps running as before. \
+                 Request fewer resources, or ask the provider for more capacity",
                 refusal.text()
             );
             return proposal.refuse(cx, Some(request), refusal.code(), &why);
@@ -76,7 +76,7 @@ impl IntentState {
                 cx,
                 None,
                 Code::Timeout,
-                "the provider with its data does not respond. Try again when it is back",
+                "the provider that stores its data does not respond. Try again when it is back",
             );
         }
     }

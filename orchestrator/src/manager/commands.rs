@@ -92,7 +92,7 @@ impl Manager {
             let Heirs { whole, regrouped } = heirs(&latest.set, &intent);
             if let Some(heir) = regrouped.keys().next() {
                 let text = format!(
-                    "cannot regroup the volumes of '{heir}' after the application has ended: run `tombolo intents restore` and \
+                    "cannot change which services share the volumes of '{heir}' after the application has ended: run `tombolo intents restore` and \
                      submit the change while it runs, or add --delete-data to start empty"
                 );
                 return Err(Refusal::new(Code::Malformed, text));

@@ -118,10 +118,10 @@ impl ReplicaSet {
         }
         let deadline = *visit.deadline.get_or_insert(cx.now + ACCESS_TIMEOUT);
         if deadline <= cx.now {
-            let why = visit
-                .refusal
-                .as_ref()
-                .map_or_else(|| "it does not respond, or is still stopping the workload".to_owned(), Refusal::text);
+            let why = visit.refusal.as_ref().map_or_else(
+                || "the provider does not respond, or is still stopping the workload".to_owned(),
+                Refusal::text,
+            );
             return Err(Refusal::new(Code::Timeout, format!("cannot reach the volume at its provider: {why}")));
         }
         if visit.order.is_none() && visit.next_order <= cx.now && self.may_order(&holding, visit.writes) {

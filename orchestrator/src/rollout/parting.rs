@@ -141,7 +141,7 @@ impl Versions<'_> {
         }
         if self.moves(next) && !holding.is_some_and(|it| self.settled.contains(&it.data.place)) {
             return Some(format!(
-                "it hasn't started yet, or its provider is a cluster or an earlier version, so {IMMOVABLE}"
+                "it hasn't started yet, or its provider is a cluster or runs an earlier version, so {IMMOVABLE}"
             ));
         }
         let after = self.new.intent().component(next.component())?;
@@ -166,7 +166,7 @@ impl Versions<'_> {
         } else if next?.policy().runs_once() && declares && !replica.data()?.is_claimed {
             "it is a job that may run only once. Wait for it to finish, or give it another restart policy"
         } else if self.old.is_silent(index) {
-            "the provider with its data does not respond. Try again when the provider is back"
+            "the provider that stores its data does not respond. Try again when the provider is back"
         } else {
             return None;
         };
@@ -209,7 +209,7 @@ pub(super) fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, co
     let stored = contents.existing().map(|(key, it)| (key, it.size, it.position));
     if may_be_cluster && !stored.eq(declared.iter().map(|(key, it)| (key, Some(it.size), it.position))) {
         return Some(format!(
-            "its provider is a cluster or an earlier version, where changing its persistent volumes would disconnect it from its \
+            "its provider is a cluster or runs an earlier version, so changing its persistent volumes would disconnect it from its \
              data. Keep their names, sizes and order, or {ANEW}"
         ));
     }

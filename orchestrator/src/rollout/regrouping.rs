@@ -25,11 +25,13 @@ pub(super) fn gather(
     sources: &[(Holding<'_>, Vec<&str>)],
 ) -> Result<Part, Refusal> {
     let refusal = |why: &str| Refusal::new(Code::Malformed, format!("cannot change '{heir}': {why}"));
-    let cannot_copy =
-        |why: &str| refusal(&format!("its volumes would have to be copied to regroup the services, but {why}"));
+    let cannot_copy = |why: &str| {
+        refusal(&format!("its volumes would have to be copied to change which services share them, but {why}"))
+    };
     let component = new.component(heir).filter(|it| it.replicas == 1);
-    let component =
-        component.ok_or_else(|| cannot_copy("that needs exactly one replica. Change their number later"))?;
+    let component = component.ok_or_else(|| {
+        cannot_copy("that needs exactly one replica. Change the number of replicas in a separate update")
+    })?;
     if old.place != new.place {
         return Err(cannot_copy("`where` has changed too. Submit one change at a time"));
     }
@@ -38,7 +40,7 @@ pub(super) fn gather(
     for (holding, keys) in sources {
         if !holding.can_be_copied() {
             return Err(cannot_copy(&format!(
-                "'{}' hasn't started yet, or its provider is a cluster or an earlier version. Use a volume with a new name, and \
+                "'{}' hasn't started yet, or its provider is a cluster or runs an earlier version. Use a volume with a new name, and \
                  copy the files with `tombolo cp`",
                 holding.component
             )));

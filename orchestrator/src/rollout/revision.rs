@@ -76,7 +76,7 @@ impl Revision {
     pub(crate) fn resize(set: &ReplicaSet, place: PlaceId, key: &str, size: u64) -> Result<Self, Refusal> {
         let holding = set.holding(place)?;
         let Some(declared) = set.user_of(&holding).and_then(|it| it.declared_volumes().remove(key)) else {
-            let text = "only a volume that a service declares has a size. Other files count towards the service's disk limit: \
+            let text = "only a volume that a service declares can be resized. Other files count towards the service's disk limit: \
                         raise it with 'x-tombolo: { disk: 20Gi }' or --disk";
             return Err(Refusal::new(Code::Malformed, text));
         };

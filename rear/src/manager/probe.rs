@@ -33,7 +33,11 @@ impl Manager {
             Placement::Remote(contract) => self.by_contract.get(contract),
         };
         let Some(allocation) = allocation.and_then(|it| self.capacity.allocation(it)) else {
-            return self.fail(cx, id, Refusal::new(Code::Closed, "the workload has just lost its place: try again"));
+            return self.fail(
+                cx,
+                id,
+                Refusal::new(Code::Closed, "the workload has just lost its reserved capacity: try again"),
+            );
         };
         let present = allocation.resources;
         let more = selector.need().saturating_sub(&present);
@@ -58,7 +62,7 @@ impl Manager {
         } else if more.is_zero() {
             self.pass_probe(cx, id);
         } else {
-            let refusal = Refusal::new(Code::TooLarge, "a contract that was reserved by hand cannot grow");
+            let refusal = Refusal::new(Code::TooLarge, "a manually created contract cannot be given more resources");
             self.fail(cx, id, lacking(&more, &refusal));
         }
     }

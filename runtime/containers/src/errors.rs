@@ -126,7 +126,7 @@ impl PullFailure {
                      necessary, then submit it again or start a new job"
                 );
             }
-            Self::Login => format!("{registry} has no such image, or wants a login: {LOGIN_REMEDY}; {LOCAL_REMEDY}"),
+            Self::Login => format!("{registry} has no such image, or requires a login: {LOGIN_REMEDY}; {LOCAL_REMEDY}"),
             Self::RateLimit => format!("the pull rate limit of {registry} is reached: wait, or {LOGIN_REMEDY}"),
             Self::OtherPlatform => {
                 let own = platforms::own();
@@ -137,7 +137,7 @@ impl PullFailure {
             Self::TooLarge => format!("{TOO_LARGE}, whose operator sets the limit in `runtime.max-image-gib`"),
             Self::NoRoom => NO_ROOM.to_owned(),
             Self::Unreachable => format!("the provider can't reach the registry {registry}"),
-            Self::Other => "the container engine of the node refused it".to_owned(),
+            Self::Other => "the provider's container engine refused it".to_owned(),
         };
         format!("cannot get image '{image}': {why}")
     }
@@ -159,7 +159,7 @@ pub(super) fn public_message(error: &Error) -> String {
     let text = message(error);
     let known = OF_PROGRAM.into_iter().chain(["not found", TOO_LARGE, NO_DEVICES]).find_map(|start| text.find(start));
     let part = known.map(|at| text[at..].chars().take(200).collect());
-    part.unwrap_or_else(|| "the container engine of the node refused it".to_owned())
+    part.unwrap_or_else(|| "the provider's container engine refused it".to_owned())
 }
 
 /// Returns an error's own words, for the operator.
@@ -174,7 +174,7 @@ pub(super) fn message(error: &Error) -> String {
 /// The reason for an error of the engine, which may be restarting.
 pub(super) fn lost(error: Error) -> Ended {
     tracing::warn!(%error, "cannot create a pod");
-    Ended::Failure(Reason::new(Cause::NotStarted, "the container engine of the node cannot create the pod"))
+    Ended::Failure(Reason::new(Cause::NotStarted, "the provider's container engine cannot create the pod"))
 }
 
 #[cfg(test)]

@@ -130,7 +130,7 @@ impl Workload {
             if size > limit {
                 let limit = Quantity::bytes(self.disk_limit());
                 return Err(format!(
-                    "the files exceed the workload's storage of {limit}: copy them in parts, and each volume by itself"
+                    "the files exceed the workload's storage of {limit}: copy fewer files at a time, and copy each volume separately"
                 ));
             }
             if self.engine.disk.spare_at(self.temporary_folder()) < piece.len() as u64 {

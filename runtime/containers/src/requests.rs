@@ -13,7 +13,7 @@ use super::one_off;
 
 pub(super) fn answer(run: Option<Arc<Run>>, request: PodRequest) -> Answer {
     let Some(run) = run else {
-        return Ok(text_answer(503, "the workload isn't running: `tombolo intents show` has its state"));
+        return Ok(text_answer(503, "the workload isn't running: run `tombolo intents show` to see why"));
     };
     let member =
         |name: &str| run.members.iter().find(|it| it.container.name == name).cloned().ok_or(CallError::Invalid);
@@ -21,7 +21,7 @@ pub(super) fn answer(run: Option<Arc<Run>>, request: PodRequest) -> Answer {
         PodRequest::Restart(name) => {
             if run.workload.spec.pod.init_containers.iter().any(|init| init.name == name && !init.sidecar) {
                 let text = format!(
-                    "'{name}' only runs before the services that depend on it: run it again with `tombolo exec --new`"
+                    "'{name}' is a one-shot service that runs before others start: run it again with `tombolo exec --new`"
                 );
                 return Ok(text_answer(400, text));
             }
@@ -56,7 +56,7 @@ fn refusal(container: &Container, command: &PodCommand) -> Option<&'static str> 
     if container.non_root && command.user.as_deref().is_some_and(may_be_root) {
         Some("the pod forbids running as root: give a numeric user id other than 0")
     } else if command.one_off && container.worker {
-        Some("a job has no one-off containers: use `tombolo job run`")
+        Some("one-off containers aren't available for jobs: use `tombolo job run`")
     } else if command.entry_point.is_some() && !command.one_off {
         Some("only a one-off container can have another entry point: add --new")
     } else {

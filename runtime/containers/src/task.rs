@@ -263,7 +263,7 @@ impl PodTask {
         let with_note =
             |note| workload.volume_names(|it| engine.has_note(&spec.id, &engine.volume(&spec.id, it), note));
         if !with_note(Note::Incomplete).is_empty() {
-            let text = "a copy into one of its volumes has not finished: stop it, and then repeat the copy or delete the volume";
+            let text = "a copy into one of its volumes has not finished: stop the service, and then repeat the copy or delete the volume";
             return Err(Ended::Failure(Reason::new(Cause::NotStarted, text)));
         }
         let deleted = with_note(Note::Deleted);
@@ -275,7 +275,7 @@ impl PodTask {
             data.check(&declared, &of_images, &existing)?;
             if existing.iter().any(|name| !declared.contains(name) && !of_images.contains(name)) {
                 logs.note(
-                    "a volume that isn't mounted now is kept, and counts towards the disk limit: see `tombolo volume list`",
+                    "a volume that is no longer mounted is kept, and still counts towards the disk limit: see `tombolo volume list`",
                 );
             }
         }

@@ -439,13 +439,13 @@ impl PodTask {
         let known = ["exceeded quota", "RuntimeClass", "PodSecurity", "security context constraint"];
         let known = known.into_iter().find(|part| text.contains(part));
         let why = known.map_or_else(String::new, |known| format!(" ({known})"));
-        let reason = format!("the cluster of the node refuses the pod{why}");
+        let reason = format!("the provider's cluster refuses the pod{why}");
         match code(error) {
             400 | 422 => Ended::Final(reason),
             403 if known.is_some_and(|known| known != "exceeded quota") => Ended::Final(reason),
             // The quota still counts an ended pod for a moment, and a namespace may still be ending.
             403 => Ended::Failure(Reason::new(Cause::NotStarted, reason)),
-            _ => Ended::Failure(Reason::new(Cause::NotStarted, "the cluster of the node does not respond as expected")),
+            _ => Ended::Failure(Reason::new(Cause::NotStarted, "the provider's cluster does not respond as expected")),
         }
     }
 }

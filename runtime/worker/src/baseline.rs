@@ -89,7 +89,7 @@ impl Baseline {
     pub(crate) fn reset(&mut self) -> io::Result<Option<String>> {
         let cause = self.reset_files()?;
         self.notes = Vec::from_iter(name_some(&self.unreadable).map(|names| {
-            format!("shared folders with earlier tasks, because the image's user can't read them ({names}): make them readable, or \
+            format!("some folders weren't reset after earlier tasks, because the image's user can't read them ({names}): make them readable, or \
                  use an image that runs as root")
         }));
         let leftovers = self.leftover_ipc();

@@ -224,7 +224,9 @@ fn create(path: &Path, stamp: &Stamp, content: &Content) -> io::Result<()> {
             }
             stamp.file.map_or(Ok(()), |file| to.set_modified(file.modified))?;
         }
-        Content::Unsaved => return Err(io::Error::other("there is no copy of this file of the image")),
+        Content::Unsaved => {
+            return Err(io::Error::other("this file comes from the image, and there is no copy to restore it from"));
+        }
     }
     // Only root can give a file away.
     let has_owner = lchown(path, Some(stamp.owner.0), Some(stamp.owner.1)).is_ok();

@@ -52,7 +52,10 @@ impl Manager {
         if streams().map(|(_, it)| it.count).sum::<usize>() > MAX_STREAMS
             || streams().any(|(instance, it)| it.may_write && instance.workload != workload)
         {
-            return Err(Refusal::new(Code::Overloaded, "other copies are using this data: wait until they have ended"));
+            return Err(Refusal::new(
+                Code::Overloaded,
+                "other transfers are using this data: wait until they have finished",
+            ));
         }
         let hosted = self.hosted_allocations.get(&allocation).into_iter().flat_map(|it| &it.workloads);
         let hosted = hosted

@@ -109,7 +109,9 @@ pub(super) fn refused(code: Code) -> Option<String> {
         Code::Timeout => "start the provider, or check its connection: `tombolo peers`",
         Code::Storage => "free space on the disk of the provider: `tombolo doctor` there shows how much it needs",
         Code::ClockSkew => "correct the clock of the provider or of this node: `timedatectl set-ntp true`",
-        Code::QuotaExceeded => "ask the partner for a higher quota: `tombolo zone list` there shows it",
+        Code::QuotaExceeded => {
+            "ask the partner for a higher quota: they can see the current one with `tombolo zone list`"
+        }
         Code::Overloaded => "wait: the provider is overloaded, and this node will try again",
         _ => return None,
     };

@@ -135,7 +135,7 @@ fn refusal_of(error: &CallError) -> Refusal {
 
 fn unsupported(reason: &str, remedy: &str) -> Refusal {
     let text = format!(
-        "the provider cannot serve volumes, because it {reason}: {remedy}use `tombolo cp` while the workload runs"
+        "the provider cannot give direct access to volumes, because it {reason}: {remedy}use `tombolo cp` while the workload runs"
     );
     Refusal::new(Code::UnsupportedVersion, text)
 }

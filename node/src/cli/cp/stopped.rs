@@ -41,7 +41,7 @@ pub(super) async fn locate(
         "several volumes are mounted there ({listed}): choose a service with --workload, or use `tombolo volume export`"
     );
     for (_, nested) in mounts.iter().filter(|(_, it)| is_hidden(it) && Path::new(&it.path).starts_with(path)) {
-        super::leave_out(nested.path.as_ref(), "it is another volume, so copy it separately");
+        super::leave_out(nested.path.as_ref(), "a different volume is mounted there, so copy it separately");
     }
     Ok(Some(((*volume).clone(), path.strip_prefix(&mount.path)?.to_owned())))
 }

@@ -121,7 +121,7 @@ pub(crate) struct RunArgs {
     /// Print the output in the order of the tasks
     #[arg(short, long)]
     keep_order: bool,
-    /// Print only the name of the job, and let it run
+    /// Print only the name of the job, and let it run in the background
     #[arg(short, long)]
     detach: bool,
     /// Remove the job once it has ended and its files are written

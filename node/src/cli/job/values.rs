@@ -140,7 +140,7 @@ fn check(task: usize, value: &str) -> anyhow::Result<()> {
         size <= MAX_VALUE,
         "it has {size} bytes, and the limit is {MAX_VALUE}: put it into a file and send that with --in"
     );
-    ensure!(!value.contains('\0'), "it has a zero byte, which no argument can have");
+    ensure!(!value.contains('\0'), "it has a zero byte, which isn't allowed in a command's arguments");
     Ok(())
 }
 
@@ -158,7 +158,7 @@ fn matching(pattern: &str, files: Option<&[File]>) -> anyhow::Result<Vec<String>
                 .with_context(|| format!("the name {} is not UTF-8", file.name.display()))
         })
         .collect::<anyhow::Result<_>>()?;
-    ensure!(!names.is_empty(), "no file of the working folder matches it");
+    ensure!(!names.is_empty(), "no file in the working folder matches it");
     Ok(names)
 }
 

@@ -110,7 +110,8 @@ impl Library {
             return Ok(Imported { manifest: *manifest, new_bytes: 0 });
         }
         let mut child = image.save()?;
-        let mut output = Watched::new(child.stdout.take().context("cannot read from the engine")?, EXPORT_TIMEOUT);
+        let mut output =
+            Watched::new(child.stdout.take().context("cannot read from the container engine")?, EXPORT_TIMEOUT);
         let imported = self.read(&mut output);
         // If there is more to read, the failure isn't the engine's.
         let has_more = !matches!(output.read(&mut [0]), Ok(0));

@@ -39,10 +39,10 @@ pub(super) struct BackupArgs {
     /// Repeat the backup at this interval, such as 1d
     #[arg(long, value_name = "SPAN")]
     every: Option<Span>,
-    /// How many backups to keep from now on; initially 7
+    /// How many backups to keep; the default is the number that you last set, or 7
     #[arg(long, value_name = "NUMBER")]
     keep: Option<NonZeroU16>,
-    /// End the schedule instead of making a backup
+    /// Turn off scheduled backups instead of making a backup
     #[arg(long, conflicts_with_all = ["every", "keep"])]
     stop: bool,
 }
@@ -52,7 +52,7 @@ pub(super) struct DeleteArgs {
     /// The application's name
     #[arg(value_name = "APP", add = complete::intents())]
     application: String,
-    /// The numbers of the backups
+    /// The backups to delete, by their numbers in `tombolo volume backups`
     #[arg(required = true, value_name = "BACKUP")]
     backups: Vec<u64>,
 }

@@ -55,7 +55,7 @@ struct Writer {
     /// Delete the files that the volume already has
     #[arg(long)]
     replace: bool,
-    /// Give all files this numeric owner, instead of keeping theirs
+    /// Set the owner of all files to these numeric ids, instead of keeping the original owners
     #[arg(long, value_name = "USER:GROUP", value_parser = parse_owner)]
     owner: Option<(u32, u32)>,
     #[command(flatten)]
@@ -190,7 +190,7 @@ impl Writer {
         let found = provider.list().await?.volumes.into_iter().find(|it| it.id == VolumeId::of(&volume.key));
         ensure!(
             found.is_none_or(|it| it.bytes == 0 || it.is_incomplete),
-            "{} already has files: add --replace to delete them, after saving them with `tombolo volume export` if you need them",
+            "{} already has files: add --replace to delete them. If you still need them, save them first with `tombolo volume export`",
             volume.name
         );
         Ok(())

@@ -28,7 +28,10 @@ pub(super) enum Output {
 impl Output {
     pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
         if path == "-" || path == "/dev/stdout" {
-            ensure!(!io::stdout().is_terminal(), WrongUsage("redirect the archive, or give a file name".into()));
+            ensure!(
+                !io::stdout().is_terminal(),
+                WrongUsage("cannot write an archive to a terminal: redirect the output, or give a file name".into())
+            );
             return Ok(Self::Stream(io::stdout().as_fd().try_clone_to_owned()?.into()));
         }
         let shown = path.display();
@@ -41,7 +44,9 @@ impl Output {
         let extension = path.extension().and_then(|it| it.to_str()).unwrap_or_default();
         ensure!(
             !["zip", "zst", "xz", "bz2", "7z"].contains(&extension),
-            WrongUsage(format!("cannot write .{extension} files: use .tar or .tar.gz, or pipe `-` into a compressor"))
+            WrongUsage(format!(
+                "cannot write .{extension} files: use .tar or .tar.gz, or export to `-` and pipe the output into a compressor"
+            ))
         );
         let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path)).with_context(cannot)?;
         let partial = path.with_added_extension("tombolo-partial");

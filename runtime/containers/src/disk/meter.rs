@@ -60,8 +60,7 @@ impl Workload {
             let mut accounts = disk.accounts();
             accounts.stopped(id, kept.unwrap_or_default());
             let limit = Quantity::bytes(accounts.limit(id));
-            let text =
-                format!("its files keep growing beyond the limit of {limit} on the disk: {}", self.disk_remedy());
+            let text = format!("its files keep growing beyond its disk limit of {limit}: {}", self.disk_remedy());
             return Err(Ended::Failure(Reason::new(Cause::DiskLimit, text)));
         }
         self.is_frozen.store(!is_writable, Ordering::Relaxed);

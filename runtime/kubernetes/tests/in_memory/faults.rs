@@ -47,7 +47,7 @@ async fn pauses_between_failed_starts_double_up_to_the_longest() {
     let _ = provider.fail(4, "POST", NAMESPACES, Fault::Explained(500, "etcd at 10.0.0.7 has no leader"));
     provider.run(web()).await;
     let pause = |status| if let Status::BackingOff { reason, delay } = status { Some((reason, delay)) } else { None };
-    let reason = Reason::new(Cause::NotStarted, "the cluster of the node does not respond as expected");
+    let reason = Reason::new(Cause::NotStarted, "the provider's cluster does not respond as expected");
     let expected = [1, 2, 4, 4].map(|seconds| (reason.clone(), kernel::Span::secs(seconds)));
     assert_eq!(provider.statuses(WEB).into_iter().filter_map(pause).collect::<Vec<_>>(), expected);
 }
@@ -88,7 +88,7 @@ async fn lasting_refusal_fails_the_workload_without_the_words_of_the_cluster() {
         let provider = Provider::new().await;
         let _ = provider.fail(1, "POST", "/pods", Fault::Explained(status, message));
         provider.start(web()).await;
-        let text = format!("the cluster of the node refuses the pod{why}");
+        let text = format!("the provider's cluster refuses the pod{why}");
         assert_eq!(provider.end(WEB).await, failed(Cause::NotStarted, &text));
     }
 }
@@ -97,7 +97,7 @@ async fn lasting_refusal_fails_the_workload_without_the_words_of_the_cluster() {
 async fn workload_fails_if_its_runtime_class_is_gone() {
     let provider = Provider::new().await;
     provider.start(PodSpec { oci_runtime: Some("kata".to_owned()), ..web() }).await;
-    let text = "the cluster of the node refuses the pod (RuntimeClass)";
+    let text = "the provider's cluster refuses the pod (RuntimeClass)";
     assert_eq!(provider.end(WEB).await, failed(Cause::NotStarted, text));
 }
 

@@ -55,7 +55,7 @@ async fn workload_beyond_the_quota_waits_until_another_one_stops() {
     provider.run(workload("shop/cache")).await;
     provider.start(workload("shop/third")).await;
     let reason = provider.back_off("shop/third").await;
-    assert_eq!(reason.text(), "the cluster of the node refuses the pod (exceeded quota)");
+    assert_eq!(reason.text(), "the provider's cluster refuses the pod (exceeded quota)");
     assert_eq!((reason.cause, provider.pod_of("shop/third")), (Some(Cause::NotStarted), None));
     provider.stop(WEB).await;
     provider.scheduled("shop/third").await;
@@ -75,10 +75,7 @@ async fn pods_without_a_request_divide_the_storage_and_the_quota_holds_the_sum()
         assert_eq!(pod["spec"]["containers"][0]["resources"]["limits"]["ephemeral-storage"], "1073741824");
     }
     provider.start(small("large", 3 << 30)).await;
-    assert_eq!(
-        provider.back_off("shop/large").await.text(),
-        "the cluster of the node refuses the pod (exceeded quota)"
-    );
+    assert_eq!(provider.back_off("shop/large").await.text(), "the provider's cluster refuses the pod (exceeded quota)");
     provider.run(small("d", 0)).await;
 }
 
@@ -163,7 +160,7 @@ async fn workload_waits_for_the_end_of_an_earlier_namespace_of_its_contract() {
     provider.stop(WEB).await;
     provider.until_gone(&beside(&pod, "resourcequotas/tombolo.contract")).await;
     provider.start(web()).await;
-    assert_eq!(provider.back_off(WEB).await.text(), "the cluster of the node refuses the pod");
+    assert_eq!(provider.back_off(WEB).await.text(), "the provider's cluster refuses the pod");
     provider.api.edit(&obstacle, |it| it["metadata"]["finalizers"] = json!([]));
     assert_eq!(provider.scheduled(WEB).await, pod);
     assert_ne!(provider.uid(&namespace(&pod)), first);

@@ -103,7 +103,7 @@ async fn kept_volume_is_a_claim_of_its_size() {
 async fn volume_beyond_the_storage_of_the_contract_is_refused() {
     let provider = Provider::new().await;
     provider.start(with_volume(VolumeSource::Kept { size: 2 << 30 })).await;
-    assert_eq!(provider.back_off(WEB).await.text(), "the cluster of the node refuses the pod (exceeded quota)");
+    assert_eq!(provider.back_off(WEB).await.text(), "the provider's cluster refuses the pod (exceeded quota)");
     assert_eq!(provider.pod_of(WEB), None);
 }
 

@@ -115,7 +115,7 @@ fn shorten(entry: &mut Entry<'_>, parts: usize) -> Result<bool, Error> {
     match &mut entry.kind {
         archive::Kind::Folder if depth < parts => return Ok(false),
         archive::Kind::Folder | archive::Kind::Special => {}
-        _ if depth <= parts => return Err(refusal(entry, "has too few leading folders to remove")),
+        _ if depth <= parts => return Err(refusal(entry, "has fewer leading folders than --strip-components removes")),
         archive::Kind::HardLink(target) => shorten(target),
         archive::Kind::File | archive::Kind::Symlink(_) | archive::Kind::Outside => {}
     }
