@@ -16,6 +16,7 @@ mod line;
 mod malicious_member;
 mod malicious_partner;
 mod many_nodes;
+mod moves;
 mod networks;
 mod path_crashes;
 mod random_actions;

@@ -161,7 +161,7 @@ impl Custody {
                 };
                 seen.insert(workload.name.clone(), (starts, sweeps));
                 match self.written.get(&workload.name) {
-                    Some(written) if volumes.contains(written) => {
+                    Some((_, written)) if volumes.iter().any(|(_, volume)| volume == written) => {
                         seen.insert(workload.name, (starts, 1));
                     }
                     Some((at, _)) if sweeps > EMPTY_SWEEPS || volumes.iter().any(|(node, _)| node == at) => {

@@ -164,6 +164,7 @@ impl Liveness {
             // One whose volume is missing waits for its owner; the simulated runtime starts all others.
             let lacks_volume = |workload: &WorkloadView| workload.cause == Some(Cause::NotStarted);
             let waits = managers.orchestrator.awaits_data(&intent)
+                || managers.orchestrator.intent(&intent).is_some_and(|it| it.is_moving)
                 || managers.orchestrator.workloads(&intent).iter().any(|it| stays(it) || lacks_volume(it));
             // Jobs wait for a day in the line, and those with tasks go on waiting after they have run.
             let is_patient = managers.orchestrator.tasks(&intent).is_some()

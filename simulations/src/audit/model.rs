@@ -54,6 +54,9 @@ impl Model {
         let disk = world.disk(node);
         self.changed.insert(node);
         self.nodes[node as usize].retain(|(buyer, key), promise| {
+            // A node that is down can't free anything.
+            promise.ended = promise.ended.map(|_| world.now());
+            self.expiring.extend(promise.ended.map(|now| (now + ENDED_WITHIN, node)));
             promise.contract = promise.contract.filter(|contract| disk.has(Table::Contracts, &contract.0));
             let is_held = || disk.has(Table::Reservations, &[buyer.as_bytes(), key.as_bytes()].concat());
             promise.contract.is_some() || (promise.held_until.is_some() && is_held())

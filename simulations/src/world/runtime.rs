@@ -27,6 +27,11 @@ const VOLUME: &str = "data";
 const VOLUME_BYTES: u64 = 512 << 10;
 
 impl World {
+    /// Gives an instance a copy of a [volume](Self::volume), which has the number of the original.
+    pub fn copy_volume(&mut self, volume: u64, node: NodeNo, instance: Instance) {
+        self.node_mut(node).volumes.insert(instance, volume);
+    }
+
     pub(super) fn command_runtime(&mut self, node: NodeNo, command: RuntimeCommand) {
         match command {
             RuntimeCommand::Start { instance, workload, options, .. } => {

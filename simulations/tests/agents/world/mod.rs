@@ -27,7 +27,7 @@ mod watch;
 use std::{cell::RefCell, collections::BTreeMap, ops::Deref, rc::Rc};
 
 use agent::{Command, CommandResponse, Config, Managers};
-use kernel::{ContractId, IntentId, Rng, Span, Ticket};
+use kernel::{ContractId, IntentId, Rng, Span, Ticket, Time};
 use orchestrator::Intent;
 use rear::offer::Offer;
 use rear_proto::{Refusal, membership::Role};
@@ -211,10 +211,14 @@ impl World {
     /// Runs the world for this time.
     pub(crate) fn run(&mut self, span: Span) {
         let until = self.now() + span;
-        while self.engine.run(until, 1) {
-            self.after_step();
-        }
+        while self.step(until) {}
+    }
+
+    /// Handles the next event; returns `false` if there is none until this time.
+    pub(crate) fn step(&mut self, until: Time) -> bool {
+        let has_more = self.engine.run(until, 1);
         self.after_step();
+        has_more
     }
 
     /// Crashes a node, which loses unsynced rows and restarts after a while.

@@ -74,8 +74,8 @@ impl OutputState {
 
     /// Starts a workload. A job, which has no ports, prints the number of its run and succeeds after a moment.
     fn start(&mut self, world: &mut Engine, node: NodeNo, instance: &Instance, workload: &Workload) {
-        // The engine runs tasks, which alone have workers or arguments.
-        if workload.image.has_worker() || !workload.args.is_empty() {
+        // The engine runs databases and tasks, which alone have volumes, workers or arguments.
+        if workload.image.keeps_data() || workload.image.has_worker() || !workload.args.is_empty() {
             return;
         }
         let Image::Wasm { digest, .. } = workload.image else {

@@ -77,7 +77,10 @@ impl Parties {
 
     fn check_one_sided(&mut self, world: &Engine, what: (NodeNo, ContractId, OneSided)) -> Result<(), String> {
         let (node, contract, kind) = what;
-        let (now, lease) = (world.clock(node), lease(world, node));
+        let now = world.clock(node);
+        // Without contact, a contract lasts for its time away.
+        let own = world.managers(node).and_then(|it| it.contract.contract(&contract));
+        let lease = lease(world, node).max(own.and_then(|it| it.away).unwrap_or_default());
         let since = *self.0.entry(what).or_insert(now);
         // A restarted provider waits up to a lease until it is active, and its buyer needs up to another one to learn
         // of it.
