@@ -54,6 +54,10 @@ impl Driver for Drivers {
         self.containers.adjust(id, options).await;
     }
 
+    fn restore_priority(&self, id: &str) {
+        self.containers.restore_priority(id);
+    }
+
     fn data(&self, id: &str) -> Option<DataReport> {
         self.containers.data(id)
     }

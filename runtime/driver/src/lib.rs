@@ -94,6 +94,9 @@ pub trait Driver: Send + Sync {
     /// Changes the options of a pod, which keeps running. Does nothing for an unknown id.
     async fn adjust(&self, _id: &str, _options: DataOptions) {}
 
+    /// Ends the low priority of a guest, so that it can save its work before it leaves. A stop does this too.
+    fn restore_priority(&self, _id: &str) {}
+
     /// Returns the latest report on a pod's data, without waiting; `None` for an unknown id, or before the driver has looked.
     /// An [`Event`] follows each change of its volumes, even if the status stays the same.
     fn data(&self, _id: &str) -> Option<DataReport> {
