@@ -6,6 +6,7 @@ use super::{
     placer::Placer,
     set::ReplicaSet,
     state::{Provider, Replica},
+    volumes::mounts,
 };
 use crate::{intent::Image, view::DataRisk};
 
@@ -80,7 +81,8 @@ impl Placer {
         }
         let declared = component.declared_volumes();
         for (key, volume) in contents.into_iter().flat_map(|it| it.existing()) {
-            if volume.size.is_some() && !declared.is_empty() && !declared.contains_key(key) {
+            let is_replaced = volume.size.is_some() && !declared.is_empty() && !declared.contains_key(key);
+            if is_replaced || key.ends_with(".file") && mounts(component, key).is_empty() {
                 let name = volume.name.as_ref().unwrap_or(key);
                 notes.push(format!("it no longer mounts '{name}', whose files are kept: see `tombolo volume list`"));
             }

@@ -111,3 +111,14 @@ fn a_stopped_service_without_volumes_does_not_ask_its_old_provider_after_a_move(
     control(&mut harness, Control::Move("second".into()));
     assert_eq!(asked(&control(&mut harness, Control::Start(Vec::new()))), None);
 }
+
+#[test]
+fn the_owner_is_told_of_a_file_that_was_saved_after_its_mount_changed() {
+    let mut harness = unsaved();
+    let is_told =
+        |harness: &Harness| harness.view().workloads[0].notes.iter().any(|it| it.contains("no longer mounts"));
+    save(&mut harness);
+    assert!(!is_told(&harness));
+    send(&mut harness, ToOrchestrator::VolumeUse { request: RequestId(1), used: [("old.file".into(), 9)].into() });
+    assert!(is_told(&harness));
+}
