@@ -132,6 +132,12 @@ impl Agent {
         self.finish_batch(now, Batch { rows, outputs: vec![Output::Respond { ticket, result }], ..Batch::default() })
     }
 
+    /// Changes the notice, the lending hours or the pause of this machine. The batch responds to `ticket`.
+    pub fn change_lending(&mut self, now: Time, ticket: Ticket, change: rear::LendingChange) -> Batch {
+        self.queue.push(ManagerInput::Rear(rear::Input::Lending { ticket, change }));
+        self.finish_batch(now, Batch::default())
+    }
+
     /// Returns when the next timer is due, and why.
     pub fn next_wake(&self) -> Option<Wake> {
         debug_assert!(ALL.iter().all(|&manager| self.wakes[manager as usize] == self.managers.next_wake(manager)));
@@ -220,6 +226,9 @@ impl Agent {
             }
             Event::Runtime(vfabric::messages::RuntimeEvent::Engine(state)) => {
                 ManagerInput::Rear(rear::Input::Engine(state))
+            }
+            Event::Runtime(vfabric::messages::RuntimeEvent::OutsideUse(sample)) => {
+                ManagerInput::Rear(rear::Input::OutsideUse(sample))
             }
             Event::Runtime(event) => ManagerInput::Vfabric(vfabric::Input::Runtime(event)),
             Event::Exposed { request, port, url } => {

@@ -122,7 +122,9 @@ pub(crate) fn rear(effect: rear::Effect, out: &mut Vec<Destination>) {
         E::Contract(message) => message.into(),
         E::Vfabric(message) => message.into(),
         E::Orchestrator(message) => message.into(),
-        E::Vacate { allocation } => Destination::Manager(ManagerInput::Vfabric(vfabric::Input::Vacate { allocation })),
+        E::Vacate { allocation, notice } => {
+            Destination::Manager(ManagerInput::Vfabric(vfabric::Input::Vacate { allocation, notice }))
+        }
         E::Respond { ticket, result } => {
             Destination::Output(Output::Respond { ticket, result: result.map(CommandResponse::Rear) })
         }

@@ -188,6 +188,28 @@ mutations! {
     DeleteAtLoanEnd = "delete-at-loan-end",
     /// A provider that was restored from a backup deletes the volumes that it doesn't know.
     DeleteUnknown = "delete-unknown",
+    /// Room that is kept for a standby order is sold to another buyer.
+    SellKeptRoom = "sell-kept-room",
+    /// Each repeat of a standby order gives notice to further guests.
+    NoticePerRepeat = "notice-per-repeat",
+    /// A restarted provider forgets the deadlines of its notices.
+    ForgetDeadline = "forget-deadline",
+    /// A guest gets a shorter notice than its contract states.
+    ShortNotice = "short-notice",
+    /// A provider takes new guests while lending is paused.
+    SellPaused = "sell-paused",
+    /// The owner gets the room of a guest that is still leaving.
+    GrantWhileLeaving = "grant-while-leaving",
+    /// An interrupted task counts as lost.
+    CountInterruption = "count-interruption",
+    /// An interrupted task that exits with code 0 counts as done.
+    SignalledSucceeds = "signalled-succeeds",
+    /// A provider deletes a guest's data at the end of its notice.
+    DropAtNotice = "drop-at-notice",
+    /// A standby order never lapses.
+    KeepStandby = "keep-standby",
+    /// A borrower's standby order always replaces that of another borrower.
+    NewestStandbyWins = "newest-standby-wins",
 }
 
 impl From<Bug> for Mutation {

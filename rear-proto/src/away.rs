@@ -1,5 +1,5 @@
-//! How long a contract lasts without contact, and how a later order finds the data of an earlier one: extensions of orders
-//! and contracts.
+//! How long a contract lasts without contact or after a notice, and how a later order finds the data of an earlier one:
+//! extensions of orders and contracts.
 //!
 //! Earlier versions ignore these extensions: their contracts end after one lease without contact.
 
@@ -70,11 +70,21 @@ impl Reserved {
     pub fn away(&self) -> Option<Span> {
         self.get(hold::AWAY).filter(is_set)
     }
+
+    /// Returns the notice that the contract will have; `None` if it will be firm.
+    pub fn notice(&self) -> Option<Span> {
+        self.get(hold::NOTICE)
+    }
 }
 
 impl Contract {
     /// Returns the time without contact that the seller grants; `None` if it is one lease.
     pub fn away(&self) -> Option<Span> {
         self.get(contract::AWAY).filter(is_set)
+    }
+
+    /// Returns the notice with which the seller may end the contract; `None` if it is firm.
+    pub fn notice(&self) -> Option<Span> {
+        self.get(contract::NOTICE)
     }
 }

@@ -460,6 +460,9 @@ impl PurchasedHold {
         if contract.price != reserved.price || contract.term > reserved.term {
             return Err(ContractError::Terms("price or term of the hold"));
         }
+        if contract.notice() != reserved.notice() {
+            return Err(ContractError::Terms("notice of the hold"));
+        }
         Ok(())
     }
 }

@@ -63,6 +63,8 @@ pub struct PodOptions {
     pub volumes: BTreeSet<String>,
     /// The last lines of a run that ended while the owner was away. The new log begins with them.
     pub earlier_log: Vec<LogLine>,
+    /// Whether it yields to all other programs of the machine.
+    pub is_guest: bool,
 }
 
 /// A driver's report on the data of a pod.

@@ -13,7 +13,7 @@
 //! | signatures | `signed.rs` |
 //! | offers | `flavour.rs`, `partition.rs`, `price.rs`, `selector.rs`, `published.rs`, `capacity.rs`, `stub.rs` |
 //! | GPUs | `gpu.rs`, `gpu/filter.rs`, `gpu/price.rs`, `gpu/mig.rs` |
-//! | contracts | `contract.rs`, `unused.rs`, `away.rs`, `account.rs` |
+//! | contracts | `contract.rs`, `unused.rs`, `away.rs`, `lending.rs`, `account.rs` |
 //! | workloads | `workload.rs`, `pod.rs`, `tasks.rs`, `data.rs`, `cause.rs` |
 //! | domains and federations | `membership.rs`, `operator.rs`, `partner.rs`, `governance.rs` |
 //! | shared models and files | `library.rs` |
@@ -37,6 +37,7 @@ pub mod fabric;
 pub mod flavour;
 pub mod governance;
 pub mod gpu;
+pub mod lending;
 pub mod library;
 pub mod limits;
 pub mod local;

@@ -7,6 +7,28 @@ use rear_proto::{
     price::Rate,
 };
 
+/// How a search treats lent machines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct SearchOptions {
+    /// Whether offers with a notice rank last.
+    pub prefers_firm: bool,
+    /// Whether to place standby orders if there is no room.
+    pub stands_by: bool,
+    /// The need of the other replicas that must start together with this one.
+    pub siblings: Resources,
+}
+
+/// What a request that found no room can expect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outlook {
+    /// Guests are leaving a machine of this domain for it.
+    Preempting,
+    /// A lender has accepted its standby order.
+    NextInLine,
+    /// The lender has paused, or is outside its lending hours.
+    Closed,
+}
+
 /// An order to place.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OrderPlan {
@@ -24,6 +46,8 @@ pub struct OrderPlan {
     pub mode: Mode,
     /// Whether it is a hold that only tests whether a contract could grow by the partition.
     pub is_probe: bool,
+    /// The id of the standby order that this order begins or repeats.
+    pub standby: Option<Key>,
     /// The term of the contract.
     pub term: Span,
     /// The term of each renewal.
@@ -53,6 +77,8 @@ pub struct BoughtContract {
     pub partition: Resources,
     /// The price.
     pub price: Rate,
+    /// The signed notice; `None` if the contract is firm.
+    pub notice: Option<Span>,
 }
 
 /// The result of the Virtual Fabric's look-up of a signed contract.
@@ -68,4 +94,6 @@ pub struct FoundContract {
     pub partition: Resources,
     /// Whether the consumer is in another domain, which must not learn this node's identity.
     pub abroad: bool,
+    /// The signed notice; `None` if the contract is firm.
+    pub notice: Option<Span>,
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::{AllocationId, ContractId, Key, NodeId, RequestId};
+use kernel::{AllocationId, ContractId, Key, NodeId, RequestId, Span};
 use rear_proto::{
     flavour::Epoch, membership::Credentials, message::EndReason, price::Rate, refusal::Refusal, story::Trace,
 };
@@ -42,6 +42,11 @@ pub enum ToContract {
         /// The reason.
         reason: EndReason,
     },
+    /// Withdraw a standby order from all sellers that got it. There is no response.
+    WithdrawStandby {
+        /// Its id.
+        standby: Key,
+    },
     // -- from REAR, as a seller ----------------------------------------------------------------------
     /// REAR has reserved the partition.
     Granted {
@@ -51,6 +56,8 @@ pub enum ToContract {
         price: Rate,
         /// The flavour's epoch after the grant.
         epoch: Epoch,
+        /// The notice to sign; `None` for a firm contract.
+        notice: Option<Span>,
     },
     /// REAR has refused the partition.
     Denied {

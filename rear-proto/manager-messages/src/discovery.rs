@@ -50,6 +50,8 @@ pub enum ToDiscovery {
         exclude: Vec<FlavourId>,
         /// The origin or the id of the offer that has the request's data; it is found even if it doesn't match.
         with_data: Option<FlavourId>,
+        /// Whether to ask for the offers of [`OfferQuery::Standby`] too. They never displace free ones.
+        standby: bool,
         /// The story that this belongs to.
         trace: Trace,
     },

@@ -9,6 +9,7 @@
 //! - `offers.rs`: searches, and how orders are routed
 //! - `buying.rs`: orders and bought contracts
 //! - `data.rs`: data that outlasts a workload
+//! - `lending.rs`: guests on a lent machine
 //! - `engine.rs`: the state of the container engine
 //!
 //! Types that the host of an agent also sees are in [`rear_proto::local`].
@@ -19,6 +20,7 @@ mod data;
 mod discovery;
 mod engine;
 mod federation;
+mod lending;
 mod network;
 mod offers;
 mod orchestrator;
@@ -26,12 +28,13 @@ mod partners;
 mod rear;
 mod vfabric;
 
-pub use buying::{BoughtContract, FoundContract, OrderPlan};
+pub use buying::{BoughtContract, FoundContract, OrderPlan, Outlook, SearchOptions};
 pub use contract::ToContract;
 pub use data::{DataPlace, DataTerms, Keep, LeftData, RemoteData};
 pub use discovery::ToDiscovery;
 pub use engine::EngineState;
 pub use federation::ToFederation;
+pub use lending::{Notice, OutsideUse};
 pub use network::ToNetwork;
 pub use offers::{NextHop, OfferQuery, OrderRoute, PeerOutcome};
 pub use orchestrator::ToOrchestrator;

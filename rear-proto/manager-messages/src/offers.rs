@@ -8,6 +8,8 @@ use rear_proto::{flavour::Party, price::Margin, selector::Selector};
 pub enum OfferQuery {
     /// All offers that match a selector.
     Matching(Selector),
+    /// The same, followed by up to `k` offers that would match without their guests, or if they weren't closed to guests.
+    Standby(Selector),
     /// This flavour, from any provider or from a given one.
     Flavour(FlavourId, Option<NodeId>),
     /// All paths to the offer with this origin or id, however little of it is available.

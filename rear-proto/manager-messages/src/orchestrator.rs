@@ -5,13 +5,17 @@ use std::collections::BTreeMap;
 use kernel::{AllocationId, ContractId, NodeId, RequestId, Span};
 use rear_proto::{
     data::VolumeState,
+    lending::NoticeCause,
     message::EndReason,
     price::Rate,
     refusal::Refusal,
     workload::{LogLine, Status},
 };
 
-use crate::data::{DataPlace, DataTerms};
+use crate::{
+    buying::Outlook,
+    data::{DataPlace, DataTerms},
+};
 
 /// All messages to the orchestrator from other managers.
 #[derive(Debug, Clone)]
@@ -39,10 +43,19 @@ pub enum ToOrchestrator {
         provider: NodeId,
         /// The price.
         price: Rate,
+        /// The contract's notice; `None` if it is firm.
+        notice: Option<Span>,
         /// Where the provider keeps the data of a workload; `None` after a restart.
         place: Option<DataPlace>,
         /// How it treats data; `None` if it is an earlier version.
         data: Option<DataTerms>,
+    },
+    /// Sent just before `Failed`, if there will be room later.
+    Outlook {
+        /// The request.
+        request: RequestId,
+        /// What it can expect.
+        outlook: Outlook,
     },
     /// REAR found no room for a request.
     Failed {
@@ -78,6 +91,15 @@ pub enum ToOrchestrator {
         request: RequestId,
     },
     // -- from the Virtual Fabric ---------------------------------------------------------------------
+    /// The provider has given a replica notice. Sent before any status that the notice causes, and possibly repeated.
+    Notice {
+        /// The replica's request.
+        request: RequestId,
+        /// The time until the deadline.
+        left: Span,
+        /// The reason.
+        cause: NoticeCause,
+    },
     /// The status of a replica.
     Status {
         /// The replica's request.

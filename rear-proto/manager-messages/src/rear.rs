@@ -1,6 +1,6 @@
 //! Messages to the REAR Manager from the other managers of its node.
 
-use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, RequestId, Resources, Span};
+use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, RequestId, Resources, Span};
 use rear_proto::{
     contract::Mode,
     local::{Candidate, Placement},
@@ -12,7 +12,7 @@ use rear_proto::{
 };
 
 use crate::{
-    buying::BoughtContract,
+    buying::{BoughtContract, SearchOptions},
     data::{DataTerms, LeftData, RemoteData},
     offers::PeerOutcome,
     partners::{Customer, Share},
@@ -30,6 +30,8 @@ pub enum ToRear {
         selector: Selector,
         /// An earlier allocation whose data the request needs.
         data: Option<AllocationId>,
+        /// How to treat lent machines.
+        options: SearchOptions,
         /// Identifies the request across restarts: H(intent, workload, replica).
         origin: Key,
         /// The story that this belongs to.
@@ -49,6 +51,8 @@ pub enum ToRear {
         away: Span,
         /// The data that the request needs; only its provider is suitable then.
         data: Option<RemoteData>,
+        /// How to treat lent machines.
+        options: SearchOptions,
         /// The highest acceptable price.
         ceiling: Option<Rate>,
         /// Identifies the request across restarts: H(intent, workload, replica).
@@ -108,6 +112,11 @@ pub enum ToRear {
         /// The request.
         request: RequestId,
     },
+    /// A replica no longer waits for room: withdraw its standby orders.
+    EndStandby {
+        /// The origin of its requests.
+        origin: Key,
+    },
     // -- from Discovery ------------------------------------------------------------------------------
     /// The response to `Find`.
     Found {
@@ -151,8 +160,17 @@ pub enum ToRear {
         name: AllocationId,
         /// The party behind the buyer.
         customer: Box<Customer>,
+        /// The domain that has endorsed the order.
+        domain: DomainKey,
+        /// The standby order that this order begins or repeats. No other buyer can have the same id.
+        standby: Option<Key>,
         /// The story that this belongs to.
         trace: Trace,
+    },
+    /// A buyer has withdrawn a standby order, which may be unknown here.
+    Withdrawn {
+        /// Its id, as in `Reserve`.
+        standby: Key,
     },
     /// An allocation belongs to this contract from now on.
     Bind {
@@ -298,6 +316,16 @@ pub enum ToRear {
     /// As a provider: the worker on an allocation has no tasks left, and its customer is away. End the contract, so that only
     /// the results take capacity.
     Idle {
+        /// The allocation.
+        allocation: AllocationId,
+    },
+    /// As a provider: a worker for tasks has started on an allocation.
+    Slot {
+        /// The allocation.
+        allocation: AllocationId,
+    },
+    /// As a provider: a worker that was told to `Yield` has finished its task, and waits.
+    Yielded {
         /// The allocation.
         allocation: AllocationId,
     },

@@ -54,6 +54,13 @@ pub enum ToVfabric {
         /// The most bytes that its workloads may have beyond its storage, including those that they have written already.
         bytes: u64,
     },
+    /// Tell the worker on an allocation to start no new task, or to carry on.
+    Yield {
+        /// The allocation.
+        allocation: AllocationId,
+        /// Whether it should start no new task.
+        on: bool,
+    },
     /// Stop all workloads on an allocation, then send REAR `Cleared`.
     Clear {
         /// The allocation.

@@ -21,6 +21,7 @@ use crate::{
     data::VolumeState,
     fabric::{FabricRequestMessage, FabricResponseMessage},
     flavour::{Domain, Epoch, Party},
+    lending::NoticeCause,
     membership::Certificate,
     message::{Accept, GovernanceSync, Hello, Joined, List, PurchaseRequest, Release, Reserve},
     operator::{Description, ManagedState, Quota, Statement, ZoneId},
@@ -126,6 +127,9 @@ extensions! {
         /// The origin or id of the offer where the sender's data is stored (16 bytes). The receiver returns this offer
         /// first, even if it doesn't match the query. If the sender may no longer see the offer, it gets a stub instead.
         WITH_DATA: FlavourId = 2, encoded();
+        /// An empty flag. If there are fewer matches than the limit, the receiver adds offers that would match without their
+        /// guests, or if they weren't closed to guests.
+        BUSY: () = 3, FLAG;
     }
     reserve: Reserve, "RESERVE" {
         /// The time since the first attempt, in milliseconds (8 bytes). Only sent in retries. This lets a relay that
@@ -140,6 +144,8 @@ extensions! {
         /// An empty flag with which a relay asks the seller to let the contract's workers save their tasks first. The
         /// seller refuses with `Unavailable`, and sends its own RELEASE when the workers are done.
         VACATE: () = 1, FLAG;
+        /// An empty flag, set if the key is the id of a standby order, which the buyer withdraws.
+        WITHDRAW_STANDBY: () = 2, FLAG;
     }
     order: Order, "an order" {
         /// How long the buyer wants the contract to survive without contact (the *away* time), in milliseconds (8
@@ -161,6 +167,9 @@ extensions! {
         /// An empty flag on a hold that only tests whether a contract could grow by this partition. The offer's minimum and steps
         /// don't apply, and the hold can't be purchased.
         PROBE: () = 7, FLAG;
+        /// The id of a standby order (16 bytes), which is the same in each repeat. If the order doesn't fit, the provider may
+        /// make room for it.
+        STANDBY: Key = 8, encoded();
     }
     hold: Reserved, "a hold" {
         /// How long the seller will let the contract survive without contact, in milliseconds (8 bytes).
@@ -168,6 +177,8 @@ extensions! {
         /// How long after signing the seller guarantees not to cancel the reservation in favour of another order, in
         /// milliseconds (8 bytes).
         FIRM: Span = 2, MILLIS;
+        /// The notice that the contract will have, in milliseconds (8 bytes).
+        NOTICE: Span = 3, MILLIS;
     }
     contract: Contract, "a contract" {
         /// How long the seller lets the contract survive without contact, in milliseconds (8 bytes).
@@ -175,6 +186,8 @@ extensions! {
         /// How long after signing the seller guarantees not to cancel the reservation in favour of another order, in
         /// milliseconds (8 bytes).
         FIRM: Span = 2, MILLIS;
+        /// The notice with which the seller may end the contract, in milliseconds (8 bytes). Without it, the contract is firm.
+        NOTICE: Span = 3, MILLIS;
     }
     fabric_request: FabricRequestMessage, "a request in a channel" {
         /// In Deploy, Undeploy, Status and Returned: the message's version, used to detect outdated messages. It
@@ -207,6 +220,9 @@ extensions! {
         VOLUME_USE: Vec<(String, u64)> = 32, encoded();
         /// In Status: warnings about the workload, as many as fit.
         WARNINGS: Vec<String> = 33, encoded();
+        /// In Status, once the provider has given notice: the time left, and the cause, encoded as its number in
+        /// `rear-proto/src/lending.rs`.
+        NOTICE: (Span, NoticeCause) = 34, encoded();
     }
     deployed: FabricResponseMessage, "`Deployed`" {
         /// The message's version, as in a request.
@@ -219,6 +235,8 @@ extensions! {
         VOLUME_USE: Vec<(String, u64)> = 32, encoded();
         /// Warnings about the workload, as in Status.
         WARNINGS: Vec<String> = 33, encoded();
+        /// The provider's notice, as in Status.
+        NOTICE: (Span, NoticeCause) = 34, encoded();
     }
     resource_offer: FabricResponseMessage, "`ResourceOffer`" {
         /// The message's version, as in a request.
@@ -247,6 +265,8 @@ extensions! {
         LONGEST_GRACE: Span = 8, MILLIS;
         /// An empty flag, set if the provider knows streams to the volumes of a workload.
         SERVES_VOLUMES: () = 9, FLAG;
+        /// The provider's notice, as in Status.
+        NOTICE: (Span, NoticeCause) = 34, encoded();
     }
     opening: TunnelOpening, "a tunnel's `Opening`" {
         /// The sender's run number, 4 bytes. When it changes, the other end closes its streams to the earlier run.

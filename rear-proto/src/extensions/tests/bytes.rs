@@ -10,6 +10,7 @@ use crate::{
     data::VolumeState,
     extensions::{Extension, declaration::ascend, list::*},
     flavour::Domain,
+    lending::NoticeCause,
     operator::{Description, Quota, ZoneId},
     wire::codec,
 };
@@ -90,6 +91,7 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(reserve::AGE, Span(0x0102), 1, "0201000000000000");
     pin!(purchase::AGE, Span(0x0102), 1, "0201000000000000");
     pin!(release::VACATE, (), 1, "");
+    pin!(release::WITHDRAW_STANDBY, (), 2, "");
     pin!(order::AWAY, Span(0x0102), 1, "0201000000000000");
     pin!(order::CHANNEL, Key([0xfe; 16]), 2, &id);
     pin!(order::RENEWAL, Span(0x0102), 3, "0201000000000000");
@@ -98,11 +100,15 @@ fn every_extension_keeps_its_number_and_bytes() {
     let share = (DomainKey([0xfe; 32]), "aaaaaaaa".parse().unwrap(), 7, true);
     pin!(order::SHARE, share, 6, &format!("{id}{id} 08 6161616161616161 07 01"));
     pin!(order::PROBE, (), 7, "");
+    pin!(order::STANDBY, Key([0xfe; 16]), 8, &id);
+    pin!(list_flavours::BUSY, (), 3, "");
     pin!(list_flavours::WITH_DATA, FlavourId([0xfe; 16]), 2, &id);
     pin!(hold::AWAY, Span(0x0102), 1, "0201000000000000");
     pin!(hold::FIRM, Span(0x0102), 2, "0201000000000000");
+    pin!(hold::NOTICE, Span(0x0102), 3, "0201000000000000");
     pin!(contract::AWAY, Span(0x0102), 1, "0201000000000000");
     pin!(contract::FIRM, Span(0x0102), 2, "0201000000000000");
+    pin!(contract::NOTICE, Span(0x0102), 3, "0201000000000000");
     pin!(fabric_request::VERSION, epoch, 1, "01000000 0200000000000000");
     pin!(fabric_request::CAUSE, Cause::Exited(3), 2, "02 06");
     pin!(fabric_request::KEEP_DATA, (), 5, "");
@@ -127,6 +133,9 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(resource_offer::LIQO, vec![0, b'a'], 6, "00 61");
     pin!(resource_offer::OVERDUE, (), 7, "");
     pin!(resource_offer::SERVES_VOLUMES, (), 9, "");
+    pin!(fabric_request::NOTICE, (Span(7), NoticeCause::Owner), 34, "07 00");
+    pin!(deployed::NOTICE, (Span(7), NoticeCause::Hours), 34, "07 02");
+    pin!(resource_offer::NOTICE, (Span(7), NoticeCause::Turn), 34, "07 04");
     pin!(resource_offer::LONGEST_GRACE, Span::millis(0x0102), 8, "0201000000000000");
     pin!(opening::RUN, 0x0102, 1, "02010000");
     pin!(opening::KEEPS, (), 2, "");

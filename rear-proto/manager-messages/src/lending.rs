@@ -1,0 +1,28 @@
+//! Guests on a lent machine: their notices, and the programs that compete with them.
+
+use kernel::{Resources, Time};
+use rear_proto::lending::NoticeCause;
+use serde::{Deserialize, Serialize};
+
+/// A notice that a guest has been given. It is never withdrawn.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notice {
+    pub given: Time,
+    /// When anything that still runs is killed.
+    pub deadline: Time,
+    pub cause: NoticeCause,
+}
+
+kernel::rebase!(Notice: given, deadline);
+
+/// One measurement of the programs on this machine that Tombolo has not started.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct OutsideUse {
+    /// All cores and memory of the machine.
+    pub machine: Resources,
+    /// The cores and memory that these programs use.
+    pub used: Resources,
+    pub is_memory_low: bool,
+    /// The names of the GPUs that they compute on.
+    pub gpus: Vec<String>,
+}
