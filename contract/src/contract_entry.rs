@@ -84,6 +84,10 @@ impl ContractEntry {
         &self.endorsement
     }
 
+    pub(crate) fn notice(&self) -> Option<Span> {
+        self.record.contract.claimed()?.notice()
+    }
+
     pub(crate) fn name(&self) -> OrderName {
         OrderName { buyer: self.order.buyer, key: self.order.key }
     }
@@ -165,6 +169,7 @@ impl ContractEntry {
             seller: self.order.seller,
             partition: self.order.partition,
             price: self.price,
+            notice: self.notice(),
         }
     }
 
@@ -176,6 +181,7 @@ impl ContractEntry {
             customer: self.order.buyer,
             partition: self.order.partition,
             abroad: self.record.abroad,
+            notice: self.notice(),
         }
     }
 }

@@ -30,6 +30,7 @@
 //! | `pending_releases.rs` | RELEASEs to repeat until the other party answers |
 //! | `keys.rs` | keys of closed and refused orders |
 //! | `lapses.rs` | the time for which buyers keep capacity without use, and their pauses |
+//! | `standbys.rs` | the sellers that have standby orders from this node |
 //! | `relay.rs` | a relay's orders to the next hop and its own promises; pure functions |
 //! | `pending_requests.rs`, `waiters.rs` | pending requests to other nodes, and callers that wait for this one |
 //! | `timers.rs` | tasks and time limits |
@@ -56,6 +57,7 @@ mod refusals;
 mod relay;
 mod retention;
 mod sales;
+mod standbys;
 mod timers;
 mod view;
 mod waiters;

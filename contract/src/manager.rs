@@ -62,6 +62,7 @@ use crate::{
     relay::ForwardedRenewal,
     retention::Retention,
     sales::Sales,
+    standbys::Standbys,
     timers::{Expiry, Task},
 };
 
@@ -98,6 +99,7 @@ pub struct Manager {
     /// Counts recent promises per buyer: the ledger has a record of each one.
     promises: RateLimit<NodeId>,
     lapses: Lapses,
+    standbys: Standbys,
     /// The sales that are unused after their firm time, with their allocations.
     past_firm_time: BTreeMap<OrderName, AllocationId>,
 
@@ -135,6 +137,7 @@ impl Manager {
             retention: Retention::default(),
             promises: RateLimit::new(HOUR),
             lapses: Lapses::default(),
+            standbys: Standbys::default(),
             past_firm_time: BTreeMap::new(),
             pending_requests: PendingRequests::default(),
             tasks: Timers::default(),
@@ -206,6 +209,7 @@ impl Manager {
             Some(Purpose::Renew(contract)) => self.handle_renew_response(cx, contract, request_id, answer),
             Some(Purpose::Release(name)) => self.handle_release_response(cx, name, request_id, &answer),
             Some(Purpose::Vacate(name)) => self.handle_vacate_response(cx, name, &answer),
+            Some(Purpose::WithdrawStandby) => {}
             Some(Purpose::Keepalive { sent, contracts }) => {
                 self.handle_keepalive_response(cx, sent, &contracts, answer);
             }
@@ -229,6 +233,7 @@ impl Manager {
             self.end_sale(cx, name, EndReason::Removed, Notify::No, None);
         }
         self.drop_releases(cx, &node);
+        self.standbys.forget_seller(&node);
         self.tasks.cancel(&Task::Keepalive(node));
     }
 
@@ -271,7 +276,10 @@ impl Manager {
             ToContract::Start { request, wish, trace } => self.start_buying(cx, request, *wish, trace),
             ToContract::Purchase { request, key, trace } => self.start_purchase(cx, request, key, trace),
             ToContract::End { key, reason } => self.end_order_for_rear(cx, key, reason),
-            ToContract::Granted { allocation, price, epoch: _ } => self.granted(cx, allocation, price),
+            ToContract::WithdrawStandby { standby } => {
+                self.withdraw_standby(cx, OrderName { buyer: self.me, key: standby });
+            }
+            ToContract::Granted { allocation, price, epoch: _, notice } => self.granted(cx, allocation, price, notice),
             ToContract::Denied { allocation, refusal } => self.denied(cx, allocation, refusal),
             ToContract::Evict { allocation } => self.evict(cx, allocation),
             ToContract::Vacate { allocation } => self.vacate(cx, allocation),

@@ -24,6 +24,8 @@ pub(crate) enum Purpose {
     Release(OrderName),
     /// RELEASE that asks the next hop to vacate what backs this sale.
     Vacate(OrderName),
+    /// RELEASE that withdraws a standby order.
+    WithdrawStandby,
     /// KEEPALIVE.
     Keepalive { sent: Time, contracts: Vec<ContractId> },
 }
@@ -34,7 +36,7 @@ impl Rebase for Purpose {
     fn rebase(&mut self, set: &ClockCorrection) {
         match self {
             Self::Keepalive { sent, .. } => sent.rebase(set),
-            Self::Buy(_) | Self::Renew(_) | Self::Release(_) | Self::Vacate(_) => {}
+            Self::Buy(_) | Self::Renew(_) | Self::Release(_) | Self::Vacate(_) | Self::WithdrawStandby => {}
         }
     }
 }

@@ -105,6 +105,8 @@ pub struct ContractView {
     pub renewals: usize,
     /// How long it lasts without contact between its parties; `None` if they agreed on nothing beyond a lease.
     pub away: Option<Span>,
+    /// The notice with which the seller may end it; `None` if it is firm.
+    pub notice: Option<Span>,
     pub state: ContractState,
     /// Why it ended, if it has.
     pub reason: Option<EndReason>,
@@ -181,6 +183,7 @@ impl From<&ContractEntry> for ContractView {
             start: entry.start,
             end: entry.end(),
             away: entry.away,
+            notice: entry.notice(),
             renewals: entry.renewals.len(),
             state,
             reason,

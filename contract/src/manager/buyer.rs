@@ -4,7 +4,10 @@ use kernel::{Key, NodeId, OutgoingRequestId, RequestId, Span, Time};
 use manager_messages::{OrderPlan, PeerOutcome, ToDiscovery, ToRear};
 use rear_proto::{
     Code, Endorsement, Extensions, Order, Purchase, Refusal, Response, Signed, Trace, away,
-    extensions::{Extended as _, order::PROBE},
+    extensions::{
+        Extended as _,
+        order::{PROBE, STANDBY},
+    },
     local::PathNews,
     message::EndReason,
     story::Action,
@@ -58,6 +61,9 @@ impl Manager {
         };
         if plan.is_probe {
             order.mark(PROBE);
+        }
+        if let Some(key) = plan.standby {
+            order.set(STANDBY, &self.standbys.place(now, OrderName { buyer: self.me, key }, &plan.seller));
         }
         let own_order = OwnOrder {
             request: Some(request),

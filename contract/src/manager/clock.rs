@@ -23,6 +23,7 @@ impl Manager {
         self.pending_requests.rebase(set);
         self.promises.rebase(set);
         self.lapses.rebase(set);
+        self.standbys.rebase(set);
         self.tasks.rebase(set);
         self.expiries.rebase(set);
         self.recompute_terms(set);

@@ -70,9 +70,10 @@ impl Manager {
                     held: Some(held),
                     abroad: hold.abroad,
                 };
-                let answer = self.sign_contract(cx, name, draft, reserved.price, trace).ok_or_else(|| {
-                    Refusal::new(Code::Unavailable, "the seller cannot yet prove that it is a member of its domain")
-                })?;
+                let answer =
+                    self.sign_contract(cx, name, draft, reserved.price, reserved.notice(), trace).ok_or_else(|| {
+                        Refusal::new(Code::Unavailable, "the seller cannot yet prove that it is a member of its domain")
+                    })?;
                 self.hold_purchased(cx, name);
                 Ok(Some(answer))
             }

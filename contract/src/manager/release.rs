@@ -1,9 +1,13 @@
 //! RELEASE: tells the other party of an end until it responds, and handles the RELEASEs of other nodes.
 
 use kernel::{NodeId, OutgoingRequestId, Ticket, Time};
+use manager_messages::ToRear;
 use rear_proto::{
     Code, Extensions, Refusal, Request, Response, Trace,
-    extensions::{Extended as _, release::VACATE},
+    extensions::{
+        Extended as _,
+        release::{VACATE, WITHDRAW_STANDBY},
+    },
     flavour::Party,
     message::{EndReason, Release},
 };
@@ -15,6 +19,7 @@ use crate::{
     pending_releases::{Notify, PendingRelease, ReleaseSubject},
     pending_requests::Purpose,
     record::OrderName,
+    standbys,
     timers::{Expiry, Task},
 };
 
@@ -143,6 +148,17 @@ impl Manager {
         self.pending_releases.iter().filter(|(_, it)| it.peer.node == *node).map(|(name, _)| *name).collect()
     }
 
+    /// Withdraws a standby order from the sellers that this node has sent it to. If a message is lost, the order lapses.
+    pub(crate) fn withdraw_standby(&mut self, cx: &mut Context<'_>, name: OrderName) {
+        let deadline = self.config.release_answer_within;
+        for (key, seller) in self.standbys.withdraw(cx.now, name) {
+            let mut release =
+                Release { key, buyer: self.me, reason: EndReason::Released, extensions: Extensions::new() };
+            release.mark(WITHDRAW_STANDBY);
+            self.send_request(cx, Purpose::WithdrawStandby, seller, Request::Release(release), deadline, Trace::None);
+        }
+    }
+
     /// Handles a RELEASE from the other party; responds when nothing of the order is left here.
     pub(crate) fn handle_release(
         &mut self,
@@ -152,6 +168,12 @@ impl Manager {
         release: &Release,
     ) -> Result<Option<Response>, Refusal> {
         let Release { key, buyer, reason, .. } = *release;
+        if release.has(WITHDRAW_STANDBY) {
+            let name = OrderName { buyer: from, key };
+            cx.emit(Effect::Rear(ToRear::Withdrawn { standby: standbys::id_at(&name, &self.me) }));
+            self.withdraw_standby(cx, name);
+            return Ok(Some(Response::Released));
+        }
         let name = OrderName { buyer, key };
         // The sender knows of the end, so this node's own RELEASE to it is settled. The exception is one whose
         // response is awaited, because that response says that the capacity is free.

@@ -7,7 +7,11 @@ use kernel::{
 use manager_messages::{Customer, Share, ToDiscovery, ToFederation, ToRear};
 use rear_proto::{
     Code, Contract, Endorsement, Mode, Order, Party, Refusal, Reserved, Response, Signed, Trace, away,
-    extensions::{Extended as _, order::PROBE, reserve::AGE},
+    extensions::{
+        Extended as _, contract, hold,
+        order::{PROBE, STANDBY},
+        reserve::AGE,
+    },
     local::{Caller, Side},
     membership::Role,
     message::{EndReason, Reserve},
@@ -28,6 +32,7 @@ use crate::{
     refusals::order_closed,
     relay,
     sales::{ContractDraft, PendingReserve, Phase, Sale, check_age},
+    standbys,
     timers::Expiry,
     waiters::Waiters,
 };
@@ -111,6 +116,9 @@ impl Manager {
             None if pending.abroad => Customer::Foreign,
             None => Customer::Domain,
         });
+        let domain = pending.endorsement.domain().filter(|_| pending.abroad).unwrap_or(self.domain);
+        let standby =
+            order.get(STANDBY).filter(|_| !is_probe).map(|key| standbys::id_at(&OrderName { key, ..*name }, &self.me));
         let (trace, buyer) = (pending.trace, name.buyer);
         if let Some(earlier) = self.sales.set_allocation(name, allocation) {
             // The buyer has lost contact through its earlier contract, and comes back by another path.
@@ -127,6 +135,8 @@ impl Manager {
             is_probe,
             name: data,
             customer,
+            domain,
+            standby,
             trace,
         }));
     }
@@ -147,7 +157,13 @@ impl Manager {
     }
 
     /// Handles REAR's grant: signs a hold or a contract, and responds.
-    pub(crate) fn granted(&mut self, cx: &mut Context<'_>, allocation: AllocationId, price: Rate) {
+    pub(crate) fn granted(
+        &mut self,
+        cx: &mut Context<'_>,
+        allocation: AllocationId,
+        price: Rate,
+        notice: Option<Span>,
+    ) {
         let Some(name) = self.sales.of_allocation(&allocation) else {
             // Nobody waits for it any more.
             return cx.emit(Effect::Rear(ToRear::Close { allocation, reason: EndReason::Released }));
@@ -164,13 +180,16 @@ impl Manager {
         let answer = match order.mode {
             Mode::Direct => {
                 let draft = ContractDraft { signed, order, held: None, abroad };
-                self.sign_contract(cx, name, draft, price, trace)
+                self.sign_contract(cx, name, draft, price, notice, trace)
             }
             Mode::Hold => {
                 let purchase_within = self.config.purchase_within;
                 let (term, extensions) = (self.config.granted_term(order.term), away::granted(self.away_for(&order)));
                 let extensions = with_firm_time(extensions, self.firm_time(purchase_within, None));
-                let reserved = Reserved { order: signed, price, term, purchase_within, at: cx.now, extensions };
+                let mut reserved = Reserved { order: signed, price, term, purchase_within, at: cx.now, extensions };
+                if let Some(notice) = notice {
+                    reserved.set(hold::NOTICE, &notice);
+                }
                 Some(self.sign_hold(cx, name, reserved, abroad))
             }
         };
@@ -251,6 +270,7 @@ impl Manager {
         name: OrderName,
         draft: ContractDraft,
         price: Rate,
+        notice: Option<Span>,
         trace: Trace,
     ) -> Option<Response> {
         let now = cx.now;
@@ -260,7 +280,7 @@ impl Manager {
         let of_hold = held.as_ref().and_then(|_| self.holds.get(&name)?.reserved.claimed());
         let away = of_hold.map_or_else(|| self.away_for(&order), |hold| hold.away().unwrap_or_default());
         let firm_for = self.firm_time(order.activate_within, None);
-        let contract = Contract {
+        let mut contract = Contract {
             order: signed,
             held,
             price,
@@ -272,6 +292,9 @@ impl Manager {
             endorsement: self.own_endorsement(tunnel_key)?,
             extensions: with_firm_time(away::granted(away), firm_for),
         };
+        if let Some(notice) = notice {
+            contract.set(contract::NOTICE, &notice);
+        }
         let record = ContractRecord::sold(Signed::new(contract, &self.signer), name.buyer, now, abroad);
         let entry = ContractEntry::new(record)?;
         let (id, activate_by) = (entry.id, now + entry.activate_within);

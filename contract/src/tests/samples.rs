@@ -80,6 +80,7 @@ pub(super) fn party(node: NodeId) -> Party {
 pub(super) fn order_plan(seller: NodeId, key: u8, mode: Mode) -> OrderPlan {
     OrderPlan {
         is_probe: false,
+        standby: None,
         key: Key([key; 16]),
         seller: party(seller),
         flavour: FlavourId([6; 16]),

@@ -2,7 +2,14 @@
 
 use kernel::AllocationId;
 use manager_messages::{NextHop, OrderRoute, Share};
-use rear_proto::{Code, Refusal, Signed, contract::LATEST_START, local::Caller, message::EndReason, story::Action};
+use rear_proto::{
+    Code, Refusal, Signed,
+    contract::LATEST_START,
+    extensions::{Extended as _, order::STANDBY},
+    local::Caller,
+    message::EndReason,
+    story::Action,
+};
 
 use crate::{
     allocation::forwarding,
@@ -65,6 +72,9 @@ impl Manager {
         let mut order = relay::order(front, self.me, &next_hop);
         if let Some(share) = share.filter(|_| !next_hop.abroad) {
             relay::add_share(&mut order, share);
+        }
+        if let Some(key) = front.get(STANDBY) {
+            order.set(STANDBY, &self.standbys.place(cx.now, OrderName { buyer: name.buyer, key }, &next_hop.seller));
         }
         let (key, mode) = (order.key, order.mode);
         let own = OrderName { buyer: self.me, key };

@@ -6,8 +6,12 @@ use kernel::{
 };
 use manager_messages::{PeerOutcome, ToRear};
 use rear_proto::{
-    Code, Contract, Extensions, Order, Refusal, Reserved, Response, Signed, away, contract::PurchasedHold, price::Rate,
-    story::Action, unused::with_firm_time,
+    Code, Contract, Extensions, Order, Refusal, Reserved, Response, Signed, away,
+    contract::PurchasedHold,
+    extensions::{Extended as _, contract, hold},
+    price::Rate,
+    story::Action,
+    unused::with_firm_time,
 };
 
 use crate::{
@@ -94,6 +98,9 @@ impl Manager {
             }),
         };
         contract.extensions = with_firm_time(contract.extensions, firm_for);
+        if let Some(notice) = back.notice() {
+            contract.set(contract::NOTICE, &notice);
+        }
         let mut record = ContractRecord::sold(Signed::new(contract, &self.signer), name.buyer, now, abroad);
         record.link = Some(RelayLink { other: back.id, margin, leaves });
         let front = ContractEntry::new(record).ok_or(Code::Malformed)?;
@@ -179,7 +186,10 @@ impl Manager {
         let purchase_within = nest.within(inner.purchase_within)?;
         let firm_for = self.firm_time(purchase_within, inner.firm_for().map(|firm| firm.minus(nest.spent)));
         let extensions = with_firm_time(Extensions::new(), firm_for);
-        let reserved = Reserved { order: signed, price, term, purchase_within, at: now, extensions };
+        let mut reserved = Reserved { order: signed, price, term, purchase_within, at: now, extensions };
+        if let Some(notice) = inner.notice() {
+            reserved.set(hold::NOTICE, &notice);
+        }
         back.link = Some(RelayLink { other: name, margin, leaves });
         self.report_forwarding(cx, &name, back_order);
         let phase = self.sales.get_mut(&name).map(|sale| std::mem::replace(&mut sale.phase, Phase::Held));
