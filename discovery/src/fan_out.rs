@@ -21,6 +21,7 @@ pub(crate) struct DiscoveryRequest {
     pub(crate) k: usize,
     pub(crate) exclude: Vec<FlavourId>,
     pub(crate) with_data: Option<FlavourId>,
+    pub(crate) with_busy: bool,
     pub(crate) trace: Trace,
 }
 
@@ -33,6 +34,8 @@ pub(crate) struct ListQuery {
     pub(crate) exclude: BTreeSet<FlavourId>,
     /// The origin or the id of the offer that has the buyer's data; no number of others replaces it.
     pub(crate) with_data: Option<FlavourId>,
+    /// Whether responses should be filled up with offers that would match later.
+    pub(crate) with_busy: bool,
     /// Number of further nodes that the query may pass.
     pub(crate) hops_left: u8,
 }

@@ -354,6 +354,11 @@ impl Index {
         all.into_iter().flatten().chain(slots)
     }
 
+    /// Returns the offers of one part that have guests, or are closed to them.
+    pub(crate) fn busy(&self, scope: OfferScope) -> impl Iterator<Item = &Offer> {
+        self.indexes(scope).into_iter().flat_map(OfferIndex::busy).filter_map(|slot| self.offers.get(&slot))
+    }
+
     /// Returns the number of offers in one part.
     pub(crate) fn count(&self, scope: OfferScope) -> usize {
         self.indexes(scope).iter().map(|part| part.count()).sum()

@@ -26,6 +26,7 @@
 //! | subject | files |
 //! |---|---|
 //! | domain border: visible offers, their ids and prices | `visibility.rs` |
+//! | offers that have guests, or are closed to them | `lending.rs` |
 //! | queries to other nodes, and their receivers | `manager/querying.rs`, `manager/query_targets.rs` |
 //! | how a supernode chooses between direct and relayed paths | `addresses.rs` |
 //! | how a consumer chooses a path | `manager/paths.rs` |
@@ -47,6 +48,7 @@ mod fan_out;
 mod feeds;
 mod inbox;
 mod index;
+mod lending;
 mod manager;
 pub mod messages;
 mod offer_checks;

@@ -31,7 +31,7 @@ use rear_proto::{
     membership::Role,
 };
 
-use self::{feed_state::FeedState, open_runs::PullRuns};
+use self::{feed_state::FeedState, open_runs::PullRuns, search::Search};
 use crate::{
     addresses::MemberAddresses,
     answering::Queries,
@@ -46,7 +46,7 @@ use crate::{
     publishing, record,
     unreachable::Unreachable,
     view::{CandidateView, EndpointView, PartnerQueryCounts},
-    visibility::VisibilityState,
+    visibility::{Viewer, VisibilityState},
 };
 
 /// Delay before expired candidates are swept out, so that many go at once; look-ups skip them already.
@@ -211,6 +211,14 @@ impl Manager {
         };
         match pick {
             OfferQuery::Matching(selector) => self.on_paths(now, selector, k, fresh),
+            OfferQuery::Standby(selector) => {
+                let search =
+                    Search { viewer: Viewer::Me, scopes: &[OfferScope::Others], selector, sender: None, most: k };
+                let busy = self.busy_offers(now, &search, |it| fresh(it.offer) && self.has_path(it.offer));
+                let mut candidates = self.on_paths(now, selector, k, fresh);
+                candidates.extend(self.candidates_on_paths(now, busy.iter().map(|it| it.offer).collect()));
+                candidates
+            }
             OfferQuery::WithData(name) => {
                 let named = self.index.all(OfferScope::Others).filter(|offer| offer.is_named(*name));
                 self.candidates_on_paths(now, named.filter(|it| fresh(it) && self.has_path(it)).take(k).collect())
@@ -379,8 +387,8 @@ impl Manager {
                 self.max_age = max_age;
                 cx.emit(Effect::Rear(ToRear::Found { request, candidates: self.find(now, &pick, k, max_age) }));
             }
-            ToDiscovery::Discover { request: number, selector, ceiling, k, exclude, with_data, trace } => {
-                let request = DiscoveryRequest { selector, ceiling, k, exclude, with_data, trace };
+            ToDiscovery::Discover { request: number, selector, ceiling, k, exclude, with_data, standby, trace } => {
+                let request = DiscoveryRequest { selector, ceiling, k, exclude, with_data, with_busy: standby, trace };
                 self.discover(cx, LocalCaller::Rear(number), request);
             }
             ToDiscovery::Resolve { allocation, flavour, partition, returns, caller } => {
@@ -445,6 +453,7 @@ impl kernel::Manager for Manager {
                     k,
                     exclude: Vec::new(),
                     with_data: None,
+                    with_busy: false,
                     trace: Trace::None,
                 };
                 self.discover(cx, LocalCaller::Operator { ticket, explain }, request);

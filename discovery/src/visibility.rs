@@ -36,6 +36,7 @@ use crate::{
     addresses::MemberAddresses,
     config::{Config, Expose},
     index::{Offer, OfferScope, zones_of},
+    lending,
 };
 
 /// The party that an offer is shown to.
@@ -315,18 +316,23 @@ impl ViewerFilter<'_> {
                 }
                 let mut changed = copy();
                 changed.provider = self.state.outer_party();
+                let mut reach = changed.base;
                 if self.is_exposed(scope, &offer.flavour) {
                     changed.id = offer.aliases.outward?;
                 } else {
                     let (zone, id, terms) = self.preferred_zone(scope, offer)?;
                     changed.id = id;
                     changed.available = changed.available.min(&terms.left);
+                    reach = terms.left;
                     changed.properties.additional.insert(ZONE.to_owned(), zone.to_string());
                     changed.provider = terms.supernode.clone().unwrap_or(changed.provider);
                 }
                 if let Some(most) = self.most_of(offer) {
                     changed.available = at_most(&changed.available, &most);
+                    // A turn could take capacity that is guaranteed to another partner.
+                    reach = Resources::default();
                 }
+                lending::show_abroad(&mut changed, &reach);
                 changed.owner = changed.provider.node;
                 changed.domain = self.state.own_domain.clone();
                 // This node's own offers are sold at their price; the margin is for offers passed on.

@@ -24,6 +24,7 @@ const fn discover(request: RequestId, selector: Selector, ceiling: Option<Rate>,
         k: 4,
         exclude,
         with_data: None,
+        standby: false,
         trace: Trace::None,
     })
 }

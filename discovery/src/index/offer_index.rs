@@ -18,11 +18,14 @@ use super::{
     OfferNumber,
     scan_budget::{EXACT_LIMIT, SCAN_LIMIT},
 };
+use crate::lending;
 
 /// Offers by the attributes that selectors use most.
 #[derive(Debug, Default)]
 pub(super) struct OfferIndex {
     all: BTreeSet<OfferNumber>,
+    /// Those that have guests, or are closed to them.
+    busy: BTreeSet<OfferNumber>,
     /// By each word of each field, in lower case.
     words: BTreeMap<(Field, String), BTreeSet<OfferNumber>>,
     /// By the available amount.
@@ -50,6 +53,9 @@ struct Bound {
 impl OfferIndex {
     pub(super) fn add(&mut self, slot: OfferNumber, flavour: &Flavour) {
         self.all.insert(slot);
+        if lending::is_busy(flavour) {
+            self.busy.insert(slot);
+        }
         for word in words(flavour) {
             self.words.entry(word).or_default().insert(slot);
         }
@@ -59,6 +65,7 @@ impl OfferIndex {
 
     pub(super) fn remove(&mut self, slot: OfferNumber, flavour: &Flavour) {
         self.all.remove(&slot);
+        self.busy.remove(&slot);
         for word in words(flavour) {
             if let Some(slots) = self.words.get_mut(&word) {
                 slots.remove(&slot);
@@ -73,6 +80,10 @@ impl OfferIndex {
 
     pub(super) fn all(&self) -> impl Iterator<Item = OfferNumber> {
         self.all.iter().copied()
+    }
+
+    pub(super) fn busy(&self) -> impl Iterator<Item = OfferNumber> {
+        self.busy.iter().copied()
     }
 
     pub(super) fn count(&self) -> usize {

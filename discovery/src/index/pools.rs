@@ -9,6 +9,7 @@ use rear_proto::{
 };
 
 use super::Aliases;
+use crate::lending;
 
 /// The sums, in billionths, by the offers' zones.
 #[derive(Debug, Default)]
@@ -35,8 +36,9 @@ impl Pools {
         if counts(flavour, aliases) {
             let sum = self.0.entry(zones(aliases)).or_default();
             sum.offers += 1;
+            let lendable = lending::lendable(flavour);
             for (free, resource) in sum.free.iter_mut().zip(Resource::ALL) {
-                *free += flavour.available.of(resource).nanos();
+                *free += lendable.of(resource).nanos();
             }
         }
     }
@@ -48,8 +50,9 @@ impl Pools {
         let zones = zones(aliases);
         let Some(sum) = self.0.get_mut(&zones) else { return };
         sum.offers -= 1;
+        let lendable = lending::lendable(flavour);
         for (free, resource) in sum.free.iter_mut().zip(Resource::ALL) {
-            *free -= flavour.available.of(resource).nanos();
+            *free -= lendable.of(resource).nanos();
         }
         if sum.offers == 0 {
             self.0.remove(&zones);

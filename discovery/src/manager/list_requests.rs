@@ -10,7 +10,7 @@ use rear_proto::{
     Action, Code, Flavour, Refusal, Selector, Trace,
     extensions::{
         Extended as _,
-        list_flavours::{ONLY, WITH_DATA},
+        list_flavours::{BUSY, ONLY, WITH_DATA},
     },
     limits::{MAX_DEADLINE, MAX_HOPS},
     local::Caller,
@@ -125,6 +125,7 @@ impl Manager {
             selector: list.selector.clone(),
             exclude,
             with_data: list.get(WITH_DATA),
+            with_busy: list.has(BUSY),
             hops_left,
         };
         // Just after a start, partners may not be connected yet, and their offers are unknown.
@@ -172,9 +173,12 @@ impl Manager {
         &mut self,
         cx: &mut Context<'_>,
         pending: Pending,
-        (offers, more): (Vec<Arc<Flavour>>, bool),
+        (mut offers, more): (Vec<Arc<Flavour>>, bool),
         outcome: Option<Outcome>,
     ) {
+        if pending.list.has(BUSY) && !pending.list.has(ONLY) {
+            self.add_busy_offers(cx.now, &pending, &mut offers);
+        }
         let Pending { from, list, tickets, .. } = pending;
         let partial = more || outcome.is_some_and(|outcome| outcome.partial);
         let silent = outcome.map_or(0, |outcome| outcome.silent);
@@ -184,6 +188,24 @@ impl Manager {
         }
         let until = cx.now + list.deadline.min(MAX_DEADLINE);
         self.queries.remember(list.query, from, until, listed, self.config.queries);
+    }
+
+    /// Fills up a response with offers that would match later. This comes last, so they never end the search for free ones.
+    fn add_busy_offers(&self, now: Time, pending: &Pending, offers: &mut Vec<Arc<Flavour>>) {
+        let Pending { viewer, from, ref list, .. } = *pending;
+        let search = Search {
+            viewer,
+            scopes: if self.visibility.is_supernode() { scopes(list) } else { &[OfferScope::Own] },
+            selector: &answering::for_provider(&list.selector),
+            sender: Some(from),
+            most: self.max_offers(list).saturating_sub(offers.len()),
+        };
+        let mut ids: BTreeSet<_> = list.exclude.iter().copied().chain(offers.iter().map(|offer| offer.id)).collect();
+        let busy = self.busy_offers(now, &search, |it| {
+            let provider = &it.offer.flavour.provider.node;
+            *provider != from && !self.endpoints.is_down(provider) && !ids.contains(&it.flavour().id)
+        });
+        offers.extend(busy.iter().filter(|it| ids.insert(it.flavour().id)).map(|it| it.view()));
     }
 
     /// Returns the matching offers in the index, as the sender may see them.

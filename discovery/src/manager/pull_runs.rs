@@ -163,7 +163,14 @@ impl Manager {
             let named = accepted.iter().map(|flavour| (flavour.provider.node, flavour.id)).collect();
             let group = Group::Partner(pull.partner);
             let (selector, viewer) = (pull.selector.clone(), Viewer::Me);
-            let query = ListQuery { viewer, selector, exclude: Default::default(), with_data: None, hops_left: 0 };
+            let query = ListQuery {
+                viewer,
+                selector,
+                exclude: Default::default(),
+                with_data: None,
+                with_busy: false,
+                hops_left: 0,
+            };
             // A response with a single offer says nothing about the others.
             if is_whole && pull.flavour.is_none() {
                 let response = CompleteResponse { query: self.query_for(&query, group), own_domain: None, named };

@@ -6,7 +6,10 @@ use std::collections::BTreeSet;
 use kernel::{FlavourId, NodeId, QueryId, Span, Time};
 use rear_proto::{
     Extensions, Request, Trace,
-    extensions::{Extended as _, list_flavours::WITH_DATA},
+    extensions::{
+        Extended as _,
+        list_flavours::{BUSY, WITH_DATA},
+    },
     flavour::Party,
     limits::MAX_EXCLUDED,
     message::{List, Scope},
@@ -139,7 +142,7 @@ impl Manager {
             Group::Neighbour | Group::Catalogue => (Scope::Own, 0),
             Group::Supernode | Group::Partner(_) => (Scope::Partners, fan_out.query.hops_left),
         };
-        let ListQuery { selector, exclude, with_data, .. } = self.query_for(&fan_out.query, group);
+        let ListQuery { selector, exclude, with_data, with_busy, .. } = self.query_for(&fan_out.query, group);
         let deadline: Span = cx.now.until(fan_out.deadline);
         let mut list = List {
             query,
@@ -154,6 +157,9 @@ impl Manager {
         };
         if let Some(name) = with_data {
             list.set(WITH_DATA, &name);
+        }
+        if with_busy {
+            list.mark(BUSY);
         }
         let request_id = self.next_request_id();
         self.requests.insert(request_id, (id, to.node));

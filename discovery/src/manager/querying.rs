@@ -22,13 +22,13 @@ use crate::{
 impl Manager {
     /// Queries other nodes for a caller; equal queries at the same time share one fan-out.
     pub(super) fn discover(&mut self, cx: &mut Context<'_>, caller: LocalCaller, request: DiscoveryRequest) {
-        let DiscoveryRequest { selector, ceiling, k, exclude, with_data, trace } = request;
+        let DiscoveryRequest { selector, ceiling, k, exclude, with_data, with_busy, trace } = request;
         let explain = matches!(caller, LocalCaller::Operator { explain: true, .. });
         // To explain the mismatches, the query must return all offers.
         let sent_selector = if explain { Selector::default() } else { selector.clone() };
         let hops_left = self.config.max_hops.min(MAX_HOPS as u8);
         let exclude = exclude.into_iter().collect();
-        let query = ListQuery { viewer: Viewer::Me, selector: sent_selector, exclude, with_data, hops_left };
+        let query = ListQuery { viewer: Viewer::Me, selector: sent_selector, exclude, with_data, with_busy, hops_left };
         let most = self.config.answer_limit.clamp(1, MAX_LIST);
         let limit = if explain { most } else { u32::try_from(k).unwrap_or(most).clamp(1, most) };
         let waiter = Waiter { receiver: ResultReceiver::Here(caller), selector, ceiling, k, trace, found: 0 };

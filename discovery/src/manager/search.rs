@@ -1,14 +1,19 @@
 //! Searches the index for a viewer.
 
-use std::{cmp::Ordering, collections::BTreeMap, sync::Arc};
+use std::{
+    cmp::{Ordering, Reverse},
+    collections::BTreeMap,
+    sync::Arc,
+};
 
 use kernel::{FlavourId, NodeId, Time};
-use rear_proto::{Flavour, Selector, local::Candidate, price::Rate};
+use rear_proto::{Flavour, Selector, lending::LendingTerms, local::Candidate, price::Rate};
 
 use super::Manager;
 use crate::{
     answering,
     index::{Offer, OfferScope, ScanBudget, by_price, shortlist, whole_price},
+    lending,
     visibility::{Viewer, VisibleOffer},
 };
 
@@ -119,6 +124,38 @@ impl Manager {
         }
         more |= hits.len() > most;
         (shortlist(hits, most, |hit| self.index.seller_of(hit.visible.offer)), more)
+    }
+
+    /// Returns the offers that would match without their guests, or if they weren't closed. Those of the own domain come first,
+    /// youngest guests first, and closed ones last.
+    pub(super) fn busy_offers(
+        &self,
+        now: Time,
+        search: &Search<'_>,
+        is_usable: impl Fn(&VisibleOffer<'_>) -> bool,
+    ) -> Vec<VisibleOffer<'_>> {
+        let mut busy = search.scopes.iter().flat_map(|scope| self.index.busy(*scope)).peekable();
+        if search.most == 0 || busy.peek().is_none() {
+            return Vec::new();
+        }
+        let filter = self.viewer_filter(now, search.viewer).read_by(search.sender.map(|node| (node, &self.addresses)));
+        let mut budget = ScanBudget::of(search.selector);
+        let mut found = Vec::new();
+        for offer in busy {
+            if budget.is_over() {
+                break;
+            }
+            budget.charge(&offer.flavour);
+            let round_trip = self.endpoints.round_trip_ms(&offer.flavour.provider.node);
+            let visible = filter.visible_offer(self.index.scope_of(offer), offer).filter(&is_usable);
+            found.extend(visible.filter(|it| lending::matches_later(search.selector, it.flavour(), round_trip)));
+        }
+        found.sort_by_cached_key(|it| {
+            let terms = LendingTerms::read(&it.flavour().properties);
+            let youngest = terms.youngest.filter(|_| self.index.scope_of(it.offer) != OfferScope::Foreign);
+            (Reverse(youngest), terms.closed.is_some())
+        });
+        shortlist(found, search.most, |it| self.index.seller_of(it.offer))
     }
 
     /// Returns the offers that the viewer knows by this origin or id, whether they match the selector or not, or else their stubs.

@@ -305,6 +305,7 @@ impl World {
             k,
             exclude,
             with_data: None,
+            standby: false,
             trace: Trace::Own(request),
         }))
     }
