@@ -136,7 +136,13 @@ impl<'a> ReadyNode<'a> {
                 settings.write(data)?;
                 print_fact("changed", &format!("{} in {path}", settings.changes.join(", ")));
             }
-            self.started = Some(background::restart(self.global, data).await?);
+            if self.status.is_drained() {
+                data.replace(&data.drained(), b"")?;
+            }
+            let started = background::restart(self.global, data).await;
+            // After a failure, the marker must not affect some later start.
+            let _ = fs::remove_file(data.drained());
+            self.started = Some(started?);
             self.status = status(self.global).await?;
         }
         if let Some(started) = self.started.take() {
