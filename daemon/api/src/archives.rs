@@ -11,6 +11,7 @@ use super::{
 
 pub(crate) async fn add(state: State, Json(body): Json<ArchiveBody>) -> Answer<Deal> {
     let malformed = |_| Refusal::new(Code::Malformed, "the manifest must consist of hexadecimal digits");
-    state.0.agent.remove_archived(hex::decode(body.manifest).map_err(malformed)?).await?;
+    let manifest = hex::decode(body.manifest).map_err(malformed)?;
+    state.0.agent.call(move |agent, now, ticket| agent.remove_archived(now, ticket, &manifest)).await?;
     Ok(axum::Json(Deal::Released { released: true }))
 }

@@ -34,6 +34,7 @@ mod inside;
 mod interconnect;
 mod invitations;
 mod jobs;
+mod lending;
 mod library;
 mod lifecycle;
 mod list;

@@ -308,11 +308,11 @@ impl<D: Executor> Host<D> {
                 pending.commands.insert(ticket, response);
                 Event::Command { ticket, command }
             }
-            HostMessage::Archived { manifest, response } => {
+            HostMessage::Call { call, response } => {
                 let ticket = pending.ticket();
                 pending.commands.insert(ticket, response);
                 self.observer.before_event(now, None);
-                let batch = self.agent.remove_archived(now, ticket, &manifest);
+                let batch = call(&mut self.agent, now, ticket);
                 return self.commit(now, batch, pending);
             }
             HostMessage::Store { rows, response } => {

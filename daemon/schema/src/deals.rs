@@ -103,7 +103,8 @@ impl From<&CommandResponse> for Deal {
             CommandResponse::Signed { contract, price } => {
                 Self::Signed { contract: *contract, price: Rate::from(price) }
             }
-            CommandResponse::Released => Self::Released { released: true },
+            // The calls that change the lending terms respond with a `LendingStatus` instead.
+            CommandResponse::Released | CommandResponse::LendingChanged => Self::Released { released: true },
         }
     }
 }

@@ -19,6 +19,7 @@
 //! | `volumes.rs` | volumes and their backups |
 //! | `jobs.rs` | tasks and their results |
 //! | `partners.rs`, `federator.rs`, `zones.rs`, `subscriptions.rs`, `federations.rs` | other domains |
+//! | `loans.rs`, `lending.rs` | who borrows a machine; when it is lent |
 //! | `usage.rs`, `domain.rs` | the use of capacity over time; the capacity of the whole domain |
 //! | `gpus.rs` | GPUs, with their use and their faults |
 //! | `library.rs` | models, images and other files |
@@ -42,6 +43,7 @@ mod flavours;
 mod gpus;
 mod intents;
 mod jobs;
+mod lending;
 mod library;
 mod loans;
 mod logs;
@@ -95,6 +97,7 @@ pub use jobs::{
     Checkpoint, FailedTask, Failure, InputBody, JobInput, Position, ResultArchive, Results, RetryBody, RunningTask,
     StoredResults, TaskOutput, TaskResult, Tasks,
 };
+pub use lending::{Guest, LendingStatus, LendingTermsBody, PauseBody};
 pub use library::{
     CheckRevisionBody, Fetched, FollowLibraryBody, ImportBody, LibraryFile, LibraryLogin, LibrarySubscription,
     LocalImages, LocalImagesBody, PublishBody, Revision, RevisionBody, ShareItemBody,

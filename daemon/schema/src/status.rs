@@ -6,7 +6,7 @@ use kernel::{DomainKey, IntentId, NodeId, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{EnumValue, Gpu};
+use super::{EnumValue, Gpu, LendingStatus};
 
 /// The identity and state of this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -80,6 +80,9 @@ pub struct Status {
     /// A description of how Docker or Podman isolates other domains' containers, once `engine` is `ready`.
     #[serde(default)]
     pub isolation: Option<String>,
+    /// When other domains can use this machine, and which of them are using it.
+    #[serde(default)]
+    pub lending: Option<LendingStatus>,
     /// Number of times that the node has started.
     pub starts: u32,
     /// Number of requests refused because of overload.
@@ -90,6 +93,13 @@ pub struct Status {
     pub turned_away: u64,
     /// The version of the program.
     pub version: EnumValue,
+}
+
+impl Status {
+    /// Returns whether the node is being drained.
+    pub fn is_drained(&self) -> bool {
+        self.warnings.iter().any(|warning| warning.kind == federation::WarningKind::Draining.name())
+    }
 }
 
 /// A job that has not ended.

@@ -5,7 +5,7 @@
 //! | tables as JSON | `tables.rs`, `jobs.rs`, `federations.rs`, `gpus.rs`, `volumes.rs`, `page.rs` |
 //! | events of intents | `events.rs` |
 //! | warnings | `warnings.rs`, `kept.rs` |
-//! | capacity | `capacity.rs`, `survey.rs` |
+//! | capacity | `capacity.rs`, `survey.rs`, `lending.rs` |
 //! | names and addresses of other nodes | `providers.rs`, `connections.rs` |
 
 pub mod capacity;
@@ -15,6 +15,7 @@ pub mod federations;
 pub mod gpus;
 pub mod jobs;
 mod kept;
+pub mod lending;
 pub mod page;
 pub mod ports;
 pub mod providers;

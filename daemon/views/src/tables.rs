@@ -91,6 +91,7 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         gpus: crate::gpus::gpus(managers),
         engine,
         isolation,
+        lending: Some(crate::lending::status(managers, now, host.id)),
         starts: host.starts,
         refused_requests: host.refused_requests,
         turned_away: host.refused_requests,

@@ -5,8 +5,8 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use agent::{Command, CommandResponse, Event, Managers, Watch};
-use kernel::{ContractId, NodeId, Span, Time};
+use agent::{Agent, Batch, Command, CommandResponse, Event, Managers, Watch};
+use kernel::{ContractId, NodeId, Span, Ticket, Time};
 use network::networks;
 use rear_proto::{
     Code, Refusal, RequestMessage, ResponseMessage, Row, fabric::FabricRequestMessage, fabric::FabricResponseMessage,
@@ -43,8 +43,8 @@ pub(super) enum HostMessage {
     },
     /// A command of the operator.
     Command { command: Box<Command>, response: oneshot::Sender<Result<CommandResponse, Refusal>> },
-    /// The manifest of an archive that is safely stored.
-    Archived { manifest: Vec<u8>, response: oneshot::Sender<Result<CommandResponse, Refusal>> },
+    /// A command that has its own method of the agent.
+    Call { call: AgentCall, response: oneshot::Sender<Result<CommandResponse, Refusal>> },
     /// Rows of an executor.
     Store { rows: Vec<Row>, response: oneshot::Sender<Result<CommandResponse, Refusal>> },
     /// An input about the networks of federations.
@@ -53,6 +53,7 @@ pub(super) enum HostMessage {
     Read(TableRead),
 }
 
+type AgentCall = Box<dyn FnOnce(&mut Agent, Time, Ticket) -> Batch + Send>;
 type Durable = oneshot::Receiver<Result<CommandResponse, Refusal>>;
 
 /// A function that reads the tables.
@@ -119,13 +120,16 @@ impl AgentHandle {
         receiver.await.map_err(|_| Refusal::from(Code::Unavailable))?
     }
 
-    /// Removes the contracts of an archive that is safely stored, given its signed manifest. Returns when that is durable.
+    /// Runs a command that has its own method of the agent. Returns when its effect is durable.
     ///
     /// # Errors
     /// Those of [`command`](Self::command).
-    pub async fn remove_archived(&self, manifest: Vec<u8>) -> Result<(), Refusal> {
+    pub async fn call(
+        &self,
+        call: impl FnOnce(&mut Agent, Time, Ticket) -> Batch + Send + 'static,
+    ) -> Result<(), Refusal> {
         let (response, receiver) = oneshot::channel();
-        self.enqueue(HostMessage::Archived { manifest, response })?;
+        self.enqueue(HostMessage::Call { call: Box::new(call), response })?;
         receiver.await.map_err(|_| Refusal::from(Code::Unavailable))?.map(drop)
     }
 

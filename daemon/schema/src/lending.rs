@@ -1,0 +1,66 @@
+//! When this machine is lent, and how its owner gets it back.
+
+use kernel::{AllocationId, Span, Time};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Amounts, EnumValue};
+
+/// The terms on which other domains can use this machine, and their current use of it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LendingStatus {
+    /// Whether the machine has a loan or guests, or its owner has chosen a notice.
+    pub lent: bool,
+    /// The time that new guests on free offers get to leave; `null` if they can't be preempted.
+    pub notice: Option<Span>,
+    /// The lending hours with their time zone; `null` if the machine is lent at all times.
+    pub hours: Option<String>,
+    /// Whether the owner has paused lending.
+    pub paused: bool,
+    /// Whether the machine refuses new guests, because of a pause or the lending hours.
+    pub closed: bool,
+    /// When the machine takes guests again, in milliseconds since 1970; `null` if it does so now, or if the pause has
+    /// no end.
+    pub resumes_at: Option<Time>,
+    /// The capacity that isn't lent because programs outside Tombolo are using it.
+    pub withheld: Amounts,
+    /// The allocations of other domains on this machine.
+    pub guests: Vec<Guest>,
+}
+
+/// Capacity of this machine that another domain is using.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Guest {
+    /// The allocation's id.
+    pub allocation: AllocationId,
+    /// Your name for the borrower, if this node knows it.
+    pub borrower: Option<String>,
+    /// The allocated capacity.
+    pub resources: Amounts,
+    /// The notice in the guest's contract; `null` if the guest can't be preempted.
+    pub notice: Option<Span>,
+    /// When the guest must have left, in milliseconds since 1970; `null` unless it has been given notice.
+    pub deadline: Option<Time>,
+    /// Why the guest was given notice: `Owner`, `Pause`, `Hours`, `OutsideUse` or `Turn`.
+    pub cause: Option<EnumValue>,
+}
+
+/// The body of `POST /v1/loans/terms`. A term that is left out stays unchanged.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LendingTermsBody {
+    /// The time that new guests get to leave, from `0s` to `1h`, or `none`.
+    pub notice: Option<String>,
+    /// The lending hours, such as `19:00-08:00, Sat-Sun (Europe/Rome)`, or `always`. The default time zone is UTC.
+    pub hours: Option<String>,
+}
+
+/// The body of `POST /v1/loans/pause`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PauseBody {
+    /// How long the pause lasts; by default, until lending is resumed.
+    pub duration: Option<Span>,
+}

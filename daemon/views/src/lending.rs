@@ -1,0 +1,37 @@
+//! The state of this machine as a lender.
+
+use agent::Managers;
+use daemon_schema::{Amounts, Guest, LendingStatus};
+use kernel::{NodeId, Time};
+
+use crate::providers::partner_names;
+
+/// Returns the lending terms and the guests of this node, whose id is `me`.
+pub fn status(managers: &Managers, now: Time, me: NodeId) -> LendingStatus {
+    let names = partner_names(managers, now);
+    let guest = |allocation: &rear::Allocation| {
+        let leaving = allocation.guest.as_ref().and_then(|guest| guest.leaving);
+        Guest {
+            allocation: allocation.id,
+            borrower: allocation.share().and_then(|share| names.get(&share.partner).cloned()),
+            resources: Amounts(allocation.resources),
+            notice: allocation.guest.as_ref().map(|guest| guest.notice),
+            deadline: leaving.map(|notice| notice.deadline),
+            cause: leaving.map(|notice| notice.cause.name().into()),
+        }
+    };
+    let guests: Vec<_> = managers.rear.guests().map(guest).collect();
+    let terms = managers.rear.lending();
+    let closed = managers.rear.closed();
+    let has_loan = || federation::loan_zone(&me).parse().is_ok_and(|zone| !managers.federation.loans(&zone).is_empty());
+    LendingStatus {
+        lent: terms.is_notice_chosen || !guests.is_empty() || has_loan(),
+        notice: terms.notice,
+        hours: terms.hours.as_ref().map(ToString::to_string),
+        paused: terms.pause.is_some(),
+        closed: closed.is_some(),
+        resumes_at: closed.and_then(|closed| closed.until),
+        withheld: Amounts(managers.rear.withheld()),
+        guests,
+    }
+}
