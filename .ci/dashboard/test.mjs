@@ -116,6 +116,13 @@ async function domain(beta, user) {
   await go(lender, "node");
   await lender.getByRole("region", { name: "Lending" }).getByRole("cell").first().waitFor();
   await inspect(lender, "lending");
+  run("beta-1", "lend", "--notice", "2m");
+  await go(lender, "overview");
+  await act(lender, "Pause lending", { Duration: "3h" });
+  await lender.getByText("Guests can return in").waitFor();
+  await inspect(lender, "paused");
+  await act(lender, "Resume lending");
+  await lender.getByRole("button", { name: "Pause lending" }).waitFor();
   await lender.close();
 }
 

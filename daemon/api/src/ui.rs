@@ -53,6 +53,7 @@ const FILES: &[(&str, &str, &[u8])] = files! {
     "domain.js": JS,
     "explain.js": JS,
     "gpus.js": JS,
+    "guests.js": JS,
     "help.js": JS,
     "intent.js": JS,
     "intents.js": JS,

@@ -4,6 +4,7 @@ import { Links } from "./addresses.js";
 import { useApi } from "./api.js";
 import { Figures } from "./capacity.js";
 import { OwnGpus } from "./gpus.js";
+import { Guests } from "./guests.js";
 import { InviteNode, InvitePartner } from "./invitations.js";
 import { NodeMap } from "./map.js";
 import { Link, Section } from "./parts.js";
@@ -75,6 +76,7 @@ export function Overview({ node }) {
       ${live.length > 0 && html`<${Running} live=${live} />`}
       <${Section} key="map" title="Nodes and partners" actions=${!isScreen() && html`<a href="#/domain">Details</a>`}><${NodeMap} map=${map} domain=${node.domain.name} /><//>
     </div>
+    <${Guests} lending=${node.lending} />
     <${OwnGpus} node=${node} />
     ${intents.length > 0 && steps}`;
 }
