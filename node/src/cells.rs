@@ -9,7 +9,8 @@ use daemon::{
     },
     clock,
 };
-use kernel::{AllocationId, ContractId, Digest, DomainKey, FederationId, FlavourId, IntentId, Key, NodeId};
+use jiff::{Timestamp, Zoned, tz::TimeZone};
+use kernel::{AllocationId, ContractId, Digest, DomainKey, FederationId, FlavourId, IntentId, Key, NodeId, Time};
 use serde_json::Value;
 
 use crate::{
@@ -132,6 +133,19 @@ pub(crate) fn duration(seconds: u64) -> String {
     let units = [("d", 86_400), ("h", 3600), ("m", 60)];
     let (name, unit) = units.into_iter().find(|(_, unit)| seconds >= 2 * unit).unwrap_or(("s", 1));
     format!("{}{name}", seconds.saturating_add(unit / 2) / unit)
+}
+
+/// Returns a time in the user's time zone.
+pub(crate) fn local(time: Time) -> Zoned {
+    let time = i64::try_from(time.0).ok().and_then(|millis| Timestamp::from_millisecond(millis).ok());
+    time.unwrap_or(Timestamp::MAX).to_zoned(TimeZone::system())
+}
+
+/// Returns a local time such as `19:00`, or `Mon 8 Jun 08:00` if it is on another day.
+pub(crate) fn time_of_day(time: Time) -> String {
+    let time = local(time);
+    let is_today = time.date() == local(clock::wall()).date();
+    time.strftime(if is_today { "%H:%M" } else { "%a %-d %b %H:%M" }).to_string()
 }
 
 /// Returns a time in the past, such as `5m ago`.

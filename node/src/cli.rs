@@ -20,6 +20,7 @@ mod federation;
 mod global;
 mod gpus;
 mod greeting;
+mod guests;
 mod habits;
 mod help;
 mod intents;
@@ -111,7 +112,7 @@ enum Command {
     ///
     /// The demonstration starts real daemons, runs a workload on them, and then cleans up.
     Demo(DemoArgs),
-    /// Lend this machine to another organisation with an invitation
+    /// Lend this machine to another organisation, or take it back
     ///
     /// Creates and starts a node if necessary, and enables containers if Docker or Podman is available. Repeat the
     /// command to change the limit, or to replace a lost invitation. If the output is piped, only the invitation is

@@ -42,6 +42,10 @@ impl Machine {
         while !fetch(&intent).await.is_ok_and(|page| page.contains(part)) {}
     }
 
+    async fn status(&self) -> Value {
+        self.0.json(&["status"]).await.unwrap()[0].clone()
+    }
+
     async fn active_contracts(&self) -> Vec<Value> {
         let all = self.0.json(&["contracts"]).await.unwrap();
         rows(&all).iter().filter(|contract| contract["state"] == "Active").cloned().collect()
@@ -153,6 +157,8 @@ async fn a_member_gets_the_command_with_which_its_supernode_lends_it() {
     let file = page(&sandbox, "page");
     mira.serves(&["submit", "--wait", file.to_str().unwrap()], "page", "head").await;
     assert_eq!(member.active_contracts().await.len(), 1);
+    member.run(&["lend", "--notice", "5s"]).await;
+    assert_eq!(member.status().await["lending"]["guests"][0]["notice"], "2m");
     head.run(&["lend", "--to", "mira"]).await;
     let ended = head.run(&["lend", "--stop", "--node", command.split(' ').nth(3).unwrap()]).await;
     assert!(ended.contains("can still use other machines"), "{ended}");
@@ -208,4 +214,60 @@ async fn only_a_daemon_gets_a_signal_and_one_of_node_run_becomes_a_supernode() {
     let (token, _) = ben.first(&["lend"]).await;
     assert!(mira.run(&["join", &token]).await.contains("borrows"));
     assert!(plain.wait().unwrap().success());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pause_frees_the_machine_and_outlasts_a_restart() {
+    let sandbox = support::sandbox();
+    let [ben, mira] = ["ben", "mira"].map(|name| Machine::new(&sandbox, name));
+    let (token, _) = ben.first(&["lend", "--to", "mira", "--notice", "1s"]).await;
+    assert!(mira.first(&["join", &token]).await.0.contains("of 1s"));
+    mira.run(&["submit", "--wait", page(&sandbox, "guest").to_str().unwrap()]).await;
+    assert!(ben.run(&["lend", "--pause", "3h"]).await.contains("the machine is yours until"));
+    assert!(ben.active_contracts().await.is_empty());
+
+    ben.run(&["node", "stop"]).await;
+    ben.run(&["node", "start"]).await;
+    assert_eq!(ben.status().await["lending"]["paused"], true);
+    ben.run(&["submit", "--wait", page(&sandbox, "own").to_str().unwrap()]).await;
+
+    ben.run(&["lend", "--notice", "none"]).await;
+    ben.run(&["lend", "--resume"]).await;
+    while ben.active_contracts().await.is_empty() {}
+    let paused = ben.run(&["lend", "--pause"]).await;
+    assert!(paused.contains("1 workload of mira will keep running") && !paused.contains("yours"), "{paused}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn notice_and_hours_change_without_a_restart_or_a_new_invitation() {
+    let sandbox = support::sandbox();
+    let ben = Machine::new(&sandbox, "ben");
+    for wrong in [["--notice", "2h"], ["--hours", "nights"], ["--pause", "0s"], ["--pause", "--to=mira"]] {
+        assert_eq!(ben.0.command(&["lend", wrong[0], wrong[1]]).await.unwrap().code, Some(2), "{wrong:?}");
+    }
+    assert!(ben.first(&["lend", "--to", "mira"]).await.1.contains("within 2m"));
+    let before = ben.status().await;
+    assert_eq!(ben.run(&["lend", "--notice", "none", "--hours", "Sat-Sun (Europe/Rome)"]).await, "");
+    ben.run(&["lend", "--to", "carla"]).await;
+    let after = ben.status().await;
+    assert_eq!(after["starts"], before["starts"]);
+    assert_eq!(after["lending"]["notice"], Value::Null);
+    assert_eq!(after["lending"]["hours"], "Sat-Sun (Europe/Rome)");
+    assert_eq!(ben.0.json(&["lend", "--hours", "always"]).await.unwrap()["hours"], Value::Null);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drain_only_outlasts_the_restarts_that_lend_causes() {
+    let sandbox = support::sandbox();
+    let ben = Machine::new(&sandbox, "ben");
+    let offers = async || rows(&ben.0.json(&["flavours"]).await.unwrap()).len();
+    ben.first(&["lend"]).await;
+    let before = offers().await;
+    ben.run(&["node", "drain"]).await;
+    let terms = ben.0.command(&["lend", "--reach", "a.test"]).await.unwrap().stderr;
+    assert!(terms.contains("tombolo node drain --end"), "{terms}");
+    assert_eq!(offers().await, 0);
+    ben.run(&["node", "stop"]).await;
+    ben.run(&["node", "start"]).await;
+    assert_eq!(offers().await, before);
 }

@@ -14,7 +14,8 @@ const HABITS: [(&[&str], &str); 18] = [
         "`tombolo submit FILE` runs an intent, a compose file or Kubernetes manifests",
     ),
     (&["ps", "list", "ls", "get", "pods"], "`tombolo intents` lists the workloads that you have submitted"),
-    (&["down", "pause"], "`tombolo stop NAME` stops an application, and keeps its data"),
+    (&["down"], "`tombolo stop NAME` stops an application, and keeps its data"),
+    (&["pause"], "`tombolo stop NAME` stops an application; `tombolo lend --pause` takes a lent machine back"),
     (&["rm", "kill", "remove"], "`tombolo delete NAME` stops an intent; its providers keep its data for a while"),
     (&["daemon", "agent"], "`tombolo run` runs this node's daemon; `tombolo submit` runs a workload"),
     (

@@ -10,6 +10,8 @@ use daemon::{
     init::Domain,
 };
 use rear_proto::{
+    flavour::Properties,
+    lending::LendingTerms,
     membership::{Role, Token},
     partner::PartnerToken,
 };
@@ -93,6 +95,10 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
     let has_own = !client.read::<Vec<Flavour>>("/v1/flavours").await?.is_empty() || node.status.members > 1;
     let free = offers.iter().map(|offer| offer.available.0).max_by_key(|free| (free.gpu, free.cpu)).unwrap_or_default();
     terminal::print_line(&fact("borrows", &format!("{}\n{}", capacity(&free, &offers), prices(&offers))))?;
+    if let Some(notice) = offers.iter().filter_map(|offer| lending_terms(offer).notice).min() {
+        let text = format!("of {notice} for your workloads to save and leave, whenever the owner needs the machine");
+        terminal::print_line(&fact("notice", &text))?;
+    }
     terminal::print_line(&fact("from", &format!("{name}, whose operator can read the data of your workloads")))?;
     Ok(terminal::print_line(&fact("next", &first_command(global, &offers, has_own.then_some(&name))))?)
 }
@@ -107,6 +113,10 @@ async fn offers_of(client: &Client, lender: &Partner) -> anyhow::Result<Vec<Flav
         }
         sleep(QUERY_INTERVAL).await;
     }
+}
+
+fn lending_terms(offer: &Flavour) -> LendingTerms {
+    LendingTerms::read(&Properties { additional: offer.properties.additional.clone(), ..Properties::default() })
 }
 
 /// Returns a command that runs something on one of the offers. It names their domain if others could take the workload.

@@ -1,5 +1,6 @@
 //! `tombolo lend`: lends this machine to another domain by one invitation.
 
+mod availability;
 mod terms;
 
 use std::{
@@ -51,6 +52,8 @@ pub(crate) struct LendArgs {
     /// End the loan: withdraw its invitation, and stop the borrower's workloads
     #[arg(long, conflicts_with_all = ["limit", "ttl", "price", "reach", "registry", "address", "domain", "listen"])]
     stop: bool,
+    #[command(flatten)]
+    availability: availability::AvailabilityArgs,
     #[command(flatten)]
     machine: MachineArgs,
     #[command(flatten)]
@@ -112,9 +115,29 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     if args.stop {
         return stop(global, args).await;
     }
+    if let Some(duration) = args.availability.pause {
+        return availability::pause(global, duration).await;
+    }
+    if args.availability.resume {
+        return availability::resume(global).await;
+    }
     let limit = args.limit.as_deref().map(zone::amounts).transpose()?;
     let is_this_machine = args.node.is_none();
     let mut node = ReadyNode::provide(global, &args.new, args.new.own_domain(), is_this_machine).await?;
+    let is_lent = node.status.lending.as_ref().is_some_and(|lending| lending.lent);
+    // An ordinary member doesn't know whether its supernode has lent it.
+    if args.only_changes_availability() && (is_lent || !node.can_be_supernode()) {
+        if !is_lent {
+            terminal::eprint_line("note: if this machine has no borrower yet, run `tombolo lend` to invite one");
+        }
+        args.availability.apply(&node.client()?, &mut node.status).await?;
+        node.apply(None).await?;
+        return if global.json() {
+            terminal::print_json(&node.status.lending)
+        } else {
+            print_availability(&node).await
+        };
+    }
     let mut settings = node.settings()?;
     match (&mut settings, &node.data) {
         (Some(settings), Some(data)) => {
@@ -131,7 +154,13 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
         _ => args.machine.refuse_changes()?,
     }
     node.apply(settings).await?;
+    if is_this_machine {
+        args.availability.apply(&node.client()?, &mut node.status).await?;
+    }
     if !node.can_be_supernode() {
+        if is_this_machine {
+            print_availability(&node).await?;
+        }
         node.client()?.learn_names().await;
         anyhow::bail!(
             "only a supernode invites other domains: run `{}` {}",
@@ -141,7 +170,8 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     }
     if is_this_machine {
         node.await_trial().await?;
-        for warning in node.status.warnings.iter().filter(|warning| warning.kind == WarningKind::Engine.name()) {
+        let obstacles = [WarningKind::Engine.name(), WarningKind::Draining.name()];
+        for warning in node.status.warnings.iter().filter(|warning| obstacles.contains(&&*warning.kind)) {
             terminal::eprint_line(&format!("note: {}: {}", warning.text.cell(), warning.remedy.cell()));
         }
     }
@@ -153,11 +183,19 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     let lent: Lent = response::read(&response)?;
     let config = node.settings()?.filter(|_| is_this_machine).map(|settings| settings.config);
     let command = global.command(&format!("tombolo lend{}", option("--node", args.node.as_deref())));
-    let isolation = node.status.isolation.as_deref().filter(|_| is_this_machine);
-    for (label, text) in terms::describe(&lent, config.as_ref(), isolation, &command, args.to.is_some()) {
+    let status = is_this_machine.then_some(&node.status);
+    for (label, text) in terms::describe(&lent, config.as_ref(), status, &command, args.to.is_some()) {
         setup::print_fact(label, &text);
     }
     print_invitation(lent, args.ttl)
+}
+
+async fn print_availability(node: &ReadyNode<'_>) -> anyhow::Result<()> {
+    let offers: Vec<Flavour> = node.client()?.read("/v1/flavours").await?;
+    for (label, text) in terms::availability(&node.status, &offers) {
+        setup::print_fact(label, &text);
+    }
+    Ok(())
 }
 
 /// Prints the borrower's command for people, and only the token for scripts.
@@ -210,6 +248,10 @@ fn joined(known: &[String], new: &[String]) -> Vec<String> {
 }
 
 impl MachineArgs {
+    const fn is_empty(&self) -> bool {
+        self.price.is_none() && self.reach.is_empty() && self.registry.is_empty() && self.address.is_none()
+    }
+
     fn apply(&self, settings: &mut Settings) -> anyhow::Result<()> {
         if let Some(rate) = &self.price {
             settings.change("price", |text| with_price(text, rate))?;
@@ -227,7 +269,7 @@ impl MachineArgs {
 
     /// Refuses these options for a node whose configuration this command doesn't change.
     fn refuse_changes(&self) -> Result<(), WrongUsage> {
-        if self.price.is_none() && self.reach.is_empty() && self.registry.is_empty() && self.address.is_none() {
+        if self.is_empty() {
             return Ok(());
         }
         let text = "--price, --reach, --registry and --address only work if your user owns the node: edit the config.toml of this node, \
@@ -237,6 +279,11 @@ impl MachineArgs {
 }
 
 impl LendArgs {
+    /// Returns whether the command concerns no borrower in particular, and so leaves all invitations alone.
+    const fn only_changes_availability(&self) -> bool {
+        self.availability.has_terms() && self.to.is_none() && self.limit.is_none() && self.machine.is_empty()
+    }
+
     /// Returns the command with which a supernode makes this loan of a member's machine.
     fn for_member(&self, id: &str) -> String {
         let node = self.node.as_deref().or(Some(id));

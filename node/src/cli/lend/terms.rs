@@ -1,23 +1,24 @@
 //! Describes a loan to its lender: the amounts, the borrower, and the permissions of the borrower's workloads.
 
 use daemon::{
-    api::schema::{Flavour, Lent, Limits, Loan},
+    api::schema::{Flavour, Lent, Limits, Loan, Status},
     config::{Config, RUNTIME, Runtime},
 };
 use kernel::{Resource, Resources};
-use rear_proto::library;
+use rear_proto::{Money, library};
 
 use crate::cli::{
     cells::{self, Cell},
     facts::{capacity, prices},
+    guests,
 };
 
-/// Returns the facts of a loan, each with its label. `config` and `isolation` are the machine's, if known, and `command`
+/// Returns the facts of a loan, each with its label. `config` and `status` are the machine's, if known, and `command`
 /// changes its loans.
 pub(super) fn describe(
     lent: &Lent,
     config: Option<&Config>,
-    isolation: Option<&str>,
+    status: Option<&Status>,
     command: &str,
     is_named: bool,
 ) -> Vec<(&'static str, String)> {
@@ -26,6 +27,7 @@ pub(super) fn describe(
     let offers: Vec<&Flavour> = offers.iter().filter(|offer| offer.characteristics.runtimes.is_some()).collect();
     let all = offers.iter().fold(Resources::default(), |sum, offer| sum.saturating_add(&offer.characteristics.base.0));
     let amounts = match (offers.is_empty(), loan.limit.is_empty()) {
+        _ if status.is_some_and(Status::is_drained) => "nothing while the node is drained".to_owned(),
         (true, _) => {
             "nothing yet, since the machine has no offer: run `tombolo lend` on that machine to create one".to_owned()
         }
@@ -56,12 +58,39 @@ pub(super) fn describe(
     }
     if !offers.is_empty() {
         facts.push(("runs", programs(&offers, runtime)));
+        let isolation = status.and_then(|status| status.isolation.as_ref());
         facts.extend(isolation.map(|isolation| ("isolates", format!("with {}", isolation.cell()))));
     }
     facts.push(("reaches", hosts(runtime)));
+    facts.extend(status.map_or_else(
+        || vec![("returns", "as set with `tombolo lend --notice` on that machine".to_owned())],
+        |status| availability(status, &lent.offers),
+    ));
     let to = if is_named || !others.is_empty() { format!(" --to {name}") } else { String::new() };
     facts.push(("ends", format!("with `{command} --stop{to}`")));
     facts
+}
+
+/// Returns the facts about when the machine is lent.
+pub(super) fn availability(status: &Status, offers: &[Flavour]) -> Vec<(&'static str, String)> {
+    let Some(lending) = &status.lending else { return Vec::new() };
+    let offers = offers.iter().filter(|offer| offer.characteristics.runtimes.is_some());
+    let (free, priced): (Vec<_>, Vec<_>) = offers.partition(|offer| offer.price.rate.amount == Money(0));
+    let mut returns = match lending.notice {
+        _ if free.is_empty() && !priced.is_empty() => {
+            "when the borrower's workloads end, because paid workloads can't be preempted".to_owned()
+        }
+        Some(notice) if priced.is_empty() => format!("within {notice} when you need it; --notice changes that"),
+        Some(notice) => format!("within {notice} when you need it, except for offers with a price"),
+        None => "when the borrower's workloads end; --notice 2m lets you take it back sooner".to_owned(),
+    };
+    if !free.is_empty() && lending.guests.iter().any(|guest| guest.notice != lending.notice) {
+        returns.push_str("\nworkloads that are already running keep their earlier terms");
+    }
+    let hours = lending.hours.as_ref().map(|hours| ("hours", hours.cell()));
+    let now = [guests::closure(lending), guests::leaving(lending), guests::staying(lending)].into_iter().flatten();
+    let now = now.reduce(|above, line| format!("{above}\n{line}")).map(|text| ("now", text));
+    [("returns", returns)].into_iter().chain(hours).chain(now).collect()
 }
 
 /// Names zones through which a borrower has the machine without the loan.

@@ -8,7 +8,7 @@ use crate::{
     cells::{Cell, ago, connected_count, count, duration, federation_names, short_node_id, size},
     cli::{
         empty::{EmptyTable, EntriesAt},
-        gpus,
+        gpus, guests,
     },
     terminal::Narrowing::{Cut, Hide},
 };
@@ -34,7 +34,8 @@ pub(crate) const STATUS: Table<Status> = Table {
         let size = if it.kept_bytes > 0 { format!(", {}", size(it.kept_bytes)) } else { String::new() };
         let kept = count(it.kept, "ended allocation");
         let kept = (it.kept > 0).then(|| format!("keeps the data of {kept}{size}: `tombolo allocations --state kept`"));
-        let lines = it.gpus.iter().enumerate().map(gpus::own).chain(kept).chain(jobs(it));
+        let lending = it.lending.iter().flat_map(guests::summary);
+        let lines = it.gpus.iter().enumerate().map(gpus::own).chain(lending).chain(kept).chain(jobs(it));
         lines.reduce(|above, line| format!("{above}\n{line}"))
     },
     ..Table::PLAIN

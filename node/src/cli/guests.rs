@@ -1,0 +1,60 @@
+//! Tells the owner of a lent machine who is using it, and until when.
+
+use std::collections::BTreeSet;
+
+use daemon::api::schema::{Guest, LendingStatus};
+use kernel::Resources;
+
+use super::{
+    cells::{Cell as _, count, local, time_of_day},
+    facts::capacity,
+};
+
+/// Returns the lines for `status`.
+pub(super) fn summary(lending: &LendingStatus) -> impl Iterator<Item = String> {
+    let preemptible = || lending.guests.iter().filter(|guest| guest.notice.is_some() && guest.deadline.is_none());
+    let running = named(preemptible())
+        .zip(preemptible().filter_map(|guest| guest.notice).max())
+        .map(|(names, notice)| format!("hosts {names}: `tombolo lend --pause` takes the machine back within {notice}"));
+    let hours = lending.hours.as_ref().map(|hours| format!("the lending hours are {}", hours.cell()));
+    let withheld = Some(lending.withheld.0).filter(|amounts| *amounts != Resources::default());
+    let withheld = withheld.map(|it| format!("kept for programs outside Tombolo: {}", capacity(&it, &[])));
+    [closure(lending), hours, running, leaving(lending), staying(lending), withheld].into_iter().flatten()
+}
+
+/// Says why the machine takes no guests, and until when.
+pub(super) fn closure(lending: &LendingStatus) -> Option<String> {
+    if lending.paused {
+        return Some(format!("lending is paused {}", end_of_pause(lending)));
+    }
+    lending.resumes_at.map(|time| format!("the machine is outside its lending hours until {}", time_of_day(time)))
+}
+
+pub(super) fn end_of_pause(lending: &LendingStatus) -> String {
+    let time = lending.resumes_at.map(|time| format!("until {}, or ", time_of_day(time)));
+    format!("{}until you run `tombolo lend --resume`", time.unwrap_or_default())
+}
+
+/// Names the guests that have been given notice.
+pub(super) fn leaving(lending: &LendingStatus) -> Option<String> {
+    let names = named(lending.guests.iter().filter(|guest| guest.deadline.is_some()))?;
+    let deadline = lending.guests.iter().filter_map(|guest| guest.deadline).max()?;
+    Some(format!("{names} must leave by {}", local(deadline).strftime("%T")))
+}
+
+/// Names the guests that stay although the machine takes no new ones.
+pub(super) fn staying(lending: &LendingStatus) -> Option<String> {
+    let names = named(lending.guests.iter().filter(|guest| lending.closed && guest.notice.is_none()))?;
+    Some(format!(
+        "{names} will keep running, because contracts without a notice can't be preempted: `tombolo node drain` stops \
+         all workloads"
+    ))
+}
+
+/// Returns a phrase such as `2 workloads of mira`, if there are any guests.
+fn named<'a>(guests: impl Iterator<Item = &'a Guest>) -> Option<String> {
+    let names: Vec<_> = guests.map(|guest| guest.borrower.as_deref().unwrap_or("a borrower").cell()).collect();
+    let workloads = count(names.len(), "workload");
+    let names = BTreeSet::from_iter(names).into_iter().reduce(|list, name| format!("{list} and {name}"))?;
+    Some(format!("{workloads} of {names}"))
+}

@@ -1,0 +1,154 @@
+//! The options of `lend` that decide when the machine is lent. The daemon stores them, so they need no restart.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use daemon::{
+    api::schema::{LendingStatus, LendingTermsBody, PauseBody, Status},
+    clock,
+};
+use jiff::{Zoned, civil, tz::TimeZone};
+use kernel::Span;
+use rear::{Hours, MAX_NOTICE};
+
+use crate::cli::{Global, cells, client::Client, guests, response, terminal};
+
+/// Enough for most tasks to save a checkpoint, and short enough for an owner to wait for.
+const DEFAULT_NOTICE: &str = "2m";
+/// Time between two checks for remaining guests, which people don't notice.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Time after a guest's deadline in which even a busy engine has removed its containers.
+const REMOVAL_TIMEOUT: Span = Span::secs(60);
+const OLD_DAEMON: &str = "the running daemon is too old for notices, lending hours and pauses: restart it";
+/// The options that can't be combined with a pause or its end.
+const OTHERS: [&str; 13] = [
+    "to", "limit", "ttl", "node", "stop", "notice", "hours", "price", "reach", "registry", "address", "domain",
+    "listen",
+];
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Getting this machine back, from all borrowers")]
+pub(super) struct AvailabilityArgs {
+    /// Take the machine back, and wait until the borrowers' workloads have left. TIME is a duration such as 3h, or a
+    /// time of day such as 18:00 [default: until --resume]
+    #[arg(long, value_name = "TIME", value_parser = pause_length, conflicts_with_all = OTHERS)]
+    pub(super) pause: Option<Option<Span>>,
+    /// End a pause
+    #[arg(long, conflicts_with = "pause", conflicts_with_all = OTHERS)]
+    pub(super) resume: bool,
+    /// The time that new workloads on a free loan get to leave when you need the machine: 0s to 1h, or none to let
+    /// them stay [default: unchanged, initially 2m]
+    #[arg(long, value_name = "SPAN", value_parser = notice, conflicts_with_all = ["node", "stop"])]
+    notice: Option<String>,
+    /// Only lend at these local times, such as '19:00-08:00, Sat-Sun', or always [default: unchanged, initially always]
+    #[arg(long, value_name = "HOURS", value_parser = hours, conflicts_with_all = ["node", "stop"])]
+    hours: Option<String>,
+}
+
+impl AvailabilityArgs {
+    pub(super) const fn has_terms(&self) -> bool {
+        self.notice.is_some() || self.hours.is_some()
+    }
+
+    /// Stores the notice and the hours, and updates `status`. Only a machine's first loan gets the default notice.
+    pub(super) async fn apply(&self, client: &Client, status: &mut Status) -> anyhow::Result<()> {
+        let is_first = status.lending.as_ref().is_some_and(|lending| !lending.lent);
+        if is_first || self.has_terms() {
+            ensure!(status.lending.is_some(), OLD_DAEMON);
+            let notice = self.notice.clone().or_else(|| is_first.then(|| DEFAULT_NOTICE.to_owned()));
+            let body = LendingTermsBody { notice, hours: self.hours.clone() };
+            status.lending = response::read(&client.post("/v1/loans/terms", &body).await?)?;
+        }
+        Ok(())
+    }
+}
+
+/// Pauses lending, and waits until all guests that can be preempted have left.
+pub(super) async fn pause(global: &Global, duration: Option<Span>) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    read(&client).await?;
+    let mut lending: LendingStatus = response::read(&client.post("/v1/loans/pause", &PauseBody { duration }).await?)?;
+    if let Some(leaving) = guests::leaving(&lending) {
+        terminal::eprint_line(&leaving);
+    }
+    // The daemon may be on a machine with another clock.
+    let longest = lending.guests.iter().filter_map(|guest| guest.notice).max().unwrap_or(Span::ZERO);
+    let left = async {
+        while lending.paused && lending.guests.iter().any(|guest| guest.notice.is_some()) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            lending = read(&client).await?;
+        }
+        anyhow::Ok(())
+    };
+    tokio::time::timeout(longest.plus(REMOVAL_TIMEOUT).to_std(), left).await.ok().context(
+        "lending is paused, but some workloads could not be stopped: run `tombolo doctor` to check the container engine",
+    )??;
+    ensure!(lending.paused, "the pause ended before the machine was free: pause it again, for longer");
+    if global.json() {
+        return terminal::print_json(&lending);
+    }
+    let end = guests::end_of_pause(&lending);
+    Ok(terminal::print_line(&match guests::staying(&lending) {
+        Some(staying) => format!("lending is paused {end}\n{staying}"),
+        None => format!("the machine is yours {end}"),
+    })?)
+}
+
+pub(super) async fn resume(global: &Global) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let done = if read(&client).await?.paused { "the pause has ended" } else { "lending was not paused" };
+    response::print_response(global, &client.post_empty("/v1/loans/resume").await?, |lending: LendingStatus| {
+        guests::closure(&lending).map_or_else(|| done.to_owned(), |closure| format!("{done}, but {closure}"))
+    })
+}
+
+async fn read(client: &Client) -> anyhow::Result<LendingStatus> {
+    client.read::<Vec<Status>>("/v1/status").await?.pop().and_then(|status| status.lending).context(OLD_DAEMON)
+}
+
+fn notice(text: &str) -> Result<String, String> {
+    let is_valid = text == "none" || text.parse::<Span>().is_ok_and(|span| span <= MAX_NOTICE);
+    is_valid.then(|| text.to_owned()).ok_or_else(|| format!("write a duration from 0s to {MAX_NOTICE}, or none"))
+}
+
+/// Checks lending hours, and adds the local time zone if they have none.
+fn hours(text: &str) -> anyhow::Result<String> {
+    if text == "always" {
+        return Ok(text.to_owned());
+    }
+    text.parse::<Hours>()?;
+    if text.contains('(') {
+        return Ok(text.to_owned());
+    }
+    let zone = TimeZone::try_system().unwrap_or(TimeZone::UTC);
+    let unnamed = "cannot find the name of the local time zone: add it, as in 'Sat-Sun (Europe/Rome)'";
+    Ok(format!("{text} ({})", zone.iana_name().context(unnamed)?))
+}
+
+fn pause_length(text: &str) -> Result<Span, &'static str> {
+    let length = text.parse().ok().or_else(|| until(text, &cells::local(clock::wall())));
+    length.filter(|length| *length > Span::ZERO).ok_or("write a duration like 3h, or a time of day like 18:00")
+}
+
+/// Returns how long it is until the clocks next show a time of day.
+fn until(text: &str, now: &Zoned) -> Option<Span> {
+    let time = civil::Time::strptime("%H:%M", text).ok()?;
+    let day = if time > now.time() { now.date() } else { now.date().tomorrow().ok()? };
+    let end = now.with().date(day).time(time).build().ok()?;
+    now.duration_until(&end).try_into().ok().map(Span::from_std)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pause_lasts_until_the_clocks_next_show_its_time() {
+        // The clocks go forward in this night.
+        let now = "2026-03-28T17:30[Europe/Rome]".parse().unwrap();
+        assert_eq!(until("18:00", &now), "30m".parse().ok());
+        assert_eq!(until("8:00", &now), "13h30m".parse().ok());
+        assert_eq!(until("18", &now), None);
+    }
+}
