@@ -3,7 +3,7 @@
 //! At the consumer, `peering` opens peerings, `replica` deploys replicas, and `stopping` stops them. At the provider,
 //! `serve` handles the customers' requests, `hosting` runs workloads (this node's own too), `status_reports` reports
 //! their status to the customers, and `restart_notice` reports a restart. `data` follows the data of running workloads, and
-//! `dormant` has that of the others. `vacating` stops workers before their contracts end.
+//! `dormant` has that of the others. `vacating` stops workloads before their contracts end, and `turns` holds back tasks.
 //! At both, `ended` stores ended workloads, and `logs` reads logs.
 
 mod data;
@@ -17,6 +17,7 @@ mod restart_notice;
 mod serve;
 mod status_reports;
 mod stopping;
+mod turns;
 mod vacating;
 mod volume_streams;
 
@@ -160,6 +161,7 @@ impl Manager {
             Timer::Logs(id) => self.handle_response(cx, id, Err(Code::Timeout.into())),
             Timer::EmptyLog { inquiry, next } => self.logs_read(cx, inquiry, Vec::new(), next),
             Timer::Vacate(allocation) => self.report_vacated(cx, allocation),
+            Timer::Notice(allocation) => self.continue_vacating(cx, allocation),
             Timer::Stuck(allocation) => self.stuck_due(cx, allocation),
         }
     }
@@ -177,6 +179,7 @@ impl Manager {
                 self.activated(cx, allocation, DataTerms { kept_for, becomes_overdue, is_there: false });
             }
             ToVfabric::Room { allocation, bytes } => self.room_changed(cx, allocation, bytes),
+            ToVfabric::Yield { allocation, on } => self.yield_turn(cx, allocation, on),
             ToVfabric::Clear { allocation, keep } => self.stop_and_report(cx, allocation, keep),
             ToVfabric::LookedUp { inquiry, found, trace: _ } => self.looked_up(cx, inquiry, found),
             ToVfabric::Restored { contract, customer } => self.schedule_notice(cx.now, contract, customer),
@@ -204,11 +207,12 @@ impl kernel::Manager for Manager {
         let cx = &mut Context::new(now, out);
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
-            Input::Vacate { allocation } => self.vacate(cx, allocation),
+            Input::Vacate { allocation, notice } => self.vacate(cx, allocation, notice),
             Input::Logs { ticket, request, from, wait } => self.logs(cx, ticket, request, from, wait),
             Input::Runtime(RuntimeEvent::Status { instance, status }) => self.instance_status(cx, &instance, status),
             Input::Runtime(RuntimeEvent::Missing { instance, digest }) => self.instance_missing(cx, &instance, digest),
             Input::Runtime(RuntimeEvent::Gone { instance, data }) => self.instance_gone(cx, &instance, data),
+            Input::Runtime(RuntimeEvent::Held { instance }) => self.worker_held(cx, &instance),
             Input::Runtime(RuntimeEvent::LastLines { instance, lines }) => self.keep_unread_log(&instance, lines),
             Input::Runtime(RuntimeEvent::Data { instance, report }) => self.data_reported(cx, &instance, report),
             Input::Runtime(RuntimeEvent::VolumesOpened { instance, may_write }) => {
@@ -217,7 +221,8 @@ impl kernel::Manager for Manager {
             Input::Runtime(RuntimeEvent::VolumesClosed { instance }) => self.volumes_closed(cx, &instance),
             Input::Runtime(RuntimeEvent::Stored { instances }) => self.adopt_unknown(cx, instances),
             Input::Runtime(RuntimeEvent::LogsRead { inquiry, lines, next }) => self.logs_read(cx, inquiry, lines, next),
-            Input::Runtime(RuntimeEvent::EngineDisk { .. } | RuntimeEvent::Engine(_)) => {}
+            Input::Runtime(RuntimeEvent::EngineDisk { .. } | RuntimeEvent::Engine(_) | RuntimeEvent::OutsideUse(_)) => {
+            }
             Input::Exposed { request, port, url } => self.exposed(cx, request, port, url),
         }
     }

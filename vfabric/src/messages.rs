@@ -1,6 +1,6 @@
 //! The inputs and effects of the Virtual Fabric Manager.
 
-use kernel::{AllocationId, ContractId, Digest, RequestId, Resources, Span, Ticket};
+use kernel::{AllocationId, ContractId, Digest, Key, RequestId, Resources, Span, Ticket};
 use manager_messages::{DataTerms, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Refusal, Row, Trace,
@@ -147,6 +147,8 @@ pub enum RuntimeEvent {
         /// The data that stays; `None` if there is none.
         data: Option<DataReport>,
     },
+    /// A held worker has no running task, and its customer has fetched the results or is away.
+    Held { instance: Instance },
     /// The end of the log of a stopped instance; it precedes `Gone`.
     LastLines { instance: Instance, lines: Vec<LogLine> },
     /// The runtime reports the data of an instance: before a status, and from time to time.
@@ -169,6 +171,8 @@ pub enum RuntimeEvent {
     EngineDisk { has_room: bool },
     /// The state of the container engine has changed. The agent passes this to REAR.
     Engine(EngineState),
+    /// A measurement of the programs outside Tombolo. The agent passes this to REAR.
+    OutsideUse(manager_messages::OutsideUse),
 }
 
 /// A command for the runtime.
@@ -187,6 +191,18 @@ pub enum RuntimeCommand {
     },
     /// Changes the options of an instance, which keeps running.
     Adjust { instance: Instance, options: DataOptions },
+    /// Keeps a worker from starting tasks, until it is resumed or stopped.
+    Hold {
+        instance: Instance,
+        /// The key that the worker expects.
+        key: Key,
+        /// The time that its task gets to exit if the worker is stopped.
+        grace: Span,
+    },
+    /// Lets a held worker start tasks again.
+    Resume { instance: Instance },
+    /// Ends the low priority of a guest, so that it can save its work in time.
+    RestorePriority { instance: Instance },
     /// Stops an instance: asks it to end, and kills it after the grace period.
     Stop {
         instance: Instance,
