@@ -1,6 +1,6 @@
 //! `/v1/contracts`: contracts.
 
-use kernel::{ContractId, Digest, FlavourId, NodeId, Time};
+use kernel::{ContractId, Digest, FlavourId, NodeId, Span, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -26,8 +26,12 @@ pub struct Contract {
     pub price: Rate,
     /// When the contract started, in milliseconds since 1970.
     pub start: Time,
-    /// When the contract ends, in milliseconds since 1970.
+    /// When the contract's term ends, in milliseconds since 1970.
     pub end: Time,
+    /// When the contract actually ended, by this node's clock, in milliseconds since 1970.
+    pub ended: Option<Time>,
+    /// The notice with which the seller may end the contract. Without one, the contract is firm.
+    pub notice: Option<Span>,
     /// `Signed`, `Active`, `Released`, `Expired` or `Lost`.
     pub state: EnumValue,
     /// Why the contract has ended.

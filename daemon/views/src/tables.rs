@@ -320,6 +320,8 @@ pub fn contracts(managers: &Managers, _now: Time) -> Render<Vec<schema::Contract
         price: Rate::from(&view.price),
         start: view.start,
         end: view.end,
+        ended: view.ended,
+        notice: view.notice,
         state: view.state.name().into(),
         reason: view.reason.map(|reason| reason.name().into()),
         backed_by: view.backed_by,
