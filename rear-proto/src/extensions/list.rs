@@ -235,8 +235,6 @@ extensions! {
         VOLUME_USE: Vec<(String, u64)> = 32, encoded();
         /// Warnings about the workload, as in Status.
         WARNINGS: Vec<String> = 33, encoded();
-        /// The provider's notice, as in Status.
-        NOTICE: (Span, NoticeCause) = 34, encoded();
     }
     resource_offer: FabricResponseMessage, "`ResourceOffer`" {
         /// The message's version, as in a request.

@@ -134,7 +134,6 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(resource_offer::OVERDUE, (), 7, "");
     pin!(resource_offer::SERVES_VOLUMES, (), 9, "");
     pin!(fabric_request::NOTICE, (Span(7), NoticeCause::Owner), 34, "07 00");
-    pin!(deployed::NOTICE, (Span(7), NoticeCause::Hours), 34, "07 02");
     pin!(resource_offer::NOTICE, (Span(7), NoticeCause::Turn), 34, "07 04");
     pin!(resource_offer::LONGEST_GRACE, Span::millis(0x0102), 8, "0201000000000000");
     pin!(opening::RUN, 0x0102, 1, "02010000");
