@@ -11,8 +11,8 @@
 
 mod record;
 
-use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Quantity, Resources, Span, Time};
-use manager_messages::{Customer, Share};
+use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, Quantity, Resources, Span, Time};
+use manager_messages::{Customer, Notice, Share};
 use rear_proto::{Epoch, data::Deletion, price::Rate};
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +34,23 @@ pub struct Allocation {
     /// Its GPUs on this machine, by their names for the container engine.
     pub devices: Vec<String>,
     pub custody: Custody,
+    /// Whether another node has run tasks in it.
+    pub is_slot: bool,
+    /// `None` unless its contract has a notice.
+    pub guest: Option<Guest>,
+}
+
+/// A sale to another domain that this node may end after a notice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Guest {
+    pub domain: DomainKey,
+    /// The notice in its contract.
+    pub notice: Span,
+    pub since: Time,
+    /// Whether it was only admitted to fetch the results of earlier tasks.
+    pub is_collector: bool,
+    /// The notice that it has been given.
+    pub leaving: Option<Notice>,
 }
 
 /// The terms for the data of an allocation of this node's capacity. They outlast its contracts.
@@ -93,7 +110,8 @@ pub enum Expiry {
 }
 
 kernel::rebase!(KeptData: since);
-kernel::rebase!(Allocation: kept);
+kernel::rebase!(Guest: since, leaving);
+kernel::rebase!(Allocation: kept, guest);
 
 /// The types of allocation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -148,8 +166,28 @@ pub enum Status {
 impl Allocation {
     /// Creates an inactive allocation without a contract.
     pub(crate) fn new(id: AllocationId, role: Role, resources: Resources) -> Self {
-        let (status, custody) = (Status::Inactive, Custody::default());
-        Self { id, role, status, contract: None, resources, kept: None, devices: Vec::new(), custody }
+        Self {
+            id,
+            role,
+            status: Status::Inactive,
+            contract: None,
+            resources,
+            kept: None,
+            devices: Vec::new(),
+            custody: Custody::default(),
+            is_slot: false,
+            guest: None,
+        }
+    }
+
+    /// Returns the notice that it has been given.
+    pub fn notice(&self) -> Option<Notice> {
+        self.guest?.leaving
+    }
+
+    /// Returns whether its capacity is about to be free, or can be freed with a notice.
+    pub(crate) fn is_preemptible(&self) -> bool {
+        self.guest.is_some() || self.status == Status::Released
     }
 
     /// Sets the terms that its owner is told from now on. They never become worse.

@@ -9,29 +9,33 @@
 //! This module knows neither the purpose of an allocation nor when it ends. Allocations that yield (`unused.rs`) count as
 //! available; `take` frees them if it needs their room.
 
+mod admission;
 mod allocations;
 mod devices;
 mod engine;
+mod guests;
 mod offers;
 mod own_flavour;
+mod standby;
 mod storage;
 mod unused;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{
-    AllocationId, FlavourId, Key, NodeId, Quantity, Resources,
+    AllocationId, DomainKey, FlavourId, Key, NodeId, Quantity, Resources,
     planted::{self, Bug},
 };
 use manager_messages::Customer;
 use rear_proto::{Epoch, flavour::Domain, gpu::Device, price::Rate, unused::UnusedSales};
 
 pub(crate) use self::{allocations::report_step, own_flavour::OwnFlavour};
-pub use self::{own_flavour::configured_offers, storage::Excess};
+pub use self::{own_flavour::configured_offers, standby::StandbyOrder, storage::Excess};
 use crate::{
     allocation::{Allocation, Promise, Status},
     config::Config,
     offer::Offer,
+    preemption::sum,
 };
 
 /// Own flavours and allocations.
@@ -59,6 +63,8 @@ pub(crate) struct Capacity {
     /// Whether nothing is offered for now, not even to this node's own intents.
     draining: bool,
     engine: engine::Engine,
+    pub(crate) guests: guests::Guests,
+    standbys: standby::Standbys,
     /// Recently freed allocations, oldest first; only for display.
     released: VecDeque<Allocation>,
     released_shown: usize,
@@ -70,9 +76,35 @@ pub(crate) struct Capacity {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Consumer<'a> {
     /// Another node: needs a price within its ceiling and, unless it only probes, a valid partition.
-    Remote { buyer: NodeId, ceiling: Rate, is_probe: bool, name: AllocationId, customer: &'a Customer },
+    Remote {
+        buyer: NodeId,
+        ceiling: Rate,
+        is_probe: bool,
+        name: AllocationId,
+        customer: &'a Customer,
+        domain: DomainKey,
+        standby: Option<Key>,
+    },
     /// This node: any amount that fits, without a price.
     Local { origin: Key },
+}
+
+impl Consumer<'_> {
+    /// Returns its domain, unless it is an owner of this machine.
+    const fn borrower(&self) -> Option<DomainKey> {
+        match self {
+            Self::Remote { customer: Customer::Partner(_) | Customer::Foreign, domain, .. } => Some(*domain),
+            Self::Remote { customer: Customer::Domain, .. } | Self::Local { .. } => None,
+        }
+    }
+
+    /// Returns the id under which room may be kept for it.
+    const fn standby(&self) -> Option<Key> {
+        match self {
+            Self::Remote { standby, .. } => *standby,
+            Self::Local { origin } => Some(*origin),
+        }
+    }
 }
 
 /// The account of an own flavour.
@@ -89,6 +121,8 @@ pub struct Account {
     pub for_data: Quantity,
     /// Capacity that is available, with that of unused sales that yield.
     pub available: Resources,
+    /// The part of `available` that is kept for standby orders.
+    pub kept_room: Resources,
 }
 
 impl Capacity {
@@ -106,7 +140,9 @@ impl Capacity {
             promise: Promise::of(config),
             kept_storage: config.kept_storage.min(100),
             devices: config.gpus.clone(),
-            draining: false,
+            draining: config.drained,
+            guests: guests::Guests::new(config.lending.clone()),
+            standbys: standby::Standbys::default(),
             engine: engine::Engine { state: config.engine.clone(), is_full: false },
             released: VecDeque::new(),
             released_shown: config.released_shown,
@@ -117,13 +153,15 @@ impl Capacity {
     pub(crate) fn books(&self) -> impl Iterator<Item = Account> {
         self.own.iter().filter(|(_, own)| !own.withdrawn).map(|(id, own)| {
             let base = self.base(&own.offer);
+            let available = self.available(id, &base);
             Account {
                 flavour: *id,
                 epoch: own.epoch,
                 base,
                 taken: self.taken(id),
                 for_data: self.for_data(id),
-                available: self.available(id, &base),
+                available,
+                kept_room: sum(self.standbys.of(*id).map(|it| it.part)).min(&available),
             }
         })
     }

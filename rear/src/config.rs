@@ -5,7 +5,10 @@ use manager_messages::EngineState;
 use rear_proto::gpu::Device;
 use serde::{Deserialize, Serialize};
 
-use crate::offer::{BadOffer, Offer};
+use crate::{
+    lending::Lending,
+    offer::{BadOffer, Offer},
+};
 
 /// A week is enough to notice that an application was deleted by mistake.
 const KEEP_DATA: Span = Span::secs(7 * 86_400);
@@ -72,6 +75,12 @@ kernel::settings! {
         /// Identifies the latest restore of this node from a backup.
         #[serde(skip)]
         pub restore: Option<Key>,
+        /// The terms for guests, until the owner changes them.
+        #[serde(skip)]
+        pub lending: Lending,
+        /// Whether the node starts drained.
+        #[serde(skip)]
+        pub drained: bool,
     }
 
     /// How much each criterion counts when offers are ranked. Only the ratios between the weights matter.
@@ -108,6 +117,8 @@ impl Default for Config {
             engine: None,
             overdue: None,
             restore: None,
+            lending: Lending::default(),
+            drained: false,
         }
     }
 }

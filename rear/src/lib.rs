@@ -29,6 +29,11 @@
 //! | recovering data after an upgrade or a restore | `manager/recovery.rs` |
 //! | orders that reuse kept data | `manager/returning.rs` |
 //! | storage that is kept, or written beyond a reservation | `capacity/storage.rs` |
+//! | notice, lending hours and pause | `lending.rs`, `hours.rs` |
+//! | which guests make room, and for whom | `preemption.rs` |
+//! | giving notice, and ending the contract | `capacity/guests.rs`, `manager/notices.rs` |
+//! | room that is kept for waiting orders | `capacity/standby.rs`, `capacity/admission.rs` |
+//! | the owner's programs outside Tombolo | `outside.rs` |
 //! | faulty GPUs | `manager/gpus.rs` |
 //! | a search's attempts, and why it found no capacity | `request.rs` |
 //! | ranking candidates, rating peers | `rank.rs`, `rating.rs` |
@@ -38,28 +43,34 @@
 //! | endpoints of offered services | `offer/access.rs` |
 
 mod allocation;
+mod attempt;
 mod capacity;
 mod config;
 pub mod gpus;
 mod hours;
+mod lending;
 mod manager;
 pub mod messages;
 pub mod offer;
 mod operator_order;
+mod outside;
+mod preemption;
 mod rank;
 mod rating;
 mod request;
 mod setbacks;
+mod standby_round;
 
 #[cfg(test)]
 mod tests;
 
-pub use allocation::{Allocation, Custody, Expiry, KeptData, Role, Status};
-pub use capacity::{Account, Excess, configured_offers};
+pub use allocation::{Allocation, Custody, Expiry, Guest, KeptData, Role, Status};
+pub use capacity::{Account, Excess, StandbyOrder, configured_offers};
 pub use config::{Config, Weights};
 pub use hours::{BadHours, Hours};
+pub use lending::{LENDING_KEY, Lending, LendingChange, MAX_NOTICE, Pause};
 pub use manager::Manager;
-pub use manager_messages::EngineState;
+pub use manager_messages::{EngineState, Notice, OutsideUse};
 pub use messages::{Effect, Input};
 pub use rank::{Ranked, Why};
 pub use rating::Rating;

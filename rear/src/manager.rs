@@ -10,12 +10,14 @@ mod drain;
 mod faults;
 mod forward;
 mod gpus;
+mod notices;
 mod operator_orders;
 mod probe;
 mod provide;
 mod recovery;
 mod release;
 mod returning;
+mod standing_by;
 mod virtual_node;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -86,6 +88,10 @@ pub struct Manager {
     pub(crate) shares: Option<Vec<Share>>,
     /// After a start: when to give back unclaimed allocations.
     pub(crate) settles_at: Option<Time>,
+    /// The standby orders of this node's replicas, by the replica's origin.
+    pub(crate) standing_by: BTreeMap<Key, standing_by::Accepted>,
+    /// The notices in the contracts of virtual nodes.
+    pub(crate) bought_notices: BTreeMap<AllocationId, kernel::Span>,
     /// Recently removed nodes, oldest first; candidates of them that were found earlier are not ordered.
     pub(crate) removed: VecDeque<NodeId>,
     /// Offers that could not provide a service for a replica, with their sellers, by the replica's origin.
@@ -118,6 +124,8 @@ impl Manager {
             custody_step: None,
             shares: None,
             settles_at: None,
+            standing_by: BTreeMap::new(),
+            bought_notices: BTreeMap::new(),
             removed: VecDeque::new(),
             avoided: BTreeMap::new(),
         }
@@ -131,6 +139,7 @@ impl Manager {
         let wrong =
             || RecordError { table: table.name(), why: format!("unexpected key length of {} bytes", key.len()) };
         match table {
+            Table::Starts => self.capacity.guests.lending = record::decode(table, value)?,
             Table::Flavours => {
                 let id = FlavourId(key.try_into().map_err(|_| wrong())?);
                 self.capacity.restore_flavour(id, record::decode(table, value)?);
@@ -180,6 +189,7 @@ impl Manager {
             }
         }
         self.settles_at = Some(now + self.config.settle);
+        self.resume_notices(cx);
     }
 
     // -- tables -----------------------------------------------------------------------------------------
@@ -240,9 +250,13 @@ impl Manager {
         self.requests.get(&request)?.choice
     }
 
-    /// Returns the number of open requests and operators' orders.
+    /// Returns the number of open requests, operators' orders, standby orders, and slots that yield to these.
     pub fn pending(&self) -> usize {
-        self.requests.len() + self.operator_orders.len()
+        self.requests.len()
+            + self.standing_by.len()
+            + self.operator_orders.len()
+            + self.standbys().count()
+            + self.capacity.guests.yielding.len()
     }
 
     /// Indexes a virtual node by its order and its contract.
@@ -258,12 +272,20 @@ impl Manager {
     /// Handles a message from another manager of this node.
     fn handle_message(&mut self, cx: &mut Context<'_>, message: ToRear) {
         match message {
-            ToRear::LookUp { request, selector, data, origin, trace } => {
-                self.look_up(cx, request, &selector, data, origin, trace);
+            ToRear::LookUp { request, selector, data, options, origin, trace } => {
+                let found = self.look_up(cx, request, &selector, data, origin, trace);
+                let preempts = options.stands_by && !matches!(found, Ok(Some(_)));
+                match preempts.then(|| self.preempt_here(cx, &selector, data, options, origin)).flatten() {
+                    Some(retry_after) => Self::report_preemption(cx, request, retry_after),
+                    None => Self::report_look_up(cx, request, found),
+                }
             }
-            ToRear::Acquire { request, selector, mode, term, away, data, ceiling, origin, trace } => {
-                self.acquire(cx, request, Search::new(selector, mode, term, away, data, ceiling), origin, trace);
+            ToRear::Acquire { request, selector, mode, term, away, data, ceiling, options, origin, trace } => {
+                let mut search = Search::new(selector, mode, term, away, data, ceiling);
+                search.options = options;
+                self.acquire(cx, request, search, origin, trace);
             }
+            ToRear::EndStandby { origin } => self.end_standby(cx, origin),
             ToRear::Probe { request, on, selector, term, ceiling } => {
                 self.probe(cx, request, on, selector, term, ceiling);
             }
@@ -282,10 +304,24 @@ impl Manager {
             ToRear::Found { request, candidates } => self.found(cx, request, candidates),
             ToRear::Discovered { request, partial: _, silent } => self.discovered(cx, request, silent),
 
-            ToRear::Reserve { allocation, buyer, flavour, partition, ceiling, is_probe, name, customer, trace } => {
-                let consumer = Consumer::Remote { buyer, ceiling, is_probe, name, customer: &customer };
+            ToRear::Reserve {
+                allocation,
+                buyer,
+                flavour,
+                partition,
+                ceiling,
+                is_probe,
+                name,
+                customer,
+                domain,
+                standby,
+                trace,
+            } => {
+                let consumer =
+                    Consumer::Remote { buyer, ceiling, is_probe, name, customer: &customer, domain, standby };
                 self.reserve(cx, allocation, flavour, partition, consumer, trace);
             }
+            ToRear::Withdrawn { standby } => self.capacity.withdraw_standby(cx, standby),
             ToRear::Bind { allocation, contract } => self.bind(cx, allocation, contract),
             ToRear::Close { allocation, reason: _ } => self.close(cx, allocation),
             ToRear::Vacate { allocation } => self.vacate(cx, allocation),
@@ -317,6 +353,8 @@ impl Manager {
             ToRear::Cleared { allocation, left } => self.cleared(cx, allocation, left),
             ToRear::DataFound { allocation } => self.data_found(cx, allocation),
             ToRear::Written { allocation, bytes } => self.capacity.written(cx, allocation, bytes),
+            ToRear::Slot { allocation } => self.capacity.note_slot(cx, allocation),
+            ToRear::Yielded { allocation } => self.capacity.guests.note_yielded(allocation),
             ToRear::Idle { allocation } => self.end_idle(cx, allocation),
             ToRear::Shares(shares) => self.capacity.apply_shares(cx, self.shares.insert(shares)),
             ToRear::MemberGone { node, removed } => self.member_gone(node, removed),
@@ -330,6 +368,8 @@ impl kernel::Manager for Manager {
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
+        // After a sleep, an order may come before the overdue wake.
+        self.review_guests(cx);
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
             Input::Unused(sale) => self.capacity.mark_unused(cx, sale),
@@ -337,6 +377,7 @@ impl kernel::Manager for Manager {
             Input::Offer { ticket, offer } => self.offer_for_operator(cx, ticket, *offer),
             Input::Withdraw { ticket, flavour } => self.withdraw_for_operator(cx, ticket, flavour),
             Input::Vacated { allocation } => self.vacated(cx, allocation),
+            Input::Lending { ticket, change } => self.change_lending(cx, ticket, change),
             Input::Drain { ticket, on } => self.drain(cx, ticket, on),
             Input::OperatorReserve { ticket, flavour, provider, need, exactly, mode, term, activate_within, key } => {
                 let order = OperatorOrder {
@@ -360,11 +401,13 @@ impl kernel::Manager for Manager {
                 self.disk_changed(cx, has_room);
             }
             Input::Engine(state) => self.capacity.change_engine(cx, |engine| engine.state = Some(state)),
+            Input::OutsideUse(report) => self.capacity.guests.note_outside_use(now, report),
             Input::Gpus(devices) => self.gpus_found(cx, devices),
 
             Input::Named { domain, addresses } => self.capacity.name(cx, domain, addresses),
             Input::RoundTrip { peer, span } => self.ratings.note_round_trip(cx, peer, span),
         }
+        self.review_guests(cx);
         self.capacity.report_room(cx);
     }
 
@@ -377,13 +420,15 @@ impl kernel::Manager for Manager {
         self.custody_step.rebase(set);
         self.capacity.rebase_times(cx, set);
         self.ratings.rebase_times(cx, set);
+        self.resume_notices(cx);
     }
 
     fn next_wake(&self) -> Option<Wake> {
         let settles = self.settles_at.map(|at| (at, "unclaimed allocations after a start"));
         let rating = self.ratings.next_wake().map(|at| (at, "rating to store"));
         let custody = self.custody_due().map(|at| (at, "kept data"));
-        settles.into_iter().chain(custody).chain(rating).min()
+        let guests = self.capacity.guests.due.map(|at| (at, "guests"));
+        settles.into_iter().chain(guests).chain(custody).chain(rating).min()
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
@@ -397,5 +442,6 @@ impl kernel::Manager for Manager {
             self.places.clear();
             self.free_unclaimed(cx);
         }
+        self.review_guests(cx);
     }
 }

@@ -1,12 +1,12 @@
 //! Inputs and effects of the REAR Manager.
 
 use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Resources, Span, Ticket};
-use manager_messages::{EngineState, ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric};
+use manager_messages::{EngineState, Notice, OutsideUse, ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Mode, Refusal, Row, Trace, flavour::Domain, gpu::Device, price::Rate, story::Action, unused::UnusedSale,
 };
 
-use crate::offer::Offer;
+use crate::{lending::LendingChange, offer::Offer};
 
 /// The time of the present input, and its effects so far.
 pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
@@ -44,6 +44,12 @@ pub enum Input {
         ticket: Ticket,
         /// Whether to drain the node.
         on: bool,
+    },
+    /// Change the terms on which this machine is lent.
+    Lending {
+        /// Ticket for the response.
+        ticket: Ticket,
+        change: LendingChange,
     },
     /// Reserve a flavour, by order of the operator.
     OperatorReserve {
@@ -91,6 +97,8 @@ pub enum Input {
     Engine(EngineState),
     /// The GPUs of this machine were checked.
     Gpus(Vec<Device>),
+    /// The programs outside Tombolo were measured.
+    OutsideUse(OutsideUse),
     // -- from other parties -----------------------------------------------------------------------------
     /// This node's domain and addresses, which are part of its flavours; sent at the start and after each change.
     Named {
@@ -119,6 +127,8 @@ pub enum Effect {
     Vacate {
         /// The allocation.
         allocation: AllocationId,
+        /// With a notice, all its workloads stop, by the deadline.
+        notice: Option<Notice>,
     },
     /// A message to the orchestrator.
     Orchestrator(ToOrchestrator),
@@ -150,6 +160,8 @@ pub enum CommandResponse {
         /// Number of allocations that still have capacity here.
         left: usize,
     },
+    /// The terms for guests are changed and stored.
+    LendingChanged,
     /// The capacity is held.
     Held {
         /// Key of the reservation.

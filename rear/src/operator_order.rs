@@ -6,8 +6,8 @@ use kernel::{FlavourId, Key, Resources, Span, Ticket};
 use rear_proto::{Code, Mode, Refusal, local::Candidate, partition};
 
 use crate::{
+    attempt::Attempt,
     messages::{CommandResponse, Context, Effect},
-    request::Attempt,
 };
 
 /// An operator's order.

@@ -15,16 +15,15 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, Quantity, Resource, Resources, Span, Time};
-use manager_messages::{DataPlace, OfferQuery, RemoteData};
-use rear_proto::{
-    Code, Epoch, Mode, Refusal, Selector, Trace, flavour::Party, local::Candidate, price::Rate, selector::Filter,
-    story::Action, stub::Stub,
-};
+use manager_messages::{DataPlace, OfferQuery, RemoteData, SearchOptions};
+use rear_proto::{Code, Mode, Refusal, Selector, Trace, price::Rate, selector::Filter, story::Action, stub::Stub};
 
 use crate::{
+    attempt::Attempt,
     capacity::report_step,
     messages::Context,
     setbacks::{Setbacks, Source},
+    standby_round::StandbyRound,
 };
 
 /// Maximum number of reasons in a summary of refusals: about as many as a person reads.
@@ -112,13 +111,15 @@ pub(crate) struct Search {
     /// The storage for it, which its provider grants even if it has none left for others.
     pub(crate) storage: Quantity,
     pub(crate) ceiling: Option<Rate>,
+    pub(crate) options: SearchOptions,
+    pub(crate) standby: StandbyRound,
     /// Set if it only tests whether the place with that data could grow.
     pub(crate) probe: Option<Probe>,
     /// Set if only a stub is left of the offer with that data.
     pub(crate) stub: Option<Stub>,
     /// Candidates to try, best first.
     pub(crate) queue: VecDeque<Attempt>,
-    /// Candidates with a setback, which are tried when no discovery finds another.
+    /// Candidates that are only tried when no discovery finds another.
     pub(crate) postponed: VecDeque<Attempt>,
     /// Sellers and flavours that were tried.
     pub(crate) tried: BTreeSet<(NodeId, FlavourId)>,
@@ -148,74 +149,6 @@ pub(crate) struct Probe {
     pub(crate) present: Resources,
     /// The capacity that its offer shows as free.
     pub(crate) available: Resources,
-}
-
-/// A candidate to try.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Attempt {
-    pub(crate) seller: Party,
-    pub(crate) flavour: FlavourId,
-    pub(crate) domain: DomainKey,
-    /// The owner according to the seller, and the origin that all paths to the capacity share.
-    pub(crate) capacity: (NodeId, FlavourId),
-    pub(crate) source: Source,
-    /// Whether the seller is the owner, and not a relay.
-    pub(crate) direct: bool,
-    /// Other sellers of the same offer, for an order that doesn't reach the owner.
-    pub(crate) detours: VecDeque<Party>,
-    /// Whether it is such an order.
-    pub(crate) is_detour: bool,
-    /// Whether the seller has not responded to the order.
-    pub(crate) silent: bool,
-    /// Whether to order only the usual term: an earlier version refuses a longer one than its own limit.
-    pub(crate) is_plain: bool,
-    /// When the offer was last reported.
-    pub(crate) seen: Time,
-    pub(crate) epoch: Epoch,
-    pub(crate) partition: Resources,
-    pub(crate) price: Rate,
-}
-
-kernel::rebase!(Attempt: seen);
-
-impl Attempt {
-    pub(crate) fn new(candidate: Candidate, is_of_domain: bool, partition: Resources, price: Rate) -> Self {
-        let Candidate { flavour, seen, .. } = candidate;
-        let direct = is_of_domain && flavour.provider.node == flavour.owner;
-        let source = Source::of(&flavour, is_of_domain);
-        Self {
-            seen,
-            source,
-            seller: flavour.provider,
-            flavour: flavour.id,
-            domain: flavour.domain.key,
-            capacity: (flavour.owner, flavour.origin),
-            direct,
-            detours: VecDeque::new(),
-            is_detour: false,
-            silent: false,
-            is_plain: false,
-            epoch: flavour.epoch,
-            partition,
-            price,
-        }
-    }
-
-    /// Returns the same order for the next of the other sellers.
-    fn detour(mut self) -> Option<Self> {
-        let seller = self.detours.pop_front()?;
-        let direct = seller.node == self.capacity.0;
-        Some(Self { direct, seller, is_detour: true, silent: false, is_plain: false, ..self })
-    }
-
-    /// Returns the ceiling for the order: slightly above the price seen, but never above the buyer's maximum.
-    pub(crate) fn ceiling(&self, most: Option<&Rate>, tolerance_percent: u64) -> Rate {
-        let tolerant = Rate { amount: self.price.amount.with_tolerance(tolerance_percent), ..self.price };
-        match most {
-            Some(most) if tolerant.within(most) != Some(true) => *most,
-            Some(_) | None => tolerant,
-        }
-    }
 }
 
 impl Request {
@@ -295,6 +228,8 @@ impl Search {
             data,
             storage,
             ceiling,
+            options: SearchOptions::default(),
+            standby: StandbyRound::default(),
             probe: None,
             stub: None,
             queue: VecDeque::new(),
@@ -335,14 +270,20 @@ impl Search {
         }
     }
 
-    /// Returns the next candidate. Those with a setback come after all others, also after those that a discovery may still
-    /// find, and the longest pause last.
+    /// Returns the next candidate. Those with a setback or an unwanted notice come after all others, also after those that
+    /// a discovery may still find, and the longest pause last.
     pub(crate) fn next(&mut self, may_discover: bool, now: Time, setbacks: &Setbacks) -> Option<Attempt> {
+        self.queue.retain(|attempt| !self.standby.supersedes(attempt));
+        self.postponed.retain(|attempt| !self.standby.supersedes(attempt));
         while let Some(attempt) = self.queue.pop_front() {
             self.postponed.retain(|other| (other.seller.node, other.flavour) != (attempt.seller.node, attempt.flavour));
             // Only one provider has the data, and an order that goes on by another path or term has had its turn.
             let goes_on = attempt.is_plain || attempt.is_detour;
-            if self.data.is_some() || goes_on || !setbacks.is_last(now, attempt.source) {
+            // A notice is a reason to look further, but not to pay.
+            let is_unwanted =
+                attempt.has_notice || attempt.is_priced() && self.postponed.iter().any(|it| it.has_notice);
+            let is_last = setbacks.is_last(now, attempt.source) || self.options.prefers_firm && is_unwanted;
+            if self.data.is_some() || goes_on || !is_last {
                 return Some(attempt);
             }
             self.postponed.push_back(attempt);

@@ -5,6 +5,7 @@ mod consume;
 mod custody;
 mod engine;
 mod gpus;
+mod guests;
 mod operator_orders;
 mod paths;
 mod provide;
@@ -15,6 +16,7 @@ mod relay;
 mod restart;
 mod returning;
 mod rows;
+mod standing_by;
 mod storage;
 
 use std::collections::BTreeMap;
@@ -205,6 +207,8 @@ pub(super) fn reserve(number: u8, part: Resources, ceiling: &str) -> Input {
         trace: Trace::Served(5),
         name: allocation(number),
         customer: Box::new(Customer::Domain),
+        domain: DomainKey([3; 32]),
+        standby: None,
     })
 }
 
@@ -219,6 +223,7 @@ pub(super) fn acquire(selector: &str, mode: Mode) -> Input {
         origin: ORIGIN,
         trace: OWN,
         data: None,
+        options: Default::default(),
     })
 }
 
@@ -230,6 +235,7 @@ pub(super) fn look_up(number: u64, selector: &str) -> Input {
         origin: Key([number as u8; 16]),
         trace: OWN,
         data: None,
+        options: Default::default(),
     })
 }
 
@@ -240,6 +246,7 @@ pub(super) fn bought(number: u8, seller: NodeId) -> BoughtContract {
         seller,
         partition: resources("1", "1Gi"),
         price: rate("0.2EUR/h"),
+        notice: None,
     }
 }
 
@@ -268,16 +275,23 @@ pub(super) fn describe(out: &[Effect]) -> String {
             Effect::Contract(ToContract::Purchase { .. }) => "Purchase".to_owned(),
             Effect::Contract(ToContract::End { reason, .. }) => format!("End({})", reason.name()),
             Effect::Contract(ToContract::Granted { price, .. }) => format!("Granted({price})"),
+            Effect::Contract(ToContract::Denied { refusal, .. }) if refusal.is_standby() => "Standby".to_owned(),
             Effect::Contract(ToContract::Denied { refusal, .. }) => format!("Denied({})", refusal.code()),
             Effect::Contract(ToContract::Evict { .. }) => "Evict".to_owned(),
             Effect::Contract(ToContract::Freed { .. }) => "Freed".to_owned(),
             Effect::Vfabric(ToVfabric::Peer { .. } | ToVfabric::PeerAgain { .. }) => "Peer".to_owned(),
             Effect::Vfabric(ToVfabric::Activated { .. }) => "Activated".to_owned(),
+            Effect::Vacate { allocation, notice: Some(notice) } => {
+                format!("Notice({},{})", allocation.0[0], notice.cause.name())
+            }
+            Effect::Vfabric(ToVfabric::Yield { allocation, on }) => format!("Yield({},{on})", allocation.0[0]),
             Effect::Vacate { .. } => "Vacate".to_owned(),
             Effect::Vfabric(ToVfabric::Clear { .. }) => "Clear".to_owned(),
             Effect::Orchestrator(ToOrchestrator::LookedUp { local, .. }) => {
                 format!("LookedUp({})", if local.is_some() { "here" } else { "no" })
             }
+            Effect::Contract(ToContract::WithdrawStandby { .. }) => "WithdrawStandby".to_owned(),
+            Effect::Orchestrator(ToOrchestrator::Outlook { outlook, .. }) => format!("{outlook:?}"),
             Effect::Orchestrator(ToOrchestrator::Held { .. }) => "Holding".to_owned(),
             Effect::Orchestrator(ToOrchestrator::Ready { .. }) => "Ready".to_owned(),
             Effect::Orchestrator(ToOrchestrator::Failed { refusal, .. }) => format!("Failed({})", refusal.code()),
@@ -287,6 +301,7 @@ pub(super) fn describe(out: &[Effect]) -> String {
                 Ok(CommandResponse::Offered(_)) => "Ok(Offered)".to_owned(),
                 Ok(CommandResponse::Withdrawn) => "Ok(Withdrawn)".to_owned(),
                 Ok(CommandResponse::Draining { on, left }) => format!("Ok(Draining({on},{left}))"),
+                Ok(CommandResponse::LendingChanged) => "Ok(LendingChanged)".to_owned(),
                 Ok(CommandResponse::Held { .. }) => "Ok(Held)".to_owned(),
                 Ok(CommandResponse::Signed { .. }) => "Ok(Signed)".to_owned(),
                 Ok(CommandResponse::Released) => "Ok(Released)".to_owned(),

@@ -1,6 +1,7 @@
 //! What a batch may do with the replicas that are its slots.
 
 use kernel::{Quantity, Resources, Span, Time};
+use manager_messages::{COLLECTOR_CPU, COLLECTOR_MEMORY};
 use rear_proto::{
     Refusal,
     tasks::Attempt,
@@ -16,9 +17,6 @@ use super::{
 };
 use crate::{batch::slot::Slot, context::Context};
 
-/// The processor time and the memory with which a worker hands over its results.
-const COLLECTOR: (u64, u64) = (100, 128 << 20);
-
 impl Replica {
     /// Returns whether it is a slot that has no place, and looks for none.
     pub(crate) const fn is_closed_slot(&self) -> bool {
@@ -29,8 +27,8 @@ impl Replica {
     pub(crate) fn only_collect(&mut self) {
         let Some(slot) = &mut self.slot else { return };
         let need = self.workload.resources;
-        let cpu = Quantity::millis(COLLECTOR.0).min(need.cpu);
-        let memory = Quantity::bytes(COLLECTOR.1).min(need.memory);
+        let cpu = COLLECTOR_CPU.min(need.cpu);
+        let memory = COLLECTOR_MEMORY.min(need.memory);
         self.workload.resources = Resources { cpu, memory, gpu: Quantity::ZERO, ..need };
         slot.collect_only();
     }

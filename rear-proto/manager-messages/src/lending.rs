@@ -1,8 +1,13 @@
 //! Guests on a lent machine: their notices, and the programs that compete with them.
 
-use kernel::{Resources, Time};
+use kernel::{Quantity, Resources, Time};
 use rear_proto::lending::NoticeCause;
 use serde::{Deserialize, Serialize};
+
+/// The processor time of a collector: a worker that only hands over results. A paused provider still sells this much.
+pub const COLLECTOR_CPU: Quantity = Quantity::millis(100);
+/// The memory of a collector.
+pub const COLLECTOR_MEMORY: Quantity = Quantity::bytes(128 << 20);
 
 /// A notice that a guest has been given. It is never withdrawn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

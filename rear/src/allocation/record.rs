@@ -7,9 +7,13 @@ use serde::Deserialize;
 use super::{Allocation, Expiry, KeptData, Role, Status};
 
 impl Record for Allocation {
-    const VERSION: u16 = 5;
+    const VERSION: u16 = 6;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        if version == 5 {
+            let firm = codec::encode(&(false, None::<()>));
+            return codec::decode(&[bytes, &firm].concat()).map_err(|error| error.to_string());
+        }
         let with = |lacking: &[u8]| codec::decode::<V4>(&[bytes, lacking].concat()).map_err(|error| error.to_string());
         let V4 { id, role, status, contract, resources, kept, devices, .. } = match version {
             1 => v1::read(bytes),

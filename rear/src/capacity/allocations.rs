@@ -1,7 +1,7 @@
 //! Allocations, with the only functions that take and free capacity.
 
 use kernel::{
-    AllocationId, ClockCorrection, FlavourId, Quantity, Resources,
+    AllocationId, ClockCorrection, FlavourId, Quantity, Rebase as _, Resources, Span,
     planted::{self, Bug},
 };
 use manager_messages::{Customer, ToContract};
@@ -11,9 +11,9 @@ use rear_proto::{
     story::Action,
 };
 
-use super::{Capacity, Consumer};
+use super::{Capacity, Consumer, StandbyOrder, admission};
 use crate::{
-    allocation::{Allocation, Custody, KeptData, Role, Status},
+    allocation::{Allocation, Custody, Guest, KeptData, Role, Status},
     messages::{Context, Effect},
 };
 
@@ -22,6 +22,7 @@ use crate::{
 pub(crate) struct Grant {
     pub(crate) price: Rate,
     pub(crate) epoch: Epoch,
+    pub(crate) notice: Option<Span>,
     /// Whether it had been granted before.
     pub(crate) repeated: bool,
 }
@@ -64,10 +65,10 @@ impl Capacity {
         // An empty partition runs nothing, so it leads an owner to its data even if nothing is free or on offer.
         let visited = kept.as_ref().filter(|_| part.is_zero());
         let flavour = visited.and_then(|it| it.role.flavour()).unwrap_or(flavour);
-        let price = match (visited, consumer) {
-            (Some(_), Consumer::Remote { ceiling, .. }) => Rate { amount: Money(0), ..ceiling },
+        let (price, guest) = match (visited, consumer) {
+            (Some(_), Consumer::Remote { ceiling, .. }) => (Rate { amount: Money(0), ..ceiling }, None),
             (Some(_), Consumer::Local { .. }) => {
-                Rate { amount: Money(0), currency: Currency::EUR, period: Period::Hour }
+                (Rate { amount: Money(0), currency: Currency::EUR, period: Period::Hour }, None)
             }
             (None, _) => self.make_room(cx, flavour, &part, consumer, kept.as_ref())?,
         };
@@ -93,11 +94,13 @@ impl Capacity {
         if let Some(earlier) = earlier {
             self.parts.remove(&(earlier, id));
         }
+        let is_slot = kept.as_ref().is_some_and(|it| it.is_slot);
         // The data keeps its time until its user is certainly back.
         let kept = kept.and_then(|kept| kept.kept).filter(|_| status == Status::Inactive);
         let devices = self.choose_devices(&flavour, part.gpu);
         let has_devices = !devices.is_empty();
-        let mut allocation = Allocation { id, role, status, contract: None, resources: part, kept, devices, custody };
+        let mut allocation =
+            Allocation { id, role, status, contract: None, resources: part, kept, devices, custody, is_slot, guest };
         allocation.promise(self.promise);
         self.put(cx, allocation);
         if let Some(earlier) = earlier {
@@ -107,10 +110,11 @@ impl Capacity {
         if has_devices {
             self.announce_gpus(cx, Some(flavour));
         }
-        Ok(Grant { price, epoch, repeated: false })
+        self.note_served(cx, id, consumer.borrower(), consumer.standby());
+        Ok(Grant { price, epoch, notice: guest.map(|it| it.notice), repeated: false })
     }
 
-    /// Checks an order against its offer, displaces unused sales for it, and returns its price.
+    /// Checks an order against its offer, displaces unused sales for it, and returns its price and its terms as a guest.
     fn make_room(
         &mut self,
         cx: &mut Context<'_>,
@@ -118,26 +122,43 @@ impl Capacity {
         part: &Resources,
         consumer: Consumer<'_>,
         kept: Option<&Allocation>,
-    ) -> Result<Rate, Refusal> {
+    ) -> Result<(Rate, Option<Guest>), Refusal> {
         if kept.is_none() {
             self.check_engine(&flavour, part)?;
         }
-        let offered = self
+        let mut offered = self
             .unpaused(&flavour)
             .ok_or_else(|| Refusal::new(Code::NotFound, format!("flavour {flavour} is not offered here")))?;
         if matches!(consumer, Consumer::Remote { is_probe, .. } if !is_probe || part.is_zero()) {
             partition::check(&offered, part)?;
         }
         let price = price_for(&offered, part, consumer)?;
+        let borrower = consumer.borrower();
+        // A buyer that returns to its data is assured of the storage.
+        let wanted = kept.map_or(*part, |_| Resources { storage: Quantity::ZERO, ..*part });
+        let room = self.room_for(&offered, borrower, consumer.standby());
+        let is_collector =
+            room.holds(&wanted).is_err() && kept.is_some_and(|it| admission::is_collector(&offered, part, it));
+        if let Some(closed) = self.closure_of(&offered).filter(|_| borrower.is_some() && !is_collector) {
+            return Err(Refusal::new(Code::Unavailable, closed.cause.sentence()));
+        }
+        offered.available = if is_collector { self.room_for(&offered, None, None) } else { room };
         let storage = self.storage_for(&offered, part.storage, consumer, kept)?;
         let available = Resources { storage, ..offered.available };
         if let Err(shortage) = available.holds(part)
             && !planted::is(Bug::SkipHoldCheck)
         {
-            return Err(Refusal::new(Code::Unavailable, format!("flavour {flavour}: {shortage}")));
+            let mut refusal = Refusal::new(Code::Unavailable, format!("flavour {flavour}: {shortage}"));
+            if let Consumer::Remote { standby: Some(id), is_probe: false, .. } = consumer
+                && available.holds(&wanted).is_err()
+            {
+                refusal.retry_after = self.stand_by(cx, StandbyOrder::new(cx.now, id, flavour, wanted, borrower));
+            }
+            return Err(refusal);
         }
         self.displace(cx, flavour, &available, part, consumer)?;
-        Ok(price)
+        let guest = |(domain, notice)| Guest { domain, notice, since: cx.now, is_collector, leaving: None };
+        Ok((price, borrower.zip(self.notice_of(&offered)).map(guest)))
     }
 
     /// Frees an allocation of any type; returns `None` if there is no such allocation.
@@ -175,7 +196,16 @@ impl Capacity {
         let had_devices = !allocation.devices.is_empty();
         self.put(
             cx,
-            Allocation { status, contract: None, resources, kept, devices: Vec::new(), custody, ..allocation },
+            Allocation {
+                status,
+                contract: None,
+                resources,
+                kept,
+                devices: Vec::new(),
+                custody,
+                guest: None,
+                ..allocation
+            },
         );
         if had_devices {
             self.announce_gpus(cx, flavour);
@@ -187,6 +217,8 @@ impl Capacity {
 
     /// Adjusts all stored times to the new clock.
     pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
+        self.guests.rebase_times(cx, set);
+        self.standbys.rebase(set);
         for (id, allocation) in &mut self.allocations {
             if set.rebase_changes(allocation) {
                 cx.emit(Effect::Keep(Row::put(Table::Allocations, id.as_bytes(), allocation)));
@@ -220,6 +252,7 @@ impl Capacity {
     pub(crate) fn restore_allocation(&mut self, allocation: Allocation) {
         if let Some(flavour) = allocation.role.flavour() {
             self.parts.insert((flavour, allocation.id));
+            self.guests.is_stale = true;
         }
         self.allocations.insert(allocation.id, allocation);
     }
@@ -262,7 +295,7 @@ fn repeated_grant(old: &Allocation, of: FlavourId, part: &Resources, consumer: C
         (Role::Node { flavour, buyer, price, granted }, Consumer::Remote { buyer: requester, .. })
             if *flavour == of && *buyer == requester && old.resources == *part =>
         {
-            Ok(Grant { price: *price, epoch: *granted, repeated: true })
+            Ok(Grant { price: *price, epoch: *granted, notice: old.guest.map(|it| it.notice), repeated: true })
         }
         _ => Err(Refusal::new(Code::KeyReused, format!("allocation {} was already used for another order", old.id))),
     }

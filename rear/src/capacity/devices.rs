@@ -43,11 +43,13 @@ impl Capacity {
         Some(free.map(|device| device.name.clone()).collect())
     }
 
-    /// Chooses the devices of a new allocation.
+    /// Chooses the devices of a new allocation; those that outside programs use come last.
     pub(super) fn choose_devices(&self, flavour: &FlavourId, count: Quantity) -> Vec<String> {
         let free =
             self.own.get(flavour).filter(|_| !count.is_zero()).and_then(|own| self.free_devices(&own.offer, |_| false));
-        free.into_iter().flatten().take(usize::try_from(count.to_units()).unwrap_or(usize::MAX)).collect()
+        let mut free = free.unwrap_or_default();
+        free.sort_by_key(|name| self.is_used_outside(name));
+        free.into_iter().take(usize::try_from(count.to_units()).unwrap_or(usize::MAX)).collect()
     }
 
     /// Replaces the GPUs of this machine.

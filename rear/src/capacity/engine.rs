@@ -4,7 +4,7 @@
 
 use kernel::{FlavourId, Quantity, Resources};
 use manager_messages::EngineState;
-use rear_proto::{Code, Flavour, Kind, Refusal, library};
+use rear_proto::{Code, Flavour, Kind, Refusal, lending::LendingTerms, library};
 
 use super::Capacity;
 use crate::messages::Context;
@@ -67,6 +67,8 @@ impl Capacity {
             flavour.available.gpu = Quantity::ZERO;
             return Some(flavour);
         }
+        // Preempting guests would gain nothing.
+        LendingTerms::default().write(&mut flavour.properties);
         let has_data = self.parts_of(&flavour.id).any(|allocation| allocation.kept.is_some());
         has_data.then(|| Flavour { available: Resources::default(), ..flavour })
     }

@@ -26,14 +26,14 @@ const STUB_LIFETIME: Span = Span::secs(300);
 impl Capacity {
     /// Returns the current state of an own flavour, if it is offered.
     pub(crate) fn flavour(&self, id: &FlavourId) -> Option<Flavour> {
-        let flavour = self.unpaused(id)?;
+        let flavour = self.with_terms(self.unpaused(id)?);
         match self.pause_of(id) {
             Some(pause) => self.paused(flavour, pause),
             None => Some(flavour),
         }
     }
 
-    /// Returns the same as if the container engine had no problem.
+    /// Returns the same with all free capacity, whatever the state of the container engine and the terms for guests.
     pub(super) fn unpaused(&self, id: &FlavourId) -> Option<Flavour> {
         let own = self.own.get(id).filter(|own| !own.withdrawn && !self.draining)?;
         let Some(devices) = self.devices_for(&own.offer) else {
@@ -183,6 +183,7 @@ impl Capacity {
             }
         }
         self.supply_devices(cx);
+        self.guests.refresh(cx);
         self.announce_all(cx);
     }
 
@@ -198,6 +199,7 @@ impl Capacity {
 
     pub(super) fn announce(&mut self, cx: &mut Context<'_>, id: FlavourId, epoch: Epoch) {
         self.is_room_stale = true;
+        self.guests.is_stale = true;
         if let Some(own) = self.own.get_mut(&id) {
             own.epoch = epoch;
         }
@@ -218,7 +220,7 @@ impl Capacity {
         })
     }
 
-    pub(super) fn announce_all(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn announce_all(&mut self, cx: &mut Context<'_>) {
         let in_use = self.parts.iter().map(|(flavour, _)| flavour);
         for id in self.own.keys().chain(in_use).copied().collect::<BTreeSet<_>>() {
             self.changed(cx, id);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{
-    AllocationId, FlavourId, Key, NodeId, RequestId, Resources, Span, Time,
+    AllocationId, FlavourId, Key, NodeId, Quantity, RequestId, Resources, Span, Time,
     planted::{self, Bug},
 };
 use manager_messages::{OfferQuery, OrderPlan, ToContract, ToDiscovery, ToOrchestrator};
@@ -13,17 +13,19 @@ use rear_proto::{
     limits::MAX_LIST,
     local::Candidate,
     price::Rate,
-    selector::Filter,
+    selector::{Filter, Match},
     story::Action,
 };
 
 use super::Manager;
 use crate::{
     allocation::{Role, Status},
-    capacity::Consumer,
+    attempt::Attempt,
+    capacity::{Consumer, StandbyOrder},
     messages::{Context, Effect},
-    request::{Attempt, Request, Search, Stage},
+    request::{Request, Search, Stage},
     setbacks::Fault,
+    standby_round::Scope,
 };
 
 /// The longest term that most sellers accept.
@@ -47,28 +49,40 @@ impl Manager {
         data: Option<AllocationId>,
         origin: Key,
         trace: Trace,
-    ) {
+    ) -> Result<Option<AllocationId>, Refusal> {
         if let Some(known) = self.requests.get(&request) {
             // A repeated request; if it is being released or is searching elsewhere, there is no local allocation.
             let local = match known.stage {
                 Stage::Local(allocation) if !known.releasing => Some(allocation),
                 _ => None,
             };
-            cx.emit(Effect::Orchestrator(ToOrchestrator::LookedUp { request, local }));
-            return;
+            return Ok(local);
         }
         let local = match data {
             None => self.take_locally(cx, selector, origin, trace),
-            Some(kept) => match self.take_kept(cx, kept, selector, origin, trace) {
-                Ok(()) => Some(kept),
-                Err(refusal) => return cx.emit(Effect::Orchestrator(ToOrchestrator::Failed { request, refusal })),
-            },
+            Some(kept) => self.take_kept(cx, kept, selector, origin, trace).map(|()| Some(kept))?,
         };
         if let Some(allocation) = local {
             self.requests.insert(request, Request::new(Some(origin), trace, Stage::Local(allocation)));
             self.users.insert((allocation, request));
+            self.end_standby(cx, origin);
         }
-        cx.emit(Effect::Orchestrator(ToOrchestrator::LookedUp { request, local }));
+        Ok(local)
+    }
+
+    pub(super) fn report_look_up(
+        cx: &mut Context<'_>,
+        request: RequestId,
+        found: Result<Option<AllocationId>, Refusal>,
+    ) {
+        cx.emit(Effect::Orchestrator(match found {
+            Ok(local) => ToOrchestrator::LookedUp { request, local },
+            Err(refusal) => ToOrchestrator::Failed { request, refusal },
+        }));
+    }
+
+    pub(super) fn fits_locally(selector: &Selector, flavour: Flavour) -> bool {
+        without_price(selector).fit(&undivided(flavour), Some(0)).is_some()
     }
 
     /// Takes the needed amount from the own flavour that has the least left over.
@@ -79,23 +93,56 @@ impl Manager {
         origin: Key,
         trace: Trace,
     ) -> Option<AllocationId> {
+        let need = selector.need();
+        let id = self.new_local_id(origin);
+        self.own_candidates(selector, origin)
+            .into_iter()
+            .any(|flavour| self.capacity.take(cx, id, flavour, need, Consumer::Local { origin }, trace).is_ok())
+            .then_some(id)
+    }
+
+    /// Has guests make room for a request of this node, and returns when to look again; `None` if that wouldn't help.
+    pub(super) fn stand_by_locally(
+        &mut self,
+        cx: &mut Context<'_>,
+        selector: &Selector,
+        data: Option<AllocationId>,
+        origin: Key,
+    ) -> Option<Span> {
+        let mut need = selector.need();
+        let flavours = match data {
+            Some(id) => {
+                need.storage = Quantity::ZERO;
+                vec![self.capacity.allocation(&id).filter(|it| it.status == Status::Kept)?.role.flavour()?]
+            }
+            None => self.own_candidates(selector, origin),
+        };
+        flavours
+            .into_iter()
+            .find_map(|it| self.capacity.stand_by(cx, StandbyOrder::new(cx.now, origin, it, need, None)))
+    }
+
+    /// Returns the own flavours that would match without their guests, best first.
+    fn own_candidates(&self, selector: &Selector, origin: Key) -> Vec<FlavourId> {
         let selector = without_price(selector);
         let need = selector.need();
+        let awaited = self.standbys().find(|it| it.id == origin).map(|it| it.flavour);
         let mut fitting: Vec<_> = self
             .capacity
             .flavours()
             .map(undivided)
             .filter(|flavour| !self.avoids(&origin, self.me, flavour.id))
-            // Own capacity has no latency.
-            .filter(|flavour| selector.fit(flavour, Some(0)).is_some())
-            .map(|flavour| (remaining_after(&flavour, &need), flavour.id))
+            .filter(|flavour| {
+                // An offer doesn't show the room that is kept for this request.
+                let kept =
+                    (awaited == Some(flavour.id)).then(|| Flavour { available: flavour.base, ..flavour.clone() });
+                // Own capacity has no latency.
+                selector.fit(&kept.unwrap_or_else(|| flavour.without_guests()), Some(0)).is_some()
+            })
+            .map(|flavour| (awaited != Some(flavour.id), remaining_after(&flavour, &need), flavour.id))
             .collect();
         fitting.sort_unstable();
-        let id = self.new_local_id(origin);
-        fitting
-            .into_iter()
-            .any(|(_, flavour)| self.capacity.take(cx, id, flavour, need, Consumer::Local { origin }, trace).is_ok())
-            .then_some(id)
+        fitting.into_iter().map(|(.., flavour)| flavour).collect()
     }
 
     pub(super) fn new_local_id(&mut self, origin: Key) -> AllocationId {
@@ -107,7 +154,14 @@ impl Manager {
 
     // -- other nodes ------------------------------------------------------------------------------------
 
-    pub(super) fn acquire(&mut self, cx: &mut Context<'_>, id: RequestId, search: Search, origin: Key, trace: Trace) {
+    pub(super) fn acquire(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: RequestId,
+        mut search: Search,
+        origin: Key,
+        trace: Trace,
+    ) {
         let ending = match self.requests.get_mut(&id) {
             None => Default::default(),
             // The request tries again, while its former contracts are still ending.
@@ -116,6 +170,7 @@ impl Manager {
         };
         let mut request = Request::new(Some(origin), trace, Stage::Finding);
         request.ending = ending;
+        self.resume_standby(cx, origin, &mut search);
         request.report_once(cx, Action::CandidatesLookedUp);
         cx.emit(self.find(id, search.query(), 0));
         request.search = Some(search);
@@ -142,12 +197,12 @@ impl Manager {
         let finding = |request: &&Request| request.stage == Stage::Finding;
         let Some(request) = self.requests.get(&id).filter(finding) else { return };
         let (Some(search), origin) = (request.search.as_ref(), request.origin) else { return };
+        if search.standby.awaits_offers {
+            return self.found_full(cx, id, candidates);
+        }
         let (candidates, mut detours) = self.split_detours(candidates);
-        let ranked = match search.data {
-            Some(_) => self.paths_to_data(search, candidates),
-            None => self.rank(&search.selector, candidates).into_iter().map(|it| (it.candidate, it.fit)).collect(),
-        };
-        let attempts: Vec<_> = ranked
+        let attempts: Vec<_> = self
+            .ranked(search, candidates)
             .into_iter()
             .map(|(candidate, fit)| {
                 let is_of_domain = self.capacity.is_of_domain(&candidate.flavour);
@@ -173,6 +228,14 @@ impl Manager {
             }
         }
         self.try_next(cx, id);
+    }
+
+    /// Returns the candidates that suit a search, best first, each with the partition to order.
+    pub(super) fn ranked(&self, search: &Search, candidates: Vec<Candidate>) -> Vec<(Candidate, Match)> {
+        match search.data {
+            Some(_) => self.paths_to_data(search, candidates),
+            None => self.rank(&search.selector, candidates).into_iter().map(|it| (it.candidate, it.fit)).collect(),
+        }
     }
 
     /// Of the offers that also have a direct path, keeps the first path, since Discovery knows which is likely to work. Returns the
@@ -206,8 +269,11 @@ impl Manager {
         cx.emit(self.find(id, pick, tried));
     }
 
-    /// Tries the next candidate; without one, starts a discovery; after the maximum number of discoveries, gives up.
+    /// Tries the next candidate; without one, starts a discovery; after the maximum number of discoveries, stands by or gives up.
     pub(crate) fn try_next(&mut self, cx: &mut Context<'_>, id: RequestId) {
+        if let Some(attempt) = self.next_standby(cx, id) {
+            return self.order(cx, id, attempt);
+        }
         let Some(request) = self.requests.get_mut(&id) else { return };
         let Some(search) = &mut request.search else { return };
         let may_discover = search.rounds < self.config.rounds && (search.rounds == 0 || search.has_tried);
@@ -215,40 +281,13 @@ impl Manager {
             if search.probe.is_some() && attempt.partition.is_zero() {
                 return self.pass_probe(cx, id);
             }
+            if attempt.is_priced() && search.options.stands_by && search.standby.scope == Scope::None {
+                search.queue.push_front(attempt);
+                return self.find_full(cx, id, Scope::OwnDomain);
+            }
             search.tried.insert((attempt.seller.node, attempt.flavour));
             search.has_tried = true;
-            search.current = Some(attempt.clone());
-            let offers = search.tried.len() + search.queue.len() + search.postponed.len();
-            request.choice = Some(crate::Choice { offers, domain: attempt.domain });
-            let origin = request.origin.unwrap_or(Key([0; 16]));
-            self.count += 1;
-            let starts = if planted::is(Bug::RepeatKeys) { 0 } else { self.starts };
-            let parts: [&[u8]; 4] =
-                [self.me.as_bytes(), &starts.to_le_bytes(), origin.as_bytes(), &self.count.to_le_bytes()];
-            let key = Key::derive("order", &parts);
-            let ceiling = attempt.ceiling(search.ceiling.as_ref(), self.config.tolerance_percent);
-            let away = if attempt.is_plain { Span::ZERO } else { search.away };
-            let plan = Box::new(OrderPlan {
-                key,
-                seller: attempt.seller,
-                flavour: attempt.flavour,
-                epoch: attempt.epoch,
-                partition: attempt.partition,
-                mode: search.mode,
-                is_probe: search.probe.is_some(),
-                term: search.term.plus(away).min(LONGEST_TERM).max(search.term),
-                renewal: search.term,
-                away,
-                channel: search.data.filter(|_| search.probe.is_none()).map(|data| data.channel),
-                renew: true,
-                activate_within: None,
-                ceiling,
-            });
-            request.stage = Stage::Reserving(key);
-            self.orders.insert(key, id);
-            request.report_once(cx, Action::CandidateFound);
-            request.report_once(cx, Action::ReservationStarted);
-            cx.emit(Effect::Contract(ToContract::Start { request: id, wish: plan, trace: request.trace }));
+            self.order(cx, id, attempt);
         } else if may_discover {
             search.rounds += 1;
             search.has_tried = false;
@@ -259,6 +298,7 @@ impl Manager {
             // Earlier versions ignore `with_data`, so that offer may be their last one.
             let with_data = search.data.map(|data| data.origin);
             let k = if search.data.is_some() { MAX_LIST as usize } else { self.config.candidates };
+            let standby = search.options.stands_by;
             request.stage = Stage::Discovering;
             request.report_once(cx, Action::SelectorBuilt);
             let trace = request.trace;
@@ -269,6 +309,7 @@ impl Manager {
                 k,
                 exclude,
                 with_data,
+                standby,
                 trace,
             }));
         } else if request.origin.is_some_and(|origin| self.avoided.remove(&origin).is_some()) {
@@ -276,10 +317,49 @@ impl Manager {
             let (pick, tried) = (search.query(), search.tried.len());
             request.stage = Stage::Finding;
             cx.emit(self.find(id, pick, tried));
+        } else if search.options.stands_by && search.standby.scope != Scope::All {
+            self.find_full(cx, id, Scope::All);
         } else {
-            let refusal = search.refusal();
-            self.fail(cx, id, refusal);
+            self.fail_search(cx, id);
         }
+    }
+
+    fn order(&mut self, cx: &mut Context<'_>, id: RequestId, attempt: Attempt) {
+        let Some(request) = self.requests.get_mut(&id) else { return };
+        let Some(search) = &mut request.search else { return };
+        search.current = Some(attempt.clone());
+        let offers = search.tried.len().max(1) + search.queue.len() + search.postponed.len();
+        request.choice = Some(crate::Choice { offers, domain: attempt.domain });
+        let origin = request.origin.unwrap_or(Key([0; 16]));
+        self.count += 1;
+        let starts = if planted::is(Bug::RepeatKeys) { 0 } else { self.starts };
+        let parts: [&[u8]; 4] =
+            [self.me.as_bytes(), &starts.to_le_bytes(), origin.as_bytes(), &self.count.to_le_bytes()];
+        let key = Key::derive("order", &parts);
+        let ceiling = attempt.ceiling(search.ceiling.as_ref(), self.config.tolerance_percent);
+        let away = if attempt.is_plain { Span::ZERO } else { search.away };
+        let plan = Box::new(OrderPlan {
+            key,
+            seller: attempt.seller,
+            flavour: attempt.flavour,
+            epoch: attempt.epoch,
+            partition: attempt.partition,
+            mode: search.mode,
+            is_probe: search.probe.is_some(),
+            term: search.term.plus(away).min(LONGEST_TERM).max(search.term),
+            renewal: search.term,
+            away,
+            channel: search.data.filter(|_| search.probe.is_none()).map(|data| data.channel),
+            standby: search.standby.is_asking().then(|| Self::standby_id(self.me, origin)),
+            renew: true,
+            activate_within: None,
+            ceiling,
+        });
+        request.stage = Stage::Reserving(key);
+        self.orders.insert(key, id);
+        request.report_once(cx, Action::CandidateFound);
+        request.report_once(cx, Action::ReservationStarted);
+        cx.emit(Effect::Contract(ToContract::Start { request: id, wish: plan, trace: request.trace }));
     }
 
     /// Notes that an offer could not provide a service.
@@ -318,6 +398,7 @@ impl Manager {
         if let Some(request) = self.requests.get_mut(&id).filter(|request| request.stage == Stage::Reserving(key)) {
             request.stage = Stage::Held(key);
             cx.emit(Effect::Orchestrator(ToOrchestrator::Held { request: id }));
+            self.end_standby_of(cx, id);
         }
     }
 
@@ -351,6 +432,13 @@ impl Manager {
     pub(crate) fn next_after(&mut self, cx: &mut Context<'_>, id: RequestId, refusal: Refusal) {
         if self.settle_probe(cx, id, &refusal) {
             return;
+        }
+        let search = self.requests.get_mut(&id).and_then(|request| request.search.as_mut());
+        // The offer was known to be full, so a refusal is neither news nor a fault.
+        if let Some(search) = search.filter(|search| search.standby.is_asking()) {
+            search.current = None;
+            search.standby.note_response(refusal.retry_after.filter(|_| refusal.is_standby()));
+            return self.try_next(cx, id);
         }
         self.judge_failure(cx, id, &refusal);
         let Some(request) = self.requests.get_mut(&id) else { return };

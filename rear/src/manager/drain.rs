@@ -40,7 +40,7 @@ impl Manager {
             self.evicting.entry(id).or_default();
         }
         if self.is_in_use(id) {
-            cx.emit(Effect::Vacate { allocation: id });
+            cx.emit(Effect::Vacate { allocation: id, notice: None });
         } else if self
             .capacity
             .allocation(&id)
@@ -58,7 +58,18 @@ impl Manager {
             self.end_here(cx, id, REASON);
         } else if !self.is_local(id) && self.evicting.contains_key(&id) {
             cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
+        } else if self.capacity.allocation(&id).is_some_and(|it| it.notice().is_some() && it.status != Status::Released)
+        {
+            self.evict(cx, id);
         }
+    }
+
+    /// Ends a sale at once, unless it is being ended already.
+    pub(super) fn evict(&mut self, cx: &mut Context<'_>, id: AllocationId) {
+        self.evicting.entry(id).or_insert_with(|| {
+            cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
+            Vec::new()
+        });
     }
 
     /// Returns whether workloads may be running on an allocation of this node's capacity.
@@ -82,12 +93,8 @@ impl Manager {
                 }
                 self.release_allocation(cx, id, Keep::All);
             }
-            Some(Role::Node { .. }) if !self.evicting.contains_key(&id) => {
-                self.evicting.insert(id, Vec::new());
-                cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
-            }
-            Some(Role::Node { .. } | Role::VirtualNode { .. } | Role::Forwarding { .. } | Role::Found { .. })
-            | None => {}
+            Some(Role::Node { .. }) => self.evict(cx, id),
+            Some(Role::VirtualNode { .. } | Role::Forwarding { .. } | Role::Found { .. }) | None => {}
         }
     }
 }

@@ -23,6 +23,10 @@ impl Manager {
         }
         let is_withheld = matches!(refusal.code(), Code::Unavailable | Code::NotFound | Code::PriceTooLow);
         if is_ordering && is_withheld {
+            // A lender that has paused shows nothing as free, but still gets the orders for its data.
+            if search.data.is_some() && refusal.code() == Code::Unavailable && !attempt.direct {
+                return;
+            }
             // Contract rates a refusal as a response, since it doesn't know the offer.
             if self.setbacks.note_refusal(cx.now, source, attempt.flavour, attempt.seen) && attempt.direct {
                 self.ratings.note_outcome(cx, attempt.seller.node, PeerOutcome::Silent);

@@ -61,7 +61,12 @@ impl Manager {
                 if !grant.repeated {
                     report_step(cx, trace, Action::ReservedAtSeller);
                 }
-                cx.emit(Effect::Contract(ToContract::Granted { allocation, price: grant.price, epoch: grant.epoch }));
+                cx.emit(Effect::Contract(ToContract::Granted {
+                    allocation,
+                    price: grant.price,
+                    epoch: grant.epoch,
+                    notice: grant.notice,
+                }));
             }
             Err(refusal) => cx.emit(Effect::Contract(ToContract::Denied { allocation, refusal })),
         }
@@ -164,5 +169,6 @@ impl Manager {
         }
         let (kept_for, becomes_overdue) = self.terms(&id);
         cx.emit(Effect::Vfabric(ToVfabric::Activated { allocation: id, kept_for, becomes_overdue, trace }));
+        self.send_notice(cx, id);
     }
 }

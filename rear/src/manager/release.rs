@@ -14,6 +14,7 @@ use crate::{
 impl Manager {
     /// Releases all allocations and orders of a request, and responds once all have ended.
     pub(crate) fn release(&mut self, cx: &mut Context<'_>, id: RequestId, reason: EndReason) {
+        self.end_standby_of(cx, id);
         let Some(request) = self.requests.get_mut(&id) else {
             cx.emit(Effect::Orchestrator(ToOrchestrator::Released { request: id }));
             return;

@@ -10,8 +10,9 @@ use rear_proto::{Code, Refusal, Trace, message::EndReason, story::Action};
 use super::Manager;
 use crate::{
     allocation::{Allocation, Role, Status},
+    attempt::Attempt,
     messages::{Context, Effect},
-    request::{Attempt, EndNotice, Request, Stage},
+    request::{EndNotice, Request, Stage},
 };
 
 impl Manager {
@@ -46,6 +47,7 @@ impl Manager {
         self.users.insert((allocation, id));
         self.ratings.note_contract(cx, bought.seller);
         self.allocate(cx, key, &bought, origin);
+        self.end_standby_of(cx, id);
         if let Some(request) = self.requests.get_mut(&id) {
             request.report_once(cx, Action::PeeringStarted);
         }
@@ -58,6 +60,7 @@ impl Manager {
         let allocation =
             Allocation { contract: Some(bought.id), ..Allocation::new(bought.allocation, role, bought.partition) };
         self.index(&allocation);
+        self.bought_notices.extend(bought.notice.map(|notice| (bought.allocation, notice)));
         self.capacity.put(cx, allocation);
     }
 
@@ -101,6 +104,7 @@ impl Manager {
     pub(crate) fn restored(&mut self, cx: &mut Context<'_>, key: Key, bought: BoughtContract) {
         let allocation = bought.allocation;
         self.unconfirmed.remove(&allocation);
+        self.bought_notices.extend(bought.notice.map(|notice| (allocation, notice)));
         if !self.is_virtual_node(&allocation) {
             // Allocations and contracts are stored in one batch, so this does not happen; if it did, no request could
             // claim it.
@@ -164,6 +168,7 @@ impl Manager {
             contract: *contract,
             provider: *seller,
             price: *price,
+            notice: self.bought_notices.get(&allocation).copied(),
             place: request.place,
             data,
         }));
@@ -281,6 +286,7 @@ impl Manager {
     /// Removes an allocation of type VirtualNode.
     pub(crate) fn drop_virtual_node(&mut self, cx: &mut Context<'_>, id: AllocationId) {
         self.unconfirmed.remove(&id);
+        self.bought_notices.remove(&id);
         if let Some(freed) = self.capacity.free(cx, &id) {
             if let Role::VirtualNode { key, .. } = freed.role {
                 self.bought.remove(&key);

@@ -219,6 +219,7 @@ fn ceiling_tolerates_a_small_increase_up_to_the_maximum_price() {
             origin,
             trace,
             data: None,
+            options: Default::default(),
         }));
         n.handle(found(vec![candidate(2)]))
     };

@@ -30,6 +30,8 @@ pub(super) fn part(storage: &str) -> Resources {
 
 pub(super) fn order(n: &mut Node, id: AllocationId, customer: &Customer, partition: Resources) -> Vec<Effect> {
     n.handle(Input::Manager(ToRear::Reserve {
+        domain: DomainKey([3; 32]),
+        standby: None,
         is_probe: false,
         allocation: id,
         buyer: node(7),
@@ -192,7 +194,14 @@ fn unknown_data_stays_until_its_owner_returns_or_the_administrator_deletes_it() 
 
     sell(&mut n, allocation(1), &Customer::Foreign, "8Gi");
     let (selector, data) = ("cpu>=1, storage>=8Gi".parse().unwrap(), Some(allocation(2)));
-    let own = ToRear::LookUp { request: request(1), selector, data, origin: ORIGIN, trace: Trace::None };
+    let own = ToRear::LookUp {
+        request: request(1),
+        selector,
+        data,
+        origin: ORIGIN,
+        trace: Trace::None,
+        options: Default::default(),
+    };
     check(&n.handle(Input::Manager(own)), "LookedUp(here)");
     assert_eq!(clears(&delete(&mut n, 3)), [(3, Keep::Nothing(Deletion::Administrator))]);
 }

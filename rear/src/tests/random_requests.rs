@@ -115,6 +115,7 @@ impl World {
                     origin,
                     trace,
                     data: None,
+                    options: Default::default(),
                 })
             }
             Act::Purchase(id) => Input::Manager(ToRear::Purchase { request: request(id) }),

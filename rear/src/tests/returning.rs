@@ -93,6 +93,7 @@ fn a_stub_explains_a_failure_and_takes_only_an_empty_order() {
             ceiling: Some(rate("1USD/h")),
             origin: ORIGIN,
             trace: Trace::None,
+            options: Default::default(),
         };
         send(&mut n, acquire);
         send(&mut n, ToRear::Found { request: request(2), candidates: Vec::new() });

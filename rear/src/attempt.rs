@@ -1,0 +1,83 @@
+//! An offer that a buyer is about to order, with its seller, amount and price.
+
+use std::collections::VecDeque;
+
+use kernel::{DomainKey, FlavourId, NodeId, Resources, Time};
+use rear_proto::{Epoch, flavour::Party, lending::LendingTerms, local::Candidate, price::Rate};
+
+use crate::setbacks::Source;
+
+/// A candidate to try.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Attempt {
+    pub(crate) seller: Party,
+    pub(crate) flavour: FlavourId,
+    pub(crate) domain: DomainKey,
+    /// The owner according to the seller, and the origin that all paths to the capacity share.
+    pub(crate) capacity: (NodeId, FlavourId),
+    pub(crate) source: Source,
+    /// Whether the seller is the owner, and not a relay.
+    pub(crate) direct: bool,
+    /// Other sellers of the same offer, for an order that doesn't reach the owner.
+    pub(crate) detours: VecDeque<Party>,
+    /// Whether it is such an order.
+    pub(crate) is_detour: bool,
+    /// Whether the seller has not responded to the order.
+    pub(crate) silent: bool,
+    /// Whether to order only the usual term: an earlier version refuses a longer one than its own limit.
+    pub(crate) is_plain: bool,
+    /// Whether its owner may take the capacity back.
+    pub(crate) has_notice: bool,
+    /// When the offer was last reported.
+    pub(crate) seen: Time,
+    pub(crate) epoch: Epoch,
+    pub(crate) partition: Resources,
+    pub(crate) price: Rate,
+}
+
+kernel::rebase!(Attempt: seen);
+
+impl Attempt {
+    pub(crate) fn new(candidate: Candidate, is_of_domain: bool, partition: Resources, price: Rate) -> Self {
+        let Candidate { flavour, seen, .. } = candidate;
+        let direct = is_of_domain && flavour.provider.node == flavour.owner;
+        let source = Source::of(&flavour, is_of_domain);
+        Self {
+            has_notice: !is_of_domain && LendingTerms::read(&flavour.properties).notice.is_some(),
+            seen,
+            source,
+            seller: flavour.provider,
+            flavour: flavour.id,
+            domain: flavour.domain.key,
+            capacity: (flavour.owner, flavour.origin),
+            direct,
+            detours: VecDeque::new(),
+            is_detour: false,
+            silent: false,
+            is_plain: false,
+            epoch: flavour.epoch,
+            partition,
+            price,
+        }
+    }
+
+    pub(crate) const fn is_priced(&self) -> bool {
+        self.price.amount.0 > 0
+    }
+
+    /// Returns the same order for the next of the other sellers.
+    pub(crate) fn detour(mut self) -> Option<Self> {
+        let seller = self.detours.pop_front()?;
+        let direct = seller.node == self.capacity.0;
+        Some(Self { direct, seller, is_detour: true, silent: false, is_plain: false, ..self })
+    }
+
+    /// Returns the ceiling for the order: slightly above the price seen, but never above the buyer's maximum.
+    pub(crate) fn ceiling(&self, most: Option<&Rate>, tolerance_percent: u64) -> Rate {
+        let tolerant = Rate { amount: self.price.amount.with_tolerance(tolerance_percent), ..self.price };
+        match most {
+            Some(most) if tolerant.within(most) != Some(true) => *most,
+            Some(_) | None => tolerant,
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! The terms on which this machine is lent: notice, hours and pause. They are one stored row, so a change needs no restart.
+
+use kernel::{Span, Time};
+use rear_proto::{
+    Code, Record, Refusal,
+    lending::{Closed, NoticeCause},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::hours::Hours;
+
+/// The key of the terms in the table `starts`.
+pub const LENDING_KEY: &[u8] = b"lending";
+/// An owner who would wait longer than this can just as well lend without a notice.
+pub const MAX_NOTICE: Span = Span::secs(3600);
+
+/// The terms for workloads of other domains.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lending {
+    /// The notice of new contracts that are free of charge; without one, they are firm.
+    pub notice: Option<Span>,
+    /// Whether the owner has ever chosen a notice, or chosen to have none.
+    pub is_notice_chosen: bool,
+    pub hours: Option<Hours>,
+    pub pause: Option<Pause>,
+}
+
+/// A time in which nothing is lent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pause {
+    /// `None` if it lasts until the owner ends it.
+    pub until: Option<Time>,
+}
+
+/// A change of the terms.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LendingChange {
+    Notice(Option<Span>),
+    Hours(Option<Hours>),
+    /// Pause for this long, or until `Resume`.
+    Pause(Option<Span>),
+    Resume,
+}
+
+kernel::rebase!(Pause: until);
+kernel::rebase!(Lending: pause);
+
+impl Record for Lending {
+    const VERSION: u16 = 1;
+}
+
+impl Lending {
+    pub(crate) fn apply(&mut self, now: Time, change: LendingChange) -> Result<(), Refusal> {
+        match change {
+            LendingChange::Notice(Some(notice)) if notice > MAX_NOTICE => {
+                let text = format!("a notice of {notice} is too long: choose at most {MAX_NOTICE}");
+                return Err(Refusal::new(Code::Malformed, text));
+            }
+            LendingChange::Notice(notice) => {
+                self.notice = notice;
+                self.is_notice_chosen = true;
+            }
+            LendingChange::Hours(hours) => self.hours = hours,
+            LendingChange::Pause(span) => self.pause = Some(Pause { until: span.map(|span| now + span) }),
+            LendingChange::Resume => self.pause = None,
+        }
+        Ok(())
+    }
+
+    pub(crate) fn pause_ends(&self) -> Option<Time> {
+        self.pause?.until
+    }
+
+    /// Returns when the lending hours end; `now` if they have ended.
+    pub(crate) fn hours_end(&self, now: Time) -> Option<Time> {
+        self.hours.as_ref()?.next_close(now)
+    }
+
+    /// Returns why nothing is lent now. Sales stop one notice before the hours end, since a guest would have to leave at once.
+    pub(crate) fn closed(&self, now: Time) -> Option<Closed> {
+        let reopens = |at: Time| {
+            let end = self.hours_end(at).filter(|end| *end <= at + self.notice.unwrap_or_default())?;
+            Some(self.hours.as_ref()?.next_open(end))
+        };
+        match self.pause {
+            Some(Pause { until }) => Some(Closed::new(NoticeCause::Pause, until.map(|at| reopens(at).unwrap_or(at)))),
+            None => reopens(now).map(|at| Closed::new(NoticeCause::Hours, Some(at))),
+        }
+    }
+}

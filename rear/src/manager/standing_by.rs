@@ -1,0 +1,219 @@
+//! The buyer's standby orders, which ask full providers to make room.
+//!
+//! An accepted order still ends its search with a failure. The replica's next search begins by repeating it.
+//!
+//! | buyer | stands by | at |
+//! |---|---|---|
+//! | an owner | before it pays for another offer | one machine: that with the youngest guests, who lose the least work |
+//! | a borrower | when nothing else is left | several lenders |
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use kernel::{AllocationId, Key, NodeId, RequestId, Resources, Span, Time};
+use manager_messages::{OfferQuery, Outlook, SearchOptions, ToContract, ToOrchestrator};
+use rear_proto::{Code, Flavour, Refusal, Selector, lending::LendingTerms, limits::MAX_LIST, local::Candidate};
+
+use super::Manager;
+use crate::{
+    attempt::Attempt,
+    messages::{Context, Effect},
+    request::{Search, Stage},
+    standby_round::{Machine, Scope, Target},
+};
+
+/// The most full offers that one search asks. Each refusal takes a round trip.
+const MAX_ASKED: usize = 8;
+
+/// The standby orders that providers have accepted for a replica.
+#[derive(Debug)]
+pub(crate) struct Accepted {
+    selector: Selector,
+    has_data: bool,
+    targets: Vec<Target>,
+}
+
+impl Manager {
+    /// Returns the id of a replica's standby orders. It survives a restart, and so does the replica's turn.
+    pub(super) fn standby_id(me: NodeId, origin: Key) -> Key {
+        Key::derive("standby", &[me.as_bytes(), origin.as_bytes()])
+    }
+
+    /// Makes a new search repeat the accepted orders of its replica, unless the replica's needs have changed.
+    pub(super) fn resume_standby(&mut self, cx: &mut Context<'_>, origin: Key, search: &mut Search) {
+        let is_same = |it: &&Accepted| it.selector == search.selector && it.has_data == search.data.is_some();
+        match self.standing_by.get(&origin).filter(is_same).filter(|_| search.options.stands_by) {
+            Some(accepted) => search.standby.queue.extend(accepted.targets.iter().cloned()),
+            None => self.end_standby(cx, origin),
+        }
+    }
+
+    /// Withdraws all standby orders of a replica.
+    pub(super) fn end_standby(&mut self, cx: &mut Context<'_>, origin: Key) {
+        if self.standing_by.remove(&origin).is_some() {
+            self.capacity.withdraw_standby(cx, origin);
+            cx.emit(Effect::Contract(ToContract::WithdrawStandby { standby: Self::standby_id(self.me, origin) }));
+        }
+    }
+
+    /// Withdraws the standby orders of a search that has found room or is cancelled.
+    pub(super) fn end_standby_of(&mut self, cx: &mut Context<'_>, id: RequestId) {
+        let Some(request) = self.requests.get_mut(&id) else { return };
+        if let Some((origin, search)) = request.origin.zip(request.search.as_mut()) {
+            search.standby.end();
+            self.end_standby(cx, origin);
+        }
+    }
+
+    /// Returns the next standby order to send. One for this node needs no message, so it is placed on the way.
+    pub(super) fn next_standby(&mut self, cx: &mut Context<'_>, id: RequestId) -> Option<Attempt> {
+        loop {
+            let request = self.requests.get_mut(&id)?;
+            let (origin, search) = request.origin.zip(request.search.as_mut())?;
+            let machine = search.standby.next()?;
+            let selector = search.selector.clone();
+            // From now on, there may be something to withdraw.
+            let none = Accepted { selector: selector.clone(), has_data: search.data.is_some(), targets: Vec::new() };
+            self.standing_by.entry(origin).or_insert(none);
+            match machine {
+                Machine::Other(attempt) => return Some(*attempt),
+                Machine::This => {
+                    let retry_after = self.stand_by_locally(cx, &selector, None, origin);
+                    self.requests.get_mut(&id)?.search.as_mut()?.standby.note_response(retry_after);
+                }
+            }
+        }
+    }
+
+    /// Asks the index for full offers.
+    pub(super) fn find_full(&mut self, cx: &mut Context<'_>, id: RequestId, scope: Scope) {
+        let Some(request) = self.requests.get_mut(&id) else { return };
+        let Some(search) = &mut request.search else { return };
+        search.standby.scope = scope;
+        search.standby.awaits_offers = true;
+        request.stage = Stage::Finding;
+        let pick = if search.data.is_some() { search.query() } else { OfferQuery::Standby(search.selector.clone()) };
+        cx.emit(self.find(id, pick, MAX_LIST as usize));
+    }
+
+    /// Chooses the providers that get standby orders.
+    pub(super) fn found_full(&mut self, cx: &mut Context<'_>, id: RequestId, candidates: Vec<Candidate>) {
+        let Some(search) = self.requests.get(&id).and_then(|request| request.search.as_ref()) else { return };
+        let (own, lent): (Vec<_>, Vec<_>) =
+            candidates.into_iter().partition(|it| self.capacity.is_of_domain(&it.flavour));
+        let closures = lent.iter().filter_map(|it| Some((terms(&it.flavour).closed?, &it.flavour.domain.name)));
+        let closure = closures.min_by_key(|(closed, _)| closed.until.unwrap_or(Time::MAX));
+        let closure = closure.map(|(closed, lender)| closed.sentence(lender, cx.now));
+        let mut targets = self.own_machines(search, own);
+        if search.standby.scope == Scope::All && search.options.siblings.is_zero() {
+            let open = lent.into_iter().filter(|it| terms(&it.flavour).closed.is_none()).collect();
+            let mut lenders: Vec<_> = self.targets(search, open).collect();
+            // Each search asks other lenders first.
+            let first = self.count.checked_rem(lenders.len() as u64).unwrap_or(0);
+            lenders.rotate_left(first as usize);
+            targets.extend(lenders);
+        }
+        let Some(search) = self.requests.get_mut(&id).and_then(|request| request.search.as_mut()) else { return };
+        search.standby.awaits_offers = false;
+        search.standby.closure = closure;
+        search.standby.queue.extend(targets.into_iter().take(MAX_ASKED));
+        self.try_next(cx, id);
+    }
+
+    /// Returns the machines of this domain whose guests could make room, best first.
+    fn own_machines(&self, search: &Search, others: Vec<Candidate>) -> Vec<Target> {
+        let may_be_here = search.data.is_none();
+        let suits = |it: &Flavour| may_be_here && Self::fits_locally(&search.selector, it.without_guests());
+        let here: Vec<_> = self.capacity.flavours().filter(suits).collect();
+        let all = here.iter().chain(others.iter().map(|it| &it.flavour));
+        if search.data.is_none() && !self.has_room_for_all(&search.selector, search.options, all) {
+            return Vec::new();
+        }
+        let local = here.iter().filter(|it| has_guests(it)).map(|it| Target::new(it, true, Machine::This));
+        let mut machines: Vec<_> = local.chain(self.targets(search, others)).collect();
+        machines.sort_by_key(|it| Reverse(it.youngest));
+        machines
+    }
+
+    /// Returns whether a replica and its siblings could all fit without the guests, who must not leave in vain.
+    fn has_room_for_all<'a>(
+        &self,
+        selector: &Selector,
+        options: SearchOptions,
+        offers: impl Iterator<Item = &'a Flavour>,
+    ) -> bool {
+        let offers: BTreeMap<_, _> = offers.map(|it| (it.origin, it.without_guests().available)).collect();
+        // Offers don't show what is already held or kept for the siblings.
+        let holders = self.requests.values().filter(|it| it.order().is_some());
+        let held = holders.filter_map(|it| it.search.as_ref()).map(|it| it.selector.need());
+        let kept = self.standing_by.values().map(|it| it.selector.need());
+        let room =
+            offers.into_values().chain(held).chain(kept).fold(Resources::default(), |sum, it| sum.saturating_add(&it));
+        options.siblings.is_zero() || room.holds(&selector.need().saturating_add(&options.siblings)).is_ok()
+    }
+
+    /// Returns an order for each offer that would suit a search without its guests.
+    fn targets(&self, search: &Search, mut offers: Vec<Candidate>) -> impl Iterator<Item = Target> {
+        offers.retain(|it| has_guests(&it.flavour) && !self.removed.contains(&it.flavour.provider.node));
+        offers.iter_mut().for_each(|it| it.flavour = it.flavour.without_guests());
+        self.ranked(search, offers).into_iter().filter_map(|(candidate, fit)| {
+            let is_own = self.capacity.is_of_domain(&candidate.flavour);
+            let attempt = Attempt::new(candidate.clone(), is_own, fit.partition, fit.price);
+            let is_affordable = search.ceiling.is_none_or(|ceiling| fit.price.within(&ceiling) == Some(true));
+            is_affordable.then(|| Target::new(&candidate.flavour, is_own, Machine::Other(Box::new(attempt))))
+        })
+    }
+
+    /// Ends a search that has found no room, and tells the orchestrator what it can expect.
+    pub(super) fn fail_search(&mut self, cx: &mut Context<'_>, id: RequestId) {
+        let Some(request) = self.requests.get_mut(&id) else { return };
+        let Some(search) = &mut request.search else { return };
+        let mut refusal = search.refusal();
+        if let Some((outlook, explained)) = search.standby.outlook(&refusal) {
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Outlook { request: id, outlook }));
+            refusal = explained;
+        }
+        let targets = std::mem::take(&mut search.standby.accepted);
+        match request.origin.and_then(|origin| self.standing_by.get_mut(&origin)) {
+            Some(accepted) if !targets.is_empty() => accepted.targets = targets,
+            Some(_) | None => self.end_standby_of(cx, id),
+        }
+        self.fail(cx, id, refusal);
+    }
+
+    /// Preempts guests for a replica that can only run on this node. Returns when to look again, if they are leaving.
+    pub(super) fn preempt_here(
+        &mut self,
+        cx: &mut Context<'_>,
+        selector: &Selector,
+        data: Option<AllocationId>,
+        options: SearchOptions,
+        origin: Key,
+    ) -> Option<Span> {
+        let here: Vec<_> = self.capacity.flavours().collect();
+        if data.is_none() && !self.has_room_for_all(selector, options, here.iter()) {
+            return None;
+        }
+        let retry_after = self.stand_by_locally(cx, selector, data, origin)?;
+        self.standing_by
+            .insert(origin, Accepted { selector: selector.clone(), has_data: data.is_some(), targets: Vec::new() });
+        Some(retry_after)
+    }
+
+    /// Ends a look-up for which guests of this node are leaving.
+    pub(super) fn report_preemption(cx: &mut Context<'_>, request: RequestId, retry_after: Span) {
+        let refusal =
+            Refusal::new(Code::Unavailable, "borrowers are leaving this node to make room").retry_after(retry_after);
+        cx.emit(Effect::Orchestrator(ToOrchestrator::Outlook { request, outlook: Outlook::Preempting }));
+        cx.emit(Effect::Orchestrator(ToOrchestrator::Failed { request, refusal }));
+    }
+}
+
+fn terms(offer: &Flavour) -> LendingTerms {
+    LendingTerms::read(&offer.properties)
+}
+
+/// Returns whether an offer may have guests with a notice. They may have arrived since it was published.
+fn has_guests(offer: &Flavour) -> bool {
+    let terms = terms(offer);
+    terms.notice.is_some() || !terms.preemptible.is_zero()
+}

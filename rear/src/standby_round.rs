@@ -1,0 +1,126 @@
+//! The standby orders of one search: which are left to place, and which were accepted.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use kernel::{FlavourId, Span, Time};
+use manager_messages::Outlook;
+use rear_proto::{Code, Flavour, Refusal, lending::LendingTerms};
+
+use crate::attempt::Attempt;
+
+/// The most offers at which a borrower waits. With only one, a single long task could hold it up.
+const MAX_LENDERS: usize = 4;
+/// Limits the pause that a provider asks for, so that an order neither floods it nor lapses.
+const REPEAT_PAUSE: (Span, Span) = (Span::millis(500), Span::secs(30));
+
+/// The full offers that a search has considered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Scope {
+    #[default]
+    None,
+    OwnDomain,
+    All,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Machine {
+    This,
+    Other(Box<Attempt>),
+}
+
+/// An offer whose guests could make room.
+#[derive(Debug, Clone)]
+pub(crate) struct Target {
+    machine: Machine,
+    origin: FlavourId,
+    /// The name of its domain; `None` for the own domain.
+    lender: Option<String>,
+    notice: Option<Span>,
+    /// When its latest guest arrived.
+    pub(crate) youngest: Option<Time>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct StandbyRound {
+    pub(crate) scope: Scope,
+    pub(crate) awaits_offers: bool,
+    pub(crate) queue: VecDeque<Target>,
+    pub(crate) accepted: Vec<Target>,
+    /// Describes the closed lender that reopens first.
+    pub(crate) closure: Option<String>,
+    asked: Option<Target>,
+    retry_after: Option<Span>,
+}
+
+impl Target {
+    pub(crate) fn new(offer: &Flavour, is_own: bool, machine: Machine) -> Self {
+        let LendingTerms { notice, youngest, .. } = LendingTerms::read(&offer.properties);
+        Self { machine, origin: offer.origin, lender: (!is_own).then(|| offer.domain.name.clone()), notice, youngest }
+    }
+}
+
+impl StandbyRound {
+    /// Returns the next machine to ask, unless enough have accepted.
+    pub(crate) fn next(&mut self) -> Option<Machine> {
+        while let Some(target) = self.queue.pop_front() {
+            let has_enough =
+                self.preemption().is_some() || target.lender.is_some() && self.accepted.len() >= MAX_LENDERS;
+            if !has_enough && !self.is_accepted(target.origin) {
+                return Some(self.asked.insert(target).machine.clone());
+            }
+        }
+        None
+    }
+
+    /// Returns whether the search's open order is a standby order.
+    pub(crate) const fn is_asking(&self) -> bool {
+        self.asked.is_some()
+    }
+
+    /// Notes the response to that order: the time until its repeat, if it was accepted.
+    pub(crate) fn note_response(&mut self, retry_after: Option<Span>) {
+        if let Some((target, pause)) = self.asked.take().zip(retry_after) {
+            self.accepted.push(target);
+            self.retry_after = Some(pause.clamp(REPEAT_PAUSE.0, self.retry_after.unwrap_or(REPEAT_PAUSE.1)));
+        }
+    }
+
+    /// Forgets its orders. It places no others, so that the search ends even if the contract turns out to be unusable.
+    pub(crate) fn end(&mut self) {
+        *self = Self { scope: Scope::All, ..Self::default() };
+    }
+
+    /// Returns whether an accepted order makes an ordinary one pointless.
+    pub(crate) fn supersedes(&self, attempt: &Attempt) -> bool {
+        self.is_accepted(attempt.capacity.1) || attempt.is_priced() && self.preemption().is_some()
+    }
+
+    /// Returns what the replica waits for, with a refusal that says more than the ordinary one.
+    pub(crate) fn outlook(&self, ordinary: &Refusal) -> Option<(Outlook, Refusal)> {
+        let (outlook, text) = if let Some(target) = self.preemption() {
+            let machine = if matches!(target.machine, Machine::This) { "this node" } else { "a node of this domain" };
+            let notice = target.notice.map_or_else(String::new, |notice| format!(" (their notice is {notice})"));
+            (Outlook::Preempting, format!("borrowers are leaving {machine} to make room{notice}"))
+        } else if self.accepted.is_empty() {
+            (Outlook::Closed, self.closure.clone().filter(|_| ordinary.code() == Code::Unavailable)?)
+        } else {
+            let lenders: BTreeSet<_> = self.accepted.iter().filter_map(|it| it.lender.as_deref()).collect();
+            let lenders = Vec::from_iter(lenders).join(", ");
+            (
+                Outlook::NextInLine,
+                format!("it is next in line at {lenders}, and starts when another borrower's task ends"),
+            )
+        };
+        let mut refusal = Refusal::new(Code::Unavailable, text);
+        refusal.retry_after = self.retry_after;
+        Some((outlook, refusal))
+    }
+
+    fn is_accepted(&self, origin: FlavourId) -> bool {
+        self.accepted.iter().any(|it| it.origin == origin)
+    }
+
+    fn preemption(&self) -> Option<&Target> {
+        self.accepted.iter().find(|it| it.lender.is_none())
+    }
+}

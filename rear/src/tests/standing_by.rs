@@ -1,0 +1,138 @@
+//! The buyer's standby orders, and its choice between firm offers and those with a notice.
+
+use manager_messages::SearchOptions;
+use rear_proto::{
+    Code,
+    lending::{Closed, LendingTerms, NoticeCause},
+    price::Money,
+};
+
+use super::*;
+
+fn standby() -> SearchOptions {
+    SearchOptions { stands_by: true, ..SearchOptions::default() }
+}
+
+/// Returns a machine of this domain that guests have filled. Higher numbers have younger guests.
+fn own(number: u8) -> Candidate {
+    let mut full = candidate(number);
+    let mut terms = LendingTerms::default();
+    terms.notice = Some(Span::secs(120));
+    terms.preemptible = std::mem::take(&mut full.flavour.available);
+    terms.youngest = Some(Time(number.into()));
+    terms.write(&mut full.flavour.properties);
+    full.flavour.price.amount = Money(0);
+    full
+}
+
+fn lent(number: u8) -> Candidate {
+    let mut full = own(number);
+    full.flavour.domain = rear_proto::flavour::Domain { key: DomainKey([number; 32]), name: format!("lab{number}") };
+    full
+}
+
+/// Runs a search in which the sellers that `accepts` selects accept standby orders, and all other orders are refused. Returns the
+/// sellers that were asked, and the last effects.
+fn search(
+    n: &mut Node,
+    options: SearchOptions,
+    offers: &[Candidate],
+    accepts: fn(u8) -> bool,
+) -> (Vec<u8>, Vec<Effect>) {
+    let mut out = begin(n, options);
+    let mut asked = Vec::new();
+    let request = request(1);
+    loop {
+        let response = match out.last().unwrap() {
+            Effect::Discovery(ToDiscovery::Find { .. }) => ToRear::Found { request, candidates: offers.to_vec() },
+            Effect::Discovery(ToDiscovery::Discover { .. }) => {
+                ToRear::Discovered { request, partial: false, silent: 0 }
+            }
+            Effect::Contract(ToContract::Start { wish, .. }) => {
+                let seller = wish.seller.node.0[0];
+                asked.push(seller);
+                let mut refusal = Refusal::from(Code::Unavailable);
+                refusal.retry_after = wish.standby.filter(|_| accepts(seller)).map(|_| Span::secs(2));
+                ToRear::Refused { request, key: wish.key, refusal }
+            }
+            _ => return (asked, out),
+        };
+        out = n.handle(Input::Manager(response));
+    }
+}
+
+fn begin(n: &mut Node, wanted: SearchOptions) -> Vec<Effect> {
+    let mut input = acquire("cpu>=1", Mode::Direct);
+    if let Input::Manager(ToRear::Acquire { options, .. }) = &mut input {
+        *options = wanted;
+    }
+    n.handle(input)
+}
+
+#[test]
+fn an_owner_preempts_the_youngest_guests_instead_of_paying_and_stays_with_that_machine() {
+    let mut n = Node::new(Config::default());
+    let (asked, out) = search(&mut n, standby(), &[own(5), own(6), candidate(7), lent(8)], |_| true);
+    assert_eq!(asked, [6]);
+    check(&out, "Preempting Failed(Unavailable)");
+    assert_eq!(search(&mut n, standby(), &[own(9), candidate(7)], |_| true).0, [6]);
+    check(&n.handle(Input::Manager(ToRear::EndStandby { origin: ORIGIN })), "WithdrawStandby");
+    assert_eq!(n.manager.pending(), 0);
+}
+
+#[test]
+fn a_borrower_waits_at_four_lenders_and_withdraws_when_one_has_room() {
+    let mut n = Node::new(Config::default());
+    let (asked, out) = search(&mut n, standby(), &[5, 6, 7, 8, 9].map(lent), |_| true);
+    assert_eq!(asked.len(), 4);
+    check(&out, "NextInLine Failed(Unavailable)");
+    begin(&mut n, standby());
+    let order = placed_order(&n.handle(Input::Manager(ToRear::Found { request: request(1), candidates: Vec::new() })));
+    let signed =
+        ToRear::Signed { request: request(1), key: order.key, contract: bought(1, order.seller.node), trace: OWN };
+    assert!(describe(&n.handle(Input::Manager(signed))).contains("WithdrawStandby"));
+}
+
+#[test]
+fn a_declined_standby_order_is_no_fault_of_the_lender() {
+    let mut n = Node::new(Config::default());
+    for _ in 0..10 {
+        n.advance(Span::secs(1));
+        let offer = Candidate { seen: n.now, ..lent(5) };
+        assert_eq!(search(&mut n, standby(), &[offer], |_| false).0, [5]);
+    }
+    assert!(!n.manager.is_tried_last(n.now, &lent(5).flavour));
+    assert_eq!(n.manager.pending(), 0);
+}
+
+#[test]
+fn only_an_owner_stands_by_for_several_replicas_and_only_if_all_would_fit() {
+    for (offer, cores, expected) in [(own(5), "3", 1), (own(5), "4", 0), (lent(5), "1", 0)] {
+        let options = SearchOptions { siblings: resources(cores, "0"), ..standby() };
+        assert_eq!(search(&mut Node::new(Config::default()), options, &[offer], |_| true).0.len(), expected);
+    }
+}
+
+#[test]
+fn a_closed_lender_gets_no_order_and_explains_the_wait() {
+    let mut offer = lent(5);
+    let mut terms = LendingTerms::read(&offer.flavour.properties);
+    terms.closed = Some(Closed::new(NoticeCause::Pause, Some(NOW + Span::secs(3600))));
+    terms.write(&mut offer.flavour.properties);
+    let (asked, out) = search(&mut Node::new(Config::default()), standby(), &[offer], |_| true);
+    assert!(asked.is_empty());
+    assert_eq!(refusal_text(&out), "lab5 has paused lending for another 1h");
+}
+
+#[test]
+fn a_workload_that_prefers_a_firm_contract_does_not_pay_for_one() {
+    let with_notice = Candidate { flavour: lent(5).flavour.without_guests(), ..lent(5) };
+    let mut firm = candidate(6);
+    firm.flavour.price.amount = Money(0);
+    firm.flavour.properties.latency_ms = Some(100);
+    for (prefers_firm, expected) in [(false, [5, 6, 7]), (true, [6, 5, 7])] {
+        let options = SearchOptions { prefers_firm, ..SearchOptions::default() };
+        let offers = [with_notice.clone(), firm.clone(), candidate(7)];
+        assert_eq!(search(&mut Node::new(Config::default()), options, &offers, |_| false).0, expected);
+    }
+}
