@@ -46,6 +46,59 @@ impl AppliedLimits {
     }
 }
 
+/// The group of a running container. Version 1 has a folder for each controller.
+#[derive(Debug, Clone)]
+pub(super) struct Group {
+    cpu: PathBuf,
+    memory: PathBuf,
+}
+
+impl Group {
+    /// Finds it by the container's id in the engine.
+    pub(super) fn of(id: &str) -> Option<Self> {
+        Self::find(Path::new(ROOT), id)
+    }
+
+    fn find(root: &Path, id: &str) -> Option<Self> {
+        if is_unified(root) {
+            return find(root, id).map(|group| Self { cpu: group.clone(), memory: group });
+        }
+        Some(Self { cpu: find(&root.join("cpuacct"), id)?, memory: find(&root.join("memory"), id)? })
+    }
+
+    pub(super) fn parent_name(&self) -> Option<String> {
+        Some(self.cpu.parent()?.file_name()?.to_str()?.to_owned())
+    }
+
+    /// Returns its processor time in nanoseconds.
+    pub(super) fn cpu_time(&self) -> Option<u64> {
+        let unified = || Some(number(&self.cpu.join("cpu.stat"), "usage_usec ")?.saturating_mul(1000));
+        number(&self.cpu.join("cpuacct.usage"), "").or_else(unified)
+    }
+
+    /// Returns its bytes, without these parts of `memory.stat`.
+    pub(super) fn memory_without(&self, parts: &[&str]) -> Option<u64> {
+        let read = |file, start: &str| number(&self.memory.join(file), start);
+        let (all, prefix) = match read("memory.current", "") {
+            Some(all) => (all, ""),
+            None => (read("memory.usage_in_bytes", "")?, "total_"),
+        };
+        Some(
+            parts
+                .iter()
+                .filter_map(|part| read("memory.stat", &format!("{prefix}{part} ")))
+                .fold(all, u64::saturating_sub),
+        )
+    }
+
+    /// Returns the ids of its processes. The runtime crun puts them into a subgroup.
+    pub(super) fn processes(&self) -> Vec<u32> {
+        let groups = children(&self.cpu).chain([self.cpu.clone()]);
+        let listed: String = groups.filter_map(|group| fs::read_to_string(group.join("cgroup.procs")).ok()).collect();
+        listed.lines().filter_map(|line| line.parse().ok()).collect()
+    }
+}
+
 /// Returns the limits of the container in which this process runs.
 pub(super) fn own_limits() -> AppliedLimits {
     AppliedLimits::read(Path::new(ROOT), |hierarchy| Some(hierarchy.to_owned()))
@@ -59,6 +112,11 @@ pub(super) fn limits_of(id: &str) -> AppliedLimits {
 /// Returns whether the machine has cgroup v2.
 pub(super) fn are_unified() -> bool {
     is_unified(Path::new(ROOT))
+}
+
+/// Returns whether the kernel accepts disk weights. Otherwise, a container with one would not start.
+pub(super) fn have_disk_weights() -> bool {
+    ["io.cost.model", "blkio/blkio.weight"].iter().any(|file| Path::new(ROOT).join(file).exists())
 }
 
 /// Returns whether systemd lets this user set all limits.
@@ -97,25 +155,20 @@ fn is_unified(root: &Path) -> bool {
 }
 
 fn read(root: &Path, id: &str) -> Option<ContainerUsage> {
-    let (cpu_time, memory, cached) = if is_unified(root) {
-        let group = find(root, id)?;
-        let microseconds = number(&group.join("cpu.stat"), "usage_usec ")?;
-        let cached = number(&group.join("memory.stat"), "inactive_file ");
-        (microseconds.saturating_mul(1000), number(&group.join("memory.current"), ""), cached)
-    } else {
-        let (processors, group) = (find(&root.join("cpuacct"), id)?, find(&root.join("memory"), id)?);
-        let cached = number(&group.join("memory.stat"), "total_inactive_file ");
-        (number(&processors.join("cpuacct.usage"), "")?, number(&group.join("memory.usage_in_bytes"), ""), cached)
-    };
-    counted(cpu_time, memory, cached)
+    let group = Group::find(root, id)?;
+    counted(group.cpu_time()?, group.memory_without(&["inactive_file"]), None)
+}
+
+fn children(group: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = fs::read_dir(group).into_iter().flatten().flatten();
+    entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir())).map(|it| it.path())
 }
 
 /// Returns the group whose name contains an id. Its place depends on the engine's settings, and a confined service can't read it in `/proc`.
 fn find(root: &Path, id: &str) -> Option<PathBuf> {
     let mut level = vec![root.to_owned()];
     for _ in 0..DEPTH {
-        let entries = level.iter().filter_map(|folder| fs::read_dir(folder).ok()).flatten().flatten();
-        level = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir())).map(|it| it.path()).collect();
+        level = level.iter().flat_map(|group| children(group)).collect();
         // Podman has a second group with that id, for the container's monitor.
         let is_own = |name: &str| name.contains(id) && !name.contains("conmon");
         let has_id = |group: &&PathBuf| group.file_name().is_some_and(|name| is_own(&name.to_string_lossy()));
@@ -180,6 +233,18 @@ mod tests {
             );
             assert_eq!(read(root.path(), "decaf"), None);
         }
+    }
+
+    #[test]
+    fn processes_of_a_container_include_those_of_its_subgroup() {
+        let root = tree(&[
+            ("cgroup.controllers", ""),
+            ("lab.slice/libpod-c0ffee.scope/cgroup.procs", "9\n"),
+            ("lab.slice/libpod-c0ffee.scope/container/cgroup.procs", "7\n8\n"),
+        ]);
+        let group = Group::find(root.path(), "c0ffee").unwrap();
+        assert_eq!(group.processes(), [7, 8, 9]);
+        assert_eq!(group.parent_name().unwrap(), "lab.slice");
     }
 
     #[test]

@@ -24,6 +24,13 @@ pub(super) struct Digests {
     pub(super) definition: String,
 }
 
+impl Digests {
+    /// A guest's control group is among the settings that this machine chooses.
+    pub(super) fn of_guest(self) -> Self {
+        Self { settings: format!("{}-guest", self.settings), ..self }
+    }
+}
+
 /// Returns the digests of a container. `folder` is that of the pod.
 ///
 /// A change of this function makes all containers lose their files after an upgrade.

@@ -231,6 +231,11 @@ impl Images {
         }
     }
 
+    /// Returns whether an image is being pulled, loaded or removed.
+    pub(super) async fn is_busy(&self) -> bool {
+        self.turns.lock().await.values().any(|turn| Arc::strong_count(turn) > 1)
+    }
+
     /// Waits until nobody else pulls, loads or removes an image. The next one waits until the result is dropped.
     async fn turn(&self, image: &str) -> OwnedMutexGuard<()> {
         self.turn_of(image).await.lock_owned().await

@@ -23,6 +23,8 @@
 //! | `library_images.rs`, `copying.rs` | loads images from the libraries of customers; the progress of copies from there |
 //! | `settings.rs`, `volumes.rs`, `variables.rs` | the settings that isolate a container; its volumes and variables |
 //! | `processors.rs`, `throttling.rs` | its limit on processor time; lowers that after its start |
+//! | `priority.rs`, `weights.rs` | when a guest yields to other programs; the settings for that |
+//! | `outside_use.rs`, `totals.rs` | what other programs use; the counters of the whole machine |
 //! | `gpu_watch.rs`, `devices.rs` | the GPUs that the engine can give; those of each pod |
 //! | `names.rs` | the names in a pod's namespace, and the connections to them |
 //! | `handshakes.rs`, `packet_queue.rs` | lets such a connection succeed only if its target accepts it |
@@ -73,12 +75,14 @@ mod namespace;
 mod numbering;
 mod one_off;
 mod output;
+mod outside_use;
 mod own_image;
 mod packet_queue;
 mod parts;
 mod planning;
 mod platforms;
 mod pod_folder;
+mod priority;
 mod probes;
 mod processors;
 mod profile;
@@ -100,12 +104,14 @@ mod sockets;
 mod supervisor;
 mod task;
 mod throttling;
+mod totals;
 mod trial;
 mod uploads;
 mod usage;
 mod variables;
 mod volume_notes;
 mod volumes;
+mod weights;
 mod workload;
 
 use std::collections::BTreeSet;
@@ -152,6 +158,7 @@ pub use self::finding::{EngineProblem, check_engine, find_engine, judge_engine, 
 pub use self::gpu_watch::find_gpus;
 pub use self::images::image_ids;
 pub use self::leftovers::remove_containers;
+pub use self::outside_use::{OutsideMeter, OutsideReading};
 pub use self::own_image::{create_image, remove_image};
 pub use self::platforms::native_hosts;
 pub use self::registry::registry_of;
@@ -436,6 +443,8 @@ impl Driver for Containers {
         let workload = Arc::new(Workload {
             lifecycle: Lifecycle::new(id.clone(), self.reports.clone()),
             logs: Arc::new(Logs::new(self.config.log_bytes, self.config.clock.clone()).after(&options.earlier_log)),
+            is_guest: options.is_guest,
+            leaving: CancellationToken::new(),
             data: PodData::new(options),
             folder: self.engine.pod_folder(&id),
             engine: Arc::clone(&self.engine),
@@ -493,6 +502,12 @@ impl Driver for Containers {
         workload.data.adjust(options);
         self.engine.disk.accounts().allow(id, options.allowance);
         workload.store_lifetimes().await;
+    }
+
+    fn restore_priority(&self, id: &str) {
+        if let Some(workload) = self.workloads.get(id) {
+            workload.leaving.cancel();
+        }
     }
 
     fn data(&self, id: &str) -> Option<DataReport> {

@@ -122,6 +122,7 @@ impl Member {
             namespace: workload.namespace(),
             digests: &self.digests,
             options: workload.data.options(),
+            is_guest: workload.is_guest,
             grace: workload.grace,
         })
     }

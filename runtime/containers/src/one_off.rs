@@ -20,6 +20,7 @@ use super::current::Run;
 use super::engine::{Engine, Exit};
 use super::errors::public_message;
 use super::member::Member;
+use super::weights::Weight;
 
 /// Time for an interrupted command to finish. The stop of its pod waits for it.
 const STOP_GRACE: Duration = Duration::from_secs(3);
@@ -111,7 +112,11 @@ impl OneOff {
             body.cmd = Some(command.command.clone());
         }
         let host = body.host_config.get_or_insert_default();
-        host.cpu_shares = Some(CPU_WEIGHT);
+        (host.cpu_shares, host.blkio_weight) = if run.workload.is_guest {
+            run.workload.engine.weights(Weight::Low, member.limits)
+        } else {
+            (Some(CPU_WEIGHT), None)
+        };
         // Its output may be the dump of a database.
         host.log_config = Some(HostConfigLogConfig { typ: Some("none".to_owned()), config: None });
         Ok(ContainerCreateBody {

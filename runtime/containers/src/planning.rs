@@ -94,6 +94,7 @@ impl Planner<'_> {
             let name = self.workload.name_of(container);
             let gpus = devices::of_container(spec, &devices, number);
             let digests = digests::digests(spec, container, &gpus, &folders, folder).map_err(Ended::Final)?;
+            let digests = if self.workload.is_guest { digests.of_guest() } else { digests };
             let found = engine.find(&name).await.map_err(lost)?;
             let found = found.filter(|it| is_adopted || keeps_images && digests::has_definition(it, spec, &digests));
             let found = found.unwrap_or_default();

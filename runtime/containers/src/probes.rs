@@ -19,6 +19,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::engine::Engine;
+use super::priority::Priority;
 use super::sockets;
 
 /// The status `SERVING` in a response of gRPC's health service: field 1 with the value 1.
@@ -29,6 +30,9 @@ const MAX_HEALTH: usize = 1024;
 /// The seconds between eager checks, and the most of them: together five minutes.
 const EAGER_PERIOD: u32 = 2;
 const EAGER_CHECKS: u32 = 150;
+
+/// The extra time for a guest's repeated check, in which the engine raises its weight and it works off its backlog.
+const GUEST_GRACE: Duration = Duration::from_secs(10);
 
 /// A command in a container, with its exit code.
 type RunningCommand = AbortOnDropHandle<Result<i64, Error>>;
@@ -41,6 +45,8 @@ pub(super) struct Probed<'a> {
     pub(super) name: &'a str,
     /// Folder of the program in the pod's namespace.
     pub(super) folder: &'a Path,
+    /// The container's priority, if it is a guest.
+    pub(super) priority: Option<&'a Priority>,
     /// Whether checks follow each other quickly until the first success: those for Docker are often 30 seconds apart.
     pub(super) is_eager: bool,
 }
@@ -119,7 +125,12 @@ impl Probed<'_> {
         let mut is_paused = locks.is_paused.subscribe();
         loop {
             drop(is_paused.wait_for(|is_paused| !is_paused).await);
-            let result = self.check_once(probe, running).await;
+            let limit = Duration::from_secs(probe.timeout.into());
+            let mut result = self.check_once(probe, limit, running).await;
+            // A guest may only have lacked processor time.
+            if let Some(priority) = self.priority.filter(|_| result.is_err()) {
+                result = priority.raised(self.check_once(probe, limit + GUEST_GRACE, running)).await;
+            }
             if !is_paused.has_changed().unwrap_or_default() {
                 return result;
             }
@@ -128,8 +139,12 @@ impl Probed<'_> {
 
     /// Checks the container once. A command that runs longer than its time limit stays in `running`, and the next check
     /// waits for it, so that slow commands don't pile up.
-    async fn check_once(&self, probe: &Probe, running: &mut Option<RunningCommand>) -> Result<(), String> {
-        let limit = Duration::from_secs(probe.timeout.into());
+    async fn check_once(
+        &self,
+        probe: &Probe,
+        limit: Duration,
+        running: &mut Option<RunningCommand>,
+    ) -> Result<(), String> {
         let checked = async {
             match &probe.check {
                 Check::Tcp { port } => sockets::dial(self.folder, *port).await.map(drop).map_err(|it| it.to_string()),

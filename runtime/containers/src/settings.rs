@@ -73,6 +73,7 @@ pub(super) struct ContainerPlan<'a> {
     /// The digests by which a later start recognises the container as unchanged.
     pub(super) digests: &'a Digests,
     pub(super) options: DataOptions,
+    pub(super) is_guest: bool,
     /// The time that it gets when the engine stops it.
     pub(super) grace: Duration,
 }
@@ -143,6 +144,7 @@ impl Engine {
             namespace,
             digests,
             options,
+            is_guest,
             grace,
         } = plan;
         // Those of the engine are writable files on this machine's disk, which no limit includes.
@@ -201,7 +203,7 @@ impl Engine {
         let has_sudo = self.allows_sudo.load(Ordering::Relaxed) && (options.wants_sudo || container.wants_sudo());
         let mut capabilities = capabilities(container);
         capabilities.extend(container.wants_audit_write().then(|| Container::AUDIT_WRITE.to_owned()));
-        let host = HostConfig {
+        let mut host = HostConfig {
             shm_size: has_large_shm.then_some(memory),
             storage_opt: (self.disk.facts().has_quotas && has_fixed_limit).then(|| HashMap::from([quota])),
             network_mode: Some(format!("container:{namespace}")),
@@ -223,6 +225,9 @@ impl Engine {
             security_opt: (!has_sudo).then(|| vec![NO_NEW_PRIVILEGES.to_owned()]),
             ..isolated(capabilities)
         };
+        if is_guest {
+            self.rank_as_guest(&mut host, limits, &namespace, container.worker).await;
+        }
         Ok(ContainerCreateBody {
             image: Some(self.saved_image(name).await?.unwrap_or_else(|| image.id.clone())),
             entrypoint: Some(command).filter(|command| !command.is_empty()),

@@ -14,11 +14,12 @@ use rear_proto::pod::{Container, Mount, PreStop, SeedSource};
 use tokio_util::sync::CancellationToken;
 
 use super::board::{Board, State};
-use super::engine::{Engine, Exit, time};
+use super::engine::{Exit, time};
 use super::errors::lost;
 use super::interruptions;
 use super::member::{Member, Purpose};
 use super::pod_folder;
+use super::priority::Priority;
 use super::probes::Probed;
 use super::workload::Workload;
 
@@ -137,10 +138,12 @@ impl Supervisor<'_> {
         let ended = CancellationToken::new();
         let running = async {
             let mut exit = std::pin::pin!(self.workload.wait(name, started_at.as_deref()));
+            let priority = Priority::default();
             let probed = tokio::select! {
                 exit = &mut exit => Ok(exit),
-                reason = self.probe(started) => Err(reason),
+                reason = self.probe(started, &priority) => Err(reason),
                 () = self.member.until_restart() => Err("its owner has restarted it".to_owned()),
+                Some(never) = priority.follow(self.workload, self.member) => match never {},
                 Some(never) = self.workload.watch_memory(self.member) => match never {},
             };
             if matches!(probed, Ok(Ok(Exit::Ended { out_of_memory: true, .. }))) {
@@ -154,7 +157,7 @@ impl Supervisor<'_> {
                 }
                 Ok(exit) => ended_by(exit, *limits),
                 Err(reason) => {
-                    stop(engine, name, &self.member.container, self.workload.grace).await;
+                    stop(self.workload, &self.member.container, self.workload.grace).await;
                     let _ = exit.await;
                     Ended::Failure(Reason::new(Cause::Unhealthy, reason))
                 }
@@ -191,10 +194,11 @@ impl Supervisor<'_> {
     }
 
     /// Probes the container while it runs; returns the reason why it must end.
-    async fn probe(&self, started: &CancellationToken) -> String {
+    async fn probe(&self, started: &CancellationToken, priority: &Priority) -> String {
         let Member { container, name, .. } = &**self.member;
         let Workload { engine, folder, spec, .. } = &**self.workload;
-        let probed = Probed { engine, name, folder, is_eager: spec.pod.open_unready };
+        let priority = self.workload.is_guest.then_some(priority);
+        let probed = Probed { engine, name, folder, priority, is_eager: spec.pod.open_unready };
         if let Some(probe) = &container.startup_probe {
             self.report(State::Unready);
             if let Err(reason) = probed.start(probe).await {
@@ -242,7 +246,9 @@ fn end_start(workload: &Workload, member: &Member) {
 }
 
 /// Asks a container to stop if it runs, and kills it after the grace period.
-pub(super) async fn stop(engine: &Engine, name: &str, container: &Container, grace: Duration) {
+pub(super) async fn stop(workload: &Workload, container: &Container, grace: Duration) {
+    let engine = &workload.engine;
+    let name = &*workload.name_of(container);
     if !engine.runs(name).await {
         return;
     }
@@ -254,11 +260,14 @@ pub(super) async fn stop(engine: &Engine, name: &str, container: &Container, gra
             Some(PreStop::Command(command)) => drop(engine.run(name, command).await),
         }
     };
-    let _ = tokio::time::timeout(grace, prepared).await;
-    // The program always gets some time itself, as in Kubernetes.
-    if let Err(error) = engine.stop(name, grace.saturating_sub(now() - since).max(MIN_GRACE.min(grace))).await {
-        tracing::debug!(name, %error, "cannot stop a container");
-    }
+    let stopped = async {
+        let _ = tokio::time::timeout(grace, prepared).await;
+        // The program always gets some time itself, as in Kubernetes.
+        if let Err(error) = engine.stop(name, grace.saturating_sub(now() - since).max(MIN_GRACE.min(grace))).await {
+            tracing::debug!(name, %error, "cannot stop a container");
+        }
+    };
+    tokio::join!(workload.restore_weight(container), stopped);
 }
 
 /// Returns how a container has ended.

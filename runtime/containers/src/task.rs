@@ -244,7 +244,8 @@ impl PodTask {
             return Err(ended);
         }
         // An engine checks and fills the volumes of a container when it creates that.
-        let can_be_early = planned.is_empty();
+        // The control group of a guest depends on that of its running namespace.
+        let can_be_early = planned.is_empty() && !self.workload.is_guest;
         let setup = Setup {
             workload: Arc::clone(&self.workload),
             settings,
@@ -455,11 +456,11 @@ impl PodTask {
         let mut order = lifecycle.stop_order();
         loop {
             let own = self.workload.grace;
-            let grace = order.borrow_and_update().map_or(own, |ordered| ordered.min(own));
-            let containers = spec.pod.all_containers().map(|container| {
-                let name = self.workload.name_of(container);
-                async move { super::supervisor::stop(engine, &name, container, grace).await }
-            });
+            // A worker may use all of a notice.
+            let longest = if self.workload.spec.pod.has_worker() { Duration::MAX } else { own };
+            let grace = order.borrow_and_update().map_or(own, |ordered| ordered.min(longest));
+            let containers =
+                spec.pod.all_containers().map(|container| super::supervisor::stop(&self.workload, container, grace));
             tokio::select! {
                 _ = join_all(containers) => return,
                 _ = order.changed() => {}

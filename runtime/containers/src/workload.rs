@@ -15,6 +15,7 @@ use driver::pod_data::PodData;
 use rear_proto::gpu::Device;
 use rear_proto::pod::Container;
 use tokio::sync::{Mutex, watch};
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::devices::Claims;
@@ -30,6 +31,10 @@ pub(super) struct Workload {
     pub(super) spec: Arc<PodSpec>,
     /// The time that its containers get to stop: its own wish, within the limit of this node.
     pub(super) grace: Duration,
+    /// Whether it yields to the other programs of this machine.
+    pub(super) is_guest: bool,
+    /// Cancelled when its notice begins.
+    pub(super) leaving: CancellationToken,
     pub(super) lifecycle: Lifecycle,
     pub(super) logs: Arc<Logs>,
     pub(super) engine: Arc<Engine>,

@@ -45,10 +45,32 @@ pub struct Survey {
     pub problems: Vec<Problem>,
 }
 
+/// A process that computes on a GPU.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Process {
+    /// The name of the [`Device`].
+    pub device: String,
+    pub id: u32,
+    /// Its bytes on that device.
+    pub memory: u64,
+}
+
 impl Sources {
     /// Returns the sources of this machine.
     pub fn with_cdi(cdi: Vec<PathBuf>) -> Self {
         Self { cdi, root: "/".into(), nvidia_smi: "nvidia-smi".into() }
+    }
+
+    /// Lists the compute processes on these devices. Only NVIDIA's whole cards report any.
+    pub async fn processes(&self, devices: &[Device]) -> Vec<Process> {
+        if devices.iter().all(|device| device.description.vendor != Some(Vendor::Nvidia)) {
+            return Vec::new();
+        }
+        let found = smi::processes(&self.nvidia_smi).await.unwrap_or_default();
+        let on_device = |(names, id, memory): ([String; 3], _, _)| {
+            Some(Process { device: devices.iter().find(|it| it.is_among(&names))?.name.clone(), id, memory })
+        };
+        found.into_iter().filter_map(on_device).collect()
     }
 
     /// Reads all sources. Starts no program on a machine without NVIDIA's cards.

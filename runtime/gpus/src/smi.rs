@@ -13,6 +13,7 @@ const FACTS: &str = "uuid,name,memory.total,driver_version,compute_cap,mig.mode.
 /// The fields of use and health, in a query of their own: a driver refuses a whole query for one field that it doesn't know.
 const STATE: &str = "uuid,utilization.gpu,memory.used,temperature.gpu,clocks_throttle_reasons.hw_thermal_slowdown,\
                      ecc.errors.uncorrected.volatile.total";
+const FORMAT: &str = "--format=csv,noheader,nounits";
 /// The exit code without access to the driver.
 const NO_DRIVER: i32 = 9;
 /// The exit code for a card that has fallen off the bus.
@@ -60,7 +61,7 @@ pub(crate) async fn cards(program: &Path, known: &[&str]) -> Option<Vec<Card>> {
 
 async fn query(program: &Path, uuid: Option<&str>) -> Option<(Option<i32>, Vec<Card>)> {
     let ask = async |fields: &str| {
-        let mut args = vec![format!("--query-gpu={fields}"), "--format=csv,noheader,nounits".to_owned()];
+        let mut args = vec![format!("--query-gpu={fields}"), FORMAT.to_owned()];
         args.extend(uuid.map(|uuid| format!("--id={uuid}")));
         run(program, &args).await
     };
@@ -74,6 +75,19 @@ async fn query(program: &Path, uuid: Option<&str>) -> Option<(Option<i32>, Vec<C
         }
     }
     Some((code, cards))
+}
+
+/// Returns the compute processes, each with the names that CDI files may give its card, its id and its bytes.
+pub(crate) async fn processes(program: &Path) -> Option<Vec<([String; 3], u32, u64)>> {
+    let ask = async |query: &str| run(program, &[query.to_owned(), FORMAT.to_owned()]).await;
+    let (_, cards) = ask("--query-gpu=uuid,index").await?;
+    let (_, processes) = ask("--query-compute-apps=gpu_uuid,pid,used_memory").await?;
+    let process = |[uuid, id, memory]: [&str; 3]| {
+        let [_, index] = rows(&cards).find(|[card, _]| *card == uuid)?;
+        let names = [uuid, index, &format!("gpu{index}")].map(|name| format!("nvidia.com/gpu={name}"));
+        Some((names, number(id)?, mebibytes(memory)?))
+    };
+    Some(rows(&processes).filter_map(process).collect())
 }
 
 /// Returns the slices of all cards.
@@ -103,9 +117,9 @@ async fn run(program: &Path, args: &[String]) -> Option<(Option<i32>, String)> {
 }
 
 /// Returns the lines about cards. Errors are in the same output, and a Jetson's UUID lacks the prefix `GPU-`.
-fn rows(text: &str) -> impl Iterator<Item = [&str; 6]> {
+fn rows<const N: usize>(text: &str) -> impl Iterator<Item = [&str; N]> {
     let rows = text.lines().filter_map(|line| line.split(',').map(str::trim).collect::<Vec<_>>().try_into().ok());
-    rows.filter(|[uuid, ..]: &[&str; 6]| !uuid.contains(' '))
+    rows.filter(|row: &[&str; N]| !row[0].contains(' '))
 }
 
 /// A value that the card lacks is `[N/A]`, or another text in brackets.

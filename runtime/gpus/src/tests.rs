@@ -58,11 +58,13 @@ impl Machine {
             )
     }
 
-    async fn survey(&self) -> Survey {
+    fn sources(&self) -> Sources {
         let root = self.0.path();
         Sources { cdi: vec![root.join("cdi")], root: root.to_owned(), nvidia_smi: root.join("nvidia-smi") }
-            .survey()
-            .await
+    }
+
+    async fn survey(&self) -> Survey {
+        self.sources().survey().await
     }
 
     async fn faults(&self) -> Vec<Option<Fault>> {
@@ -77,6 +79,19 @@ fn lines(survey: &Survey) -> Vec<String> {
 #[tokio::test]
 async fn machine_without_cards_has_no_problem() {
     assert_eq!(Machine::new().survey().await, Survey::default());
+}
+
+#[tokio::test]
+async fn processes_are_found_on_cards_with_any_name() {
+    let processes = "echo GPU-b, 41, 900; echo GPU-a, 42, [N/A]";
+    let arms =
+        format!("*uuid,name*) {FACTS};; *uuid,index*) echo GPU-a, 0; echo GPU-b, 1;; *compute-apps*) {processes};;");
+    let numbered: Vec<_> = TWO_CARDS.lines().filter(|line| !line.contains("GPU-")).collect();
+    for (file, name) in [(TWO_CARDS, "GPU-b"), (&numbered.join("\n"), "1")] {
+        let machine = Machine::new().with("cdi/nvidia.yaml", file).with_smi(&arms);
+        let found = machine.sources().processes(&machine.survey().await.devices).await;
+        assert_eq!(found, [Process { device: format!("nvidia.com/gpu={name}"), id: 41, memory: 900 << 20 }]);
+    }
 }
 
 #[tokio::test]

@@ -7,12 +7,16 @@ use std::time::Duration;
 use bollard::models::SystemInfo;
 use futures::future::BoxFuture;
 
+use crate::cgroups;
 use crate::finding::{find_engine, info, is_docker};
 
 /// The folder with the layers of a Docker that stores images in containerd, which its description doesn't name.
 const CONTAINERD: &str = "/var/lib/containerd";
 /// A disk with room for fewer files counts as full: empty files take no bytes.
 const LEAST_FILES: u64 = 1024;
+/// The OCI runtimes, and the first version of Podman, that can update a running container.
+const UPDATING_RUNTIMES: [&str; 3] = ["runc", "crun", "nvidia"];
+const FIRST_UPDATING_PODMAN: [u32; 2] = [4, 3];
 /// Time for the engine to describe itself. A hung one must not keep a node from starting.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -26,6 +30,12 @@ pub struct EngineFacts {
     pub is_rootless: bool,
     /// Whether its file system can limit the layer of each container.
     pub has_quotas: bool,
+    /// Whether it can give containers a weight for disk access.
+    pub has_disk_weights: bool,
+    /// Whether its default runtime can change the weights of a running container.
+    pub can_change_weights: bool,
+    /// Whether this process sees the control groups of the whole machine.
+    pub has_visible_groups: bool,
     uses_containerd: bool,
 }
 
@@ -63,7 +73,18 @@ impl EngineFacts {
         let is_overlay = matches!(info.driver.as_deref(), Some("overlay" | "overlay2"));
         let uses_containerd = info.driver_status.iter().flatten().flatten().any(|it| it.starts_with("io.containerd."));
         let has_quotas = is_overlay && !is_rootless && has_project_quotas(&folder, mounts);
-        Self { folder, is_rootless, has_quotas, uses_containerd }
+        let version = info.server_version.iter().flat_map(|it| it.split('.')).map_while(|it| it.parse::<u32>().ok());
+        let runtime = Path::new(info.default_runtime.as_deref().unwrap_or_default());
+        Self {
+            folder,
+            is_rootless,
+            has_quotas,
+            has_disk_weights: !is_rootless && cgroups::have_disk_weights(),
+            can_change_weights: UPDATING_RUNTIMES.iter().any(|name| runtime.ends_with(name))
+                && (is_docker(info) || version.ge(FIRST_UPDATING_PODMAN)),
+            has_visible_groups: cgroups::are_visible(),
+            uses_containerd,
+        }
     }
 
     /// Measures the engine's disk, or the fuller one if it has two; `None` if this process can't see its folder.
