@@ -18,7 +18,7 @@ use rear_proto::{
 };
 use runtime::{
     ClusterError, Containers, ContainersConfig, DiskFloor, Driver, Drivers, Event, Isolation, Kubernetes,
-    KubernetesConfig, Library, Network, RelayConfig, TrialFailure, Verdict,
+    KubernetesConfig, Library, Network, OutsideMeter, RelayConfig, TrialFailure, Verdict,
 };
 use tokio::sync::{mpsc, watch};
 use vfabric::messages::{EngineState, RuntimeEvent};
@@ -77,6 +77,7 @@ pub(crate) struct Runtimes {
 pub(crate) struct EngineReports {
     has_room: watch::Receiver<bool>,
     verdict: watch::Receiver<Verdict>,
+    pub(crate) meter: Option<OutsideMeter>,
 }
 
 impl EngineReports {
@@ -185,7 +186,8 @@ pub(crate) async fn add_driver(
     let mut verdict = containers.watch_engine(oci_runtime(config));
     drop(tokio::time::timeout(FIRST_TRIAL_GRACE, verdict.wait_for(Option::is_some)).await);
     let containers = containers.with_gpus(cdi_dirs.clone(), check_gpus_every.to_std().max(LEAST_GPU_INTERVAL)).await;
-    let (gpus, engine) = (Some(containers.gpus()), Some(EngineReports { has_room: containers.has_room(), verdict }));
+    let gpus = Some(containers.gpus());
+    let engine = Some(EngineReports { has_room: containers.has_room(), verdict, meter: containers.outside_meter() });
     let driver = Arc::new(Drivers { components, containers: Arc::new(containers) });
     Ok(Runtimes { driver, cluster: None, gpus, engine })
 }

@@ -148,6 +148,10 @@ async fn start_tasks(data: &DataDir, config: &Config, node: &RunningNode, machin
         node.spawn(containers::report_gpus(gpus, agent()));
     }
     if let Some(engine) = machine.engine.clone() {
+        if let Some(meter) = engine.meter.clone().filter(|_| config.runtime.count_outside_use) {
+            let always_lent = kernel::Quantity::units(config.runtime.always_lent_cores);
+            node.spawn(crate::outside_use::report(meter, always_lent, agent()));
+        }
         node.spawn(engine.forward(agent()));
     }
     node.spawn(node.jobs.clone().clean());

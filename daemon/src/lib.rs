@@ -11,6 +11,7 @@
 //! | `node.rs` | a node without a machine: host, agent and executors on a given platform |
 //! | `executors.rs` | hands each output to its executor |
 //! | `workloads.rs`, `customers.rs` | pass workloads to their driver, and name their customers |
+//! | `outside_use.rs` | reports what the owner's other programs use |
 //! | `containers.rs`, `cluster.rs` | the driver for containers; offers of a cluster's free capacity |
 //! | `init.rs`, `recreate.rs`, `backup.rs` | the data directory: creation, repair and copies |
 //! | `old_files.rs` | imports the files in which earlier versions kept the state of contracts |
@@ -47,6 +48,7 @@ pub mod init;
 mod machine;
 pub mod node;
 pub mod old_files;
+mod outside_use;
 pub mod recreate;
 mod storage;
 pub mod workloads;

@@ -57,6 +57,13 @@ kernel::settings! {
         /// Whether `docker stats` should work for pods on Docker versions before 28. Each pod then starts up to 0.2 s
         /// later.
         pub docker_stats: bool,
+        /// Whether a machine that is lent with a notice holds back the cores, memory and GPUs that programs outside
+        /// Tombolo are using.
+        pub count_outside_use: bool,
+        /// Cores that stay available to guests however busy those programs are. Guests use them at a low priority.
+        ///
+        /// Without these, a small machine would turn borrowers away after every build or update.
+        pub always_lent_cores: u64,
         /// Folders with the Container Device Interface (CDI) files that describe this machine's GPUs. They must match
         /// the container engine's folders. Docker reports its folders automatically.
         pub cdi_dirs: Vec<PathBuf>,
@@ -136,6 +143,8 @@ impl Default for Runtime {
             containers: ContainerEngine::default(),
             max_image_gib: 64,
             docker_stats: false,
+            count_outside_use: true,
+            always_lent_cores: 2,
             engine_floor_mib: 0,
             cdi_dirs: ["/etc/cdi", "/var/run/cdi"].map(PathBuf::from).into(),
             check_gpus_every: Span::secs(30),
