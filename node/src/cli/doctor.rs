@@ -5,6 +5,7 @@
 //! | `machine.rs`, `engine.rs`, `cluster.rs` | checks of the data directory, the machine, its container engine and its cluster, which need no
 //! daemon |
 //! | `engine_disk.rs` | checks of the container engine's disk and rights |
+//! | `guests.rs` | how far guests yield to the owner's other programs |
 //! | `gpus.rs` | checks of this machine's GPUs, with and without the daemon |
 //! | `daemon.rs`, `network.rs`, `limits.rs` | checks of the running daemon: its warnings, its domain and partners; its connections; its limits |
 
@@ -13,6 +14,7 @@ mod daemon;
 mod engine;
 pub(super) mod engine_disk;
 mod gpus;
+mod guests;
 mod limits;
 mod machine;
 mod network;

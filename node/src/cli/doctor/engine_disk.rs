@@ -22,7 +22,7 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
             Check::warning(ID, found, "give the node's user access to its parent folders")
         }
     };
-    vec![disk, quotas(&facts), rights(&facts)]
+    [disk, quotas(&facts), rights(&facts)].into_iter().chain(super::guests::checks(&facts, config)).collect()
 }
 
 fn judge(space: DiskSpace, config: &Config) -> Check {

@@ -47,7 +47,7 @@ pub(super) fn of_daemon(gpus: &[Gpu]) -> impl Iterator<Item = Check> {
     let unread = gpus.iter().any(is_unread).then(|| {
         let remedy = "check that `nvidia-smi` works. For the system's service, run `sudo systemctl edit tombolo`, write `PrivateDevices=no` \
                       and `ProtectClock=no` under [Service], and restart it";
-        Check::warning("gpu-readings", "the daemon gets no answer from nvidia-smi, so it can't monitor GPU usage or faults", remedy)
+        Check::warning("gpu-readings", "the daemon gets no answer from nvidia-smi, so it can't monitor GPU usage or faults, or see other programs on lent GPUs", remedy)
     });
     unoffered.into_iter().chain(unread)
 }

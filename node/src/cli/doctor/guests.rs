@@ -1,0 +1,57 @@
+//! Describes how far guests yield to the owner's other programs on this machine. Most machines have gaps, so these are no warnings.
+
+use std::fs;
+
+use daemon::config::Config;
+use runtime::EngineFacts;
+
+use super::Check;
+
+pub(super) fn checks(facts: &EngineFacts, config: &Config) -> [Check; 3] {
+    [cpu(facts, config), disk(facts), outside_use(facts, config)]
+}
+
+fn cpu(facts: &EngineFacts, config: &Config) -> Check {
+    let others = if !facts.has_visible_groups {
+        "may only yield to other containers, because this node can't see the machine's control groups"
+    } else if facts.is_rootless {
+        "only yield to this user's desktop and services; SSH sessions and other users need an engine that runs as root"
+    } else {
+        "yield to all other programs, unless the engine has a custom `cgroup-parent`"
+    };
+    let can_change = facts.can_change_weights && config.runtime.oci_runtime.is_empty();
+    let fixed = if can_change { "" } else { "; this runtime can't raise their priority while they start or save" };
+    Check::ok("guest-cpu", format!("the containers of guests {others}{fixed}"))
+}
+
+fn disk(facts: &EngineFacts) -> Check {
+    const ID: &str = "guest-disk";
+    let obstacle = if facts.is_rootless {
+        "an engine that runs as root"
+    } else if !facts.has_disk_weights {
+        "cgroup v2, with a kernel that supports disk weights"
+    } else if !applies_disk_weights() {
+        "the BFQ scheduler: `echo bfq | sudo tee /sys/block/DISK/queue/scheduler`"
+    } else {
+        return Check::ok(ID, "guests have the lowest priority on disks that use BFQ or io.cost");
+    };
+    Check::skipped(ID, format!("a low disk priority for guests needs {obstacle}"))
+}
+
+fn applies_disk_weights() -> bool {
+    let disks = fs::read_dir("/sys/block").into_iter().flatten().flatten();
+    let mut schedulers = disks.filter_map(|disk| fs::read_to_string(disk.path().join("queue/scheduler")).ok());
+    schedulers.any(|listed| listed.contains("[bfq]"))
+        || fs::read_to_string("/sys/fs/cgroup/io.cost.qos").is_ok_and(|listed| listed.contains("enable=1"))
+}
+
+fn outside_use(facts: &EngineFacts, config: &Config) -> Check {
+    const ID: &str = "outside-use";
+    if !config.runtime.count_outside_use {
+        Check::skipped(ID, "runtime.count-outside-use is off")
+    } else if facts.has_visible_groups {
+        Check::ok(ID, "a loan with a notice leaves out what other programs are using")
+    } else {
+        Check::skipped(ID, "a node inside a container can't measure what other programs are using")
+    }
+}
