@@ -63,6 +63,7 @@ impl IntentState {
             batch.tend_job(cx, &mut self.set, &mut self.placer);
         }
         self.placer.queue.update_line(cx, &self.set);
+        self.placer.withdraw_standbys(cx, &self.set);
         self.set.tend_idle_data(cx);
         if self.phase() == Phase::Deleted {
             self.set.explain(None);

@@ -232,11 +232,18 @@ impl Manager {
                     state.placer.held(cx, &mut state.set, index, request)
                 });
             }
-            ToOrchestrator::Ready { request, contract, provider, price, place, data } => {
-                let assignment = Assignment { on: Placement::Remote(contract), node: provider, price: Some(price) };
+            ToOrchestrator::Ready { request, contract, provider, price, notice, place, data } => {
+                let assignment =
+                    Assignment { on: Placement::Remote(contract), node: provider, price: Some(price), notice };
                 self.with_replica(cx, request, |state, cx, index| {
                     state.ready(cx, index, request, assignment, (place, data));
                 });
+            }
+            ToOrchestrator::Outlook { request, outlook } => {
+                self.with_replica(cx, request, |state, _, index| state.set[index].note_outlook(outlook));
+            }
+            ToOrchestrator::Notice { request, left, cause } => {
+                self.with_replica(cx, request, |state, cx, index| state.noticed(cx, index, left, cause));
             }
             ToOrchestrator::Failed { request, refusal } => {
                 let Some(owner) = self.requests.owner(request) else { return };

@@ -4,9 +4,10 @@
 
 use std::fmt;
 
-use kernel::{Quantity, Resource, Resources, Shortage};
+use kernel::{Quantity, Resource, Resources, Shortage, Time};
 use rear_proto::{
     Flavour, Selector,
+    lending::LendingTerms,
     operator::Quota,
     selector::{Field, Filter, WordTest},
     tasks::{WORKERS, WORKERS_2},
@@ -22,6 +23,7 @@ const MAX_NAMED: usize = 3;
 pub struct Provider {
     pub name: String,
     pub is_this_node: bool,
+    pub is_of_domain: bool,
     pub access: Access,
     /// The limit of each zone that it lends to this domain.
     pub limits: Vec<Resources>,
@@ -64,11 +66,19 @@ pub struct Diagnosis {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Obstacle {
-    Full { resource: Resource, may_be_limit: bool },
+    Full {
+        resource: Resource,
+        may_be_limit: bool,
+    },
+    /// It has paused lending or is outside its hours, as this sentence says.
+    Closed(String),
     OverLimit(Shortage),
     TooSmall(Shortage),
     Lacks(String),
-    OtherArchitecture { needed: Vec<String>, offered: String },
+    OtherArchitecture {
+        needed: Vec<String>,
+        offered: String,
+    },
     Excluded,
     NoOffer(Access),
 }
@@ -77,7 +87,7 @@ impl Obstacle {
     /// Returns how little it tells the user, from 0.
     const fn rank(&self) -> u8 {
         match self {
-            Self::Full { .. } => 0,
+            Self::Full { .. } | Self::Closed(_) => 0,
             Self::OverLimit(_) => 1,
             Self::TooSmall(_) => 2,
             Self::NoOffer(Access::Offline | Access::Draining | Access::Suspended) => 3,
@@ -93,6 +103,7 @@ impl Obstacle {
                 let limit = if *may_be_limit { ", or the loan's limit is reached" } else { "" };
                 format!("{name} is full{limit} (not enough free {})", noun(*resource))
             }
+            Self::Closed(sentence) => sentence.clone(),
             Self::OverLimit(Shortage { resource, wanted, available }) => format!(
                 "the job can never fit the loan from {name}: a task needs {}, but the limit is \
                  {resource}={available} (request less, or ask for a higher limit)",
@@ -156,8 +167,11 @@ impl Offer {
         fit.map(|_| need).ok_or(Obstacle::Excluded)
     }
 
-    fn check(&self, selector: &Selector) -> Result<(), Obstacle> {
+    fn check(&self, selector: &Selector, provider: &Provider, now: Time) -> Result<(), Obstacle> {
         let need = self.check_idle(selector)?;
+        if let Some(closed) = LendingTerms::read(&self.flavour.properties).closed.filter(|_| !provider.is_of_domain) {
+            return Err(Obstacle::Closed(closed.sentence(&provider.name, now)));
+        }
         self.flavour.available.holds(&need).map_err(|Shortage { resource, .. }| Obstacle::Full {
             resource,
             may_be_limit: self.limit.is_none_or(|limit| limit.of(resource) != Quota::UNLIMITED),
@@ -166,12 +180,12 @@ impl Offer {
 }
 
 impl Provider {
-    fn obstacle(&self, selector: &Selector) -> Option<Obstacle> {
+    fn obstacle(&self, selector: &Selector, now: Time) -> Option<Obstacle> {
         let obstacles: Vec<_> = if self.offers.is_empty() {
             let exceeded = |limit: &Resources| limit.holds(&selector.need()).err().map(Obstacle::OverLimit);
             self.limits.iter().map(exceeded).collect::<Option<_>>().unwrap_or_default()
         } else {
-            self.offers.iter().map(|offer| offer.check(selector).err()).collect::<Option<_>>()?
+            self.offers.iter().map(|offer| offer.check(selector, self, now).err()).collect::<Option<_>>()?
         };
         Some(obstacles.into_iter().min_by_key(Obstacle::rank).unwrap_or(Obstacle::NoOffer(self.access)))
     }
@@ -179,10 +193,10 @@ impl Provider {
 
 impl Diagnosis {
     /// Returns `None` if a provider has capacity for the job, or there are no providers.
-    pub fn of(intent: &Intent, providers: &[Provider]) -> Option<Self> {
+    pub fn of(intent: &Intent, providers: &[Provider], now: Time) -> Option<Self> {
         let selector = slot_selector(intent)?;
-        let all =
-            eligible(intent, providers).map(|provider| Some((provider.name.clone(), provider.obstacle(&selector)?)));
+        let all = eligible(intent, providers)
+            .map(|provider| Some((provider.name.clone(), provider.obstacle(&selector, now)?)));
         let mut named: Vec<_> = all.collect::<Option<_>>()?;
         named.sort_by_key(|(_, obstacle)| obstacle.rank());
         let unnamed = named.len().saturating_sub(MAX_NAMED);
@@ -192,7 +206,9 @@ impl Diagnosis {
 
     /// Returns whether waiting won't help unless somebody changes the job or a provider.
     pub fn is_permanent(&self) -> bool {
-        let may_pass = |obstacle: &Obstacle| matches!(obstacle, Obstacle::Full { .. } | Obstacle::NoOffer(_));
+        let may_pass = |obstacle: &Obstacle| {
+            matches!(obstacle, Obstacle::Full { .. } | Obstacle::Closed(_) | Obstacle::NoOffer(_))
+        };
         self.unnamed == 0 && !self.named.iter().any(|(_, obstacle)| may_pass(obstacle))
     }
 }

@@ -81,6 +81,14 @@ impl Closed {
     pub const fn new(cause: NoticeCause, until: Option<Time>) -> Self {
         Self { cause, until }
     }
+
+    /// Tells a borrower why, and for how long, a lender lends nothing.
+    pub fn sentence(self, lender: &str, now: Time) -> String {
+        let state =
+            if self.cause == NoticeCause::Hours { "is outside its lending hours" } else { "has paused lending" };
+        let left = self.until.map(|until| Span::secs(now.until(until).as_secs().div_ceil(60).max(1) * 60).rounded());
+        format!("{lender} {state}{}", left.map_or_else(String::new, |left| format!(" for another {left}")))
+    }
 }
 
 /// What the properties of an offer say about its guests. The default describes an offer with firm contracts.

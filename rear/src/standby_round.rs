@@ -36,6 +36,8 @@ pub(crate) struct Target {
     /// The name of its domain; `None` for the own domain.
     lender: Option<String>,
     notice: Option<Span>,
+    /// Whether it has accepted the latest order.
+    is_confirmed: bool,
     /// When its latest guest arrived.
     pub(crate) youngest: Option<Time>,
 }
@@ -55,7 +57,14 @@ pub(crate) struct StandbyRound {
 impl Target {
     pub(crate) fn new(offer: &Flavour, is_own: bool, machine: Machine) -> Self {
         let LendingTerms { notice, youngest, .. } = LendingTerms::read(&offer.properties);
-        Self { machine, origin: offer.origin, lender: (!is_own).then(|| offer.domain.name.clone()), notice, youngest }
+        Self {
+            machine,
+            origin: offer.origin,
+            lender: (!is_own).then(|| offer.domain.name.clone()),
+            notice,
+            is_confirmed: false,
+            youngest,
+        }
     }
 }
 
@@ -80,9 +89,19 @@ impl StandbyRound {
     /// Notes the response to that order: the time until its repeat, if it was accepted.
     pub(crate) fn note_response(&mut self, retry_after: Option<Span>) {
         if let Some((target, pause)) = self.asked.take().zip(retry_after) {
-            self.accepted.push(target);
+            self.accepted.push(Target { is_confirmed: true, ..target });
             self.retry_after = Some(pause.clamp(REPEAT_PAUSE.0, self.retry_after.unwrap_or(REPEAT_PAUSE.1)));
         }
+    }
+
+    /// Notes a seller's refusal of that order. A single lost repeat is no reason to give up the room that is being made.
+    pub(crate) fn note_refusal(&mut self, refusal: &Refusal) {
+        let is_lost = matches!(refusal.code(), Code::Timeout | Code::Overloaded);
+        if let Some(target) = self.asked.take_if(|it| is_lost && it.is_confirmed) {
+            self.accepted.push(Target { is_confirmed: false, ..target });
+            self.retry_after = Some(REPEAT_PAUSE.0);
+        }
+        self.note_response(refusal.retry_after.filter(|_| refusal.is_standby()));
     }
 
     /// Forgets its orders. It places no others, so that the search ends even if the contract turns out to be unusable.

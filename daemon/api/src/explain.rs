@@ -152,6 +152,7 @@ async fn workload(
     let limits: BTreeMap<_, _> = surveyed.filter_map(|it| Some((it.flavour.id, it.limit?))).collect();
     let offers = all.map(|Candidate { flavour, .. }| Offer {
         place: neighbours.place(&flavour),
+        is_lent: neighbours.own.is_some_and(|(_, domain)| domain != flavour.domain.key),
         terms: orchestrator::survey::Offer {
             round_trip_ms: neighbours.latencies.get(&flavour.provider.node).copied(),
             limit: limits.get(&flavour.id).copied(),

@@ -83,9 +83,11 @@ pub(super) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(),
         return Ok(());
     }
     // A full provider matches no search, and one that is offline or draining has no offers.
-    let (providers, is_patient) = (survey::take(state).await?, intent.wait_limit() > DEFAULT_WAIT);
+    let providers = survey::take(state).await?;
+    let is_patient = intent.wait_limit() > DEFAULT_WAIT || intent.job().is_some();
+    let is_away = |it: &Provider| it.access == Access::Draining || !it.is_of_domain && it.access != Access::Unshared;
     let is_full = providers.iter().flat_map(|it| &it.offers).any(|offer| runs(&offer.flavour, RUNTIME));
-    let may_return = (is_patient || intent.job().is_some()) && providers.iter().any(|it| it.offers.is_empty());
+    let may_return = providers.iter().any(|it| it.offers.is_empty() && (is_patient || is_away(it)));
     let has_others = |managers: &Managers, now| !daemon_views::survey::others(managers, now).is_empty();
     if is_full || may_return || intent.job().is_some() && state.0.agent.read(has_others).await? {
         return Ok(());

@@ -34,7 +34,11 @@ pub(super) async fn create(
     let mut notes = Vec::from_iter((had_worker && intent.worker_mut().is_none()).then(|| WITHOUT_WORKER.to_owned()));
     if intent.job().is_some() {
         let providers = state.0.agent.read(daemon_views::survey::providers).await?;
-        notes.extend(Diagnosis::of(&intent, &providers).filter(Diagnosis::is_permanent).map(|it| it.to_string()));
+        notes.extend(
+            Diagnosis::of(&intent, &providers, daemon_host::clock::wall())
+                .filter(Diagnosis::is_permanent)
+                .map(|it| it.to_string()),
+        );
     }
     // Of two calls at the same time, the second one must see the name of the first.
     let turn = if query.unique_name || intent.job().is_some() { Some(state.0.applying.lock().await) } else { None };

@@ -53,7 +53,7 @@ pub fn others(managers: &Managers, now: Time) -> Vec<Provider> {
             seller.offers.push(Offer { flavour: view.flavour.clone(), round_trip_ms: view.round_trip_ms, limit });
         }
     }
-    all.into_values().collect()
+    all.into_iter().map(|(seller, it)| Provider { is_of_domain: matches!(seller, Seller::Member(_)), ..it }).collect()
 }
 
 fn this_node(managers: &Managers) -> Option<Provider> {
@@ -68,6 +68,7 @@ fn this_node(managers: &Managers) -> Option<Provider> {
     is_provider.then(|| Provider {
         name: "this node".to_owned(),
         is_this_node: true,
+        is_of_domain: true,
         access,
         limits: Vec::new(),
         offers,
@@ -88,7 +89,7 @@ fn partner(managers: &Managers, view: PartnerView) -> Provider {
     } else {
         Access::Open
     };
-    Provider { name: view.name, is_this_node: false, access, limits, offers: Vec::new() }
+    Provider { name: view.name, access, limits, ..Provider::default() }
 }
 
 /// Returns this domain's limits at a partner, by zone.

@@ -58,6 +58,8 @@ impl Batch {
         let seeks = |replica: &Replica| replica.on().is_none() && !replica.is_closed_slot() && !replica.awaits_data();
         let mut seeking: Vec<_> = set.slots().filter(|index| seeks(&set[*index])).collect();
         let open = set.slots().filter(|index| !set[*index].is_closed_slot()).count();
+        // Each preempting slot has room coming, so another one may search meanwhile.
+        seeking.retain(|index| !set[*index].is_preempting() || open > self.table.left() as usize);
         let is_waiting = |index: &usize| matches!(set[*index].state(), State::Waiting { .. });
         let waiting = seeking.iter().filter(|index| is_waiting(index)).count();
         let finished: usize =
@@ -144,7 +146,11 @@ impl Batch {
     pub(super) fn lose_task(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, task: u32) {
         let Some(slot) = set[index].slot_mut() else { return };
         // The task can't be the cause of these.
-        if self.stopping.is_some() || slot.is_evicted && !self.runs_once {
+        if self.stopping.is_some() || (slot.is_evicted || slot.is_leaving) && !self.runs_once {
+            // Without a worker or a notice, the provider may not have started the task at all.
+            if slot.running == Some(task) && (slot.instance.is_none() || slot.is_leaving) {
+                self.count_interruption();
+            }
             return self.take_back(cx, set, index, task);
         }
         slot.remove(task, true);
@@ -272,6 +278,7 @@ pub(super) fn reset_slot(set: &mut ReplicaSet, index: usize) {
     slot.instance = None;
     slot.has_reported = false;
     slot.is_ending = false;
+    slot.is_leaving = false;
     slot.is_evicted = false;
     slot.is_suspended = false;
     slot.wait = None;

@@ -25,7 +25,7 @@ use crate::{
 
 /// How long a move looks for providers: as long as a new server does.
 const SEARCH_TIMEOUT: Span = Span::secs(60);
-/// How long it then waits for either provider to come back: enough for a reboot.
+/// How long it then waits for either provider to come back or to make room: enough for a reboot or the usual notice.
 const OUTAGE_TIMEOUT: Span = Span::secs(300);
 
 impl IntentState {
@@ -73,7 +73,7 @@ impl IntentState {
         }
         cx.set_timer(TimerKind::Move, cx.now + ORDER_RETRY_PAUSE);
         if let Some(blocked) = parts.iter().find(|it| it.is_blocked(&self.set)) {
-            let timeout = if blocked.target.is_some() { OUTAGE_TIMEOUT } else { SEARCH_TIMEOUT };
+            let timeout = if blocked.target.is_some() || blocked.stands_by { OUTAGE_TIMEOUT } else { SEARCH_TIMEOUT };
             let is_late = cx.now.since(*blocked_since.get_or_insert(cx.now)) >= timeout;
             let why = blocked.obstacle.as_deref().unwrap_or("a provider does not respond");
             return if is_late { Err(Refusal::new(Code::Timeout, why)) } else { Ok(()) };

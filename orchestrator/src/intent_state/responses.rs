@@ -1,9 +1,10 @@
 //! Passes on the messages about a replica that concern several parts of its intent.
 
-use kernel::RequestId;
+use kernel::{RequestId, Span};
 use manager_messages::{DataPlace, DataTerms};
 use rear_proto::{
     Refusal,
+    lending::NoticeCause,
     message::EndReason,
     workload::{Cause, LogLine, Reason, Status},
 };
@@ -79,6 +80,13 @@ impl IntentState {
             batch.lose_slot(cx, &mut self.set, index, Some(reason));
         }
         self.placer.contract_ended(cx, &mut self.set, index, reason, text);
+    }
+
+    pub(crate) fn noticed(&mut self, cx: &mut Context<'_>, index: usize, left: Span, cause: NoticeCause) {
+        match self.batch.as_mut().filter(|_| self.set[index].is_slot()) {
+            Some(batch) => batch.slot_noticed(cx, &mut self.set, index),
+            None => self.placer.noticed(cx, &mut self.set, index, left, cause),
+        }
     }
 
     pub(crate) fn exposed(&mut self, cx: &mut Context<'_>, index: usize, name: String, url: String) {

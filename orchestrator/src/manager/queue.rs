@@ -21,7 +21,7 @@ impl Manager {
 
     pub(super) fn apply_survey(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, providers: &[Provider]) {
         let Some(first) = self.intents.get(&id) else { return };
-        let diagnosis = Diagnosis::of(first.intent(), providers);
+        let diagnosis = Diagnosis::of(first.intent(), providers, cx.now);
         let jobs = self
             .line
             .queue_of(id)

@@ -18,6 +18,7 @@ mod moves;
 mod networks;
 mod order;
 mod ports;
+mod preemption;
 mod queue;
 mod restart;
 mod restores;
@@ -195,6 +196,7 @@ pub(super) fn ready(request: RequestId, number: u8) -> Input {
         price: rate(),
         data: None,
         place: None,
+        notice: None,
     })
 }
 
@@ -228,6 +230,7 @@ fn short(effect: &Effect) -> Option<String> {
         Effect::Rear(ToRear::Adopt { request, on, .. }) => format!("adopt {} {}", request.0, place(on)),
         Effect::Rear(ToRear::Probe { request, on, .. }) => format!("probe {} {}", request.0, place(on)),
         Effect::Rear(ToRear::Purchase { request }) => format!("purchase {}", request.0),
+        Effect::Rear(ToRear::EndStandby { .. }) => "end standby".to_owned(),
         Effect::Rear(ToRear::Avoid { request }) => format!("avoid {}", request.0),
         Effect::Rear(ToRear::Release { request }) => format!("release {}", request.0),
         Effect::Rear(ToRear::GiveUp { request }) => format!("give up {}", request.0),

@@ -42,7 +42,10 @@ pub(super) fn need(set: &ReplicaSet, index: usize) -> Key {
 
 /// Returns whether other places than those of the queue decide about a replica.
 pub(super) fn is_exempt(set: &ReplicaSet, index: usize) -> bool {
-    set.intent().within.is_some() || set.contract().is_some() || set[index].needed_data().is_some()
+    set.intent().within.is_some()
+        || set.contract().is_some()
+        || set[index].needed_data().is_some()
+        || set[index].is_preempting()
 }
 
 /// Returns the runtime and the resources of the largest replica that needs a place, and the resources of all of them.

@@ -1,7 +1,7 @@
 //! An intent in the [queue](super::line): when it searches, and when it gives up.
 
 use kernel::{Key, Span, Time};
-use rear_proto::{Code, Refusal};
+use rear_proto::{Code, Refusal, lending::STANDBY_TIMEOUT};
 
 use super::demand::{is_exempt, need, rank};
 use crate::{
@@ -22,6 +22,12 @@ const SHORTER_PAUSE_DIVISOR: u64 = 4;
 /// The least time that a job waits after losing its last slot: its lender may be off for a long weekend.
 const REQUEUED_WAIT: Span = Span::secs(7 * 86_400);
 
+/// How long an accepted standby order can extend the default wait: the longest notice, and time to start.
+const LONGEST_STANDBY: Span = Span::secs(3900);
+
+/// How long an intent leaves guests alone after it has preempted some in vain.
+const STANDBY_RETRY_PAUSE: Span = Span::secs(600);
+
 /// The state of an intent that has found no place, or waits behind one.
 #[derive(Debug)]
 struct InLine {
@@ -39,6 +45,10 @@ pub(crate) struct QueueEntry {
     in_line: Option<InLine>,
     /// Before this time, no job gives up slots for it: that has not helped.
     next_turn: Time,
+    /// Before this time, it places no standby orders.
+    next_standby: Time,
+    /// The wait that its standby orders need.
+    extended_wait: Span,
 
     /// How often there was no capacity.
     refusals: u32,
@@ -51,7 +61,7 @@ pub(crate) struct QueueEntry {
     has_dropped_worker: bool,
 }
 
-kernel::rebase!(QueueEntry: in_line, next_turn, soonest, requeued);
+kernel::rebase!(QueueEntry: in_line, next_turn, next_standby, soonest, requeued);
 
 impl QueueEntry {
     /// Joins the queue if an intent ahead needs the same as a replica, and returns the reason for the wait.
@@ -112,9 +122,12 @@ impl QueueEntry {
             && set.slots().any(|index| set[index].needs_place())
     }
 
-    /// Removes the intent from the queue once no replica needs a place.
+    /// Removes the intent from the queue once no replica needs a place. Room that an owner preempts is kept for it, so the next
+    /// intent can preempt other guests meanwhile.
     pub(crate) fn leave_line(&mut self, set: &ReplicaSet) {
-        if self.in_line.is_some() && (!set.is_live() || !set.replicas().iter().any(Replica::needs_place)) {
+        if self.in_line.is_some()
+            && (!set.is_live() || !set.replicas().iter().any(|it| it.needs_place() && !it.is_preempting()))
+        {
             self.in_line = None;
         }
     }
@@ -148,7 +161,23 @@ impl QueueEntry {
     }
 
     pub(crate) fn wait_limit(&self, set: &ReplicaSet) -> Span {
-        set.intent().wait_limit().max(self.requeued.map_or(Span::ZERO, |_| REQUEUED_WAIT))
+        set.intent().wait_limit().max(self.extended_wait).max(self.requeued.map_or(Span::ZERO, |_| REQUEUED_WAIT))
+    }
+
+    /// Keeps the default wait from ending while a provider makes room.
+    pub(crate) fn extend_wait(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
+        if set.intent().wait.is_none() && !set.has_run() {
+            self.extended_wait = cx.now.since(set.arrived()).plus(STANDBY_TIMEOUT).min(LONGEST_STANDBY).rounded();
+            self.set_wait_timer(cx, set);
+        }
+    }
+
+    pub(crate) fn may_stand_by(&self, now: Time) -> bool {
+        now >= self.next_standby
+    }
+
+    pub(crate) fn postpone_standby(&mut self, now: Time) {
+        self.next_standby = now + STANDBY_RETRY_PAUSE;
     }
 
     fn end_of_wait(&self, set: &ReplicaSet) -> Time {

@@ -351,11 +351,14 @@ impl Placer {
         let replica = &mut set.replicas[index];
         let has_own_data = replica.has_data_to_find();
         if !has_own_data && !replica.policy.runs_once() {
-            let Some(left) = replica.result_retries.checked_sub(1) else {
+            let is_full = refusal.code() == Code::Unavailable;
+            if replica.result_retries == 0
+                && !replica.slot_mut().is_some_and(|slot| is_full && slot.awaits_checkpoint(cx.now))
+            {
                 set.leave_data(cx, index);
                 return false;
-            };
-            replica.result_retries = left;
+            }
+            replica.result_retries = replica.result_retries.saturating_sub(1);
             set[index].only_collect();
         }
         if let Some(request) = set[index].request() {
@@ -377,7 +380,10 @@ impl Placer {
         } else {
             left
         };
+        let text = refusal.text();
+        let has_outlook = set[index].course.outlook.is_some();
         let (cause, obstacle) = match refusal.code() {
+            _ if has_outlook => (&*text, text.clone()),
             Code::Timeout => (Code::Timeout.sentence(), "the node does not respond".to_owned()),
             Code::Unavailable => {
                 ("the provider is offline, drained or full, or its loan has ended", refusal.to_string())
@@ -403,7 +409,9 @@ impl Placer {
         if data.is_overdue(cx.now) {
             waits += ". The data is overdue, so the provider may delete it";
         }
-        if has_own_data && data.is_claimed && refusal.code() != Code::NotShared {
+        if has_own_data && has_outlook {
+            why += &format!(". To run it elsewhere, use `tombolo move {} --to DOMAIN`", set.intent.name);
+        } else if has_own_data && data.is_claimed && refusal.code() != Code::NotShared {
             let remedy = format!(
                 ". It starts as soon as there is room. You can also submit it with fewer resources, undo a `volume resize`, or run \
                  `tombolo move {} --to DOMAIN`",
@@ -412,7 +420,7 @@ impl Placer {
             waits += &remedy;
             why += &remedy;
         }
-        if has_own_data {
+        if has_own_data && !has_outlook {
             let remedy = format!("{EMPTY_START}, which deletes the data");
             why = format!("{why}. {remedy}");
             if replica.has_only_image_volumes() {

@@ -2,7 +2,7 @@
 //! nothing, under which this node only sends Undeploy.
 
 use kernel::{Key, RequestId, Span};
-use manager_messages::{DataPlace, DataTerms, ToRear, ToVfabric};
+use manager_messages::{DataPlace, DataTerms, SearchOptions, ToRear, ToVfabric};
 use rear_proto::{Mode, Trace, local::Placement};
 
 use super::{
@@ -135,11 +135,14 @@ pub(super) fn order_nothing(
 ) -> RequestId {
     let request = cx.open(usize::MAX, 0);
     let trace = Trace::None;
+    let options = SearchOptions::default();
     let selector = for_data(service);
     let origin = Key::derive("origin of an order for data", &[cx.intent.as_bytes(), name.as_bytes()]);
     let used = intent.uses.iter().find(|used| used.name == name);
     cx.emit(Effect::Rear(match place {
-        DataPlace::Local(allocation) => ToRear::LookUp { request, selector, data: Some(allocation), origin, trace },
+        DataPlace::Local(allocation) => {
+            ToRear::LookUp { request, selector, data: Some(allocation), options, origin, trace }
+        }
         DataPlace::Remote(data) => ToRear::Acquire {
             request,
             selector,
@@ -148,6 +151,7 @@ pub(super) fn order_nothing(
             away: AWAY,
             data: Some(data),
             ceiling: used.and_then(|used| used.ceiling).or(intent.ceiling).or(intent.gpu_ceiling),
+            options,
             origin,
             trace,
         },

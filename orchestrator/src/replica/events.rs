@@ -18,6 +18,14 @@ pub(crate) struct Events {
 kernel::rebase!(Events: latest);
 
 impl Events {
+    /// Removes the last event of a replica, if that is a wait.
+    pub(super) fn drop_wait(&mut self, replica: &str) {
+        let last = self.latest.iter().rposition(|it| it.replica.as_deref() == Some(replica));
+        if let Some(last) = last.filter(|last| matches!(self.latest[*last].change, Change::Waiting(_))) {
+            self.latest.remove(last);
+        }
+    }
+
     /// Adds an event. One that repeats the last one of its replica takes the place of that.
     pub(super) fn add(&mut self, at: Time, replica: Option<&str>, change: Change) {
         let last = self.latest.iter().rposition(|it| it.replica.is_none() || it.replica.as_deref() == replica);

@@ -46,7 +46,7 @@ impl Placer {
     pub(crate) fn notes(&self, set: &ReplicaSet, replica: &Replica) -> Vec<String> {
         let is_live = set.is_live() && replica.exit.is_none();
         let Some(component) = set.intent.component(&replica.component).filter(|_| is_live) else { return Vec::new() };
-        let mut notes = Vec::new();
+        let mut notes = Vec::from_iter(set.preemption_note(replica));
         if self.queue.has_dropped_worker() && replica.is_slot() {
             notes.push(crate::survey::WITHOUT_WORKER.to_owned());
         }

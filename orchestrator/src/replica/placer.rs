@@ -1,5 +1,8 @@
 //! The state of the search for capacity. Its methods are beside those of the replicas that they act on.
 
+use std::collections::BTreeSet;
+
+use kernel::Key;
 use rear_proto::local::Placement;
 
 use crate::queue::entry::QueueEntry;
@@ -12,6 +15,8 @@ pub(crate) struct Placer {
     pub(super) lost_replicas: u32,
     /// The places of the services whose accounts the workloads have, in the order of the used services.
     pub(super) known_accounts: Vec<Placement>,
+    /// The origins of the replicas whose standby orders were accepted.
+    pub(super) standing_by: BTreeSet<Key>,
 }
 
 impl Placer {

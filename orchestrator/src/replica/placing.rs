@@ -6,7 +6,7 @@ use kernel::{
     RequestId, Span, Time,
     planted::{self, Bug},
 };
-use manager_messages::{DataPlace, Keep, ToRear, ToVfabric};
+use manager_messages::{DataPlace, Keep, SearchOptions, ToRear, ToVfabric};
 use rear_proto::{Action, Mode, Refusal, local::Placement, price::Rate, workload::Status};
 
 use super::{
@@ -77,7 +77,13 @@ impl ReplicaSet {
     }
 
     /// Requests capacity on other nodes.
-    pub(super) fn request_remote(&mut self, cx: &mut Context<'_>, index: usize, request: RequestId) {
+    pub(super) fn request_remote(
+        &mut self,
+        cx: &mut Context<'_>,
+        index: usize,
+        request: RequestId,
+        options: SearchOptions,
+    ) {
         // A single replica buys directly; several first hold capacity until all have some.
         let mode =
             if self.was_placed || self.replicas.len() - self.slots().count() == 1 { Mode::Direct } else { Mode::Hold };
@@ -100,6 +106,7 @@ impl ReplicaSet {
             away,
             data,
             ceiling,
+            options,
             origin: replica.origin,
             trace: trace(request),
         }));
@@ -291,6 +298,8 @@ impl Placer {
             return set.wait(cx, index, cx.config.longest_retry);
         }
         let buys_capacity = set.buys_capacity();
+        let options = self.search_options(set, index, cx.now);
+        let is_pinned = set.local_build(index).is_some();
         let data = set[index].needed_data().map(|data| data.place);
         let replica = &mut set.replicas[index];
         let request = cx.open(index, replica.attempt);
@@ -305,7 +314,7 @@ impl Placer {
             // Until the other intent has its contract.
             replica.state = State::LookingUp { request };
         } else if buys_capacity || matches!(data, Some(DataPlace::Remote(_))) {
-            set.request_remote(cx, index, request);
+            set.request_remote(cx, index, request, options);
         } else if let Some(contract) = set.contract {
             replica.state = State::Acquiring { request, stage: Stage::Discovering };
             cx.requests.mark_remote(request);
@@ -321,6 +330,8 @@ impl Placer {
                     Some(DataPlace::Local(allocation)) => Some(allocation),
                     Some(DataPlace::Remote(_)) | None => None,
                 },
+                // Any other replica first looks for free capacity elsewhere.
+                options: SearchOptions { stands_by: options.stands_by && (is_pinned || data.is_some()), ..options },
                 origin: replica.origin,
                 trace: trace(request),
             }));
@@ -465,7 +476,7 @@ impl Placer {
         replica.losses = replica.losses.saturating_add(1);
         replica.silence = None;
         let losses = replica.losses;
-        self.lost_replicas += u32::from(set[index].on().is_some());
+        self.lost_replicas += u32::from(set[index].on().is_some() && set[index].notice_cause().is_none());
         set.note_interruption(cx.now);
         set[index].note_custody(cx);
         self.note_trouble(set, cx.now, index, Trouble::Lost(why.clone()));

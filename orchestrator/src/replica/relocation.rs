@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{Key, RequestId, Span, Time};
-use manager_messages::{DataPlace, DataTerms, RemoteData, ToOrchestrator, ToRear, ToVfabric};
+use manager_messages::{DataPlace, DataTerms, RemoteData, SearchOptions, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{Code, Mode, Refusal, Trace, local::Placement};
 use serde::{Deserialize, Serialize};
 
@@ -61,6 +61,9 @@ pub(crate) struct Part {
     order: Option<(RequestId, Option<Placement>)>,
     #[serde(skip)]
     next_order: Time,
+    /// Whether a provider has agreed to make room for the target.
+    #[serde(skip)]
+    pub(crate) stands_by: bool,
 
     /// Why its source or its target was last unavailable.
     #[serde(skip)]
@@ -146,6 +149,7 @@ impl Part {
             target: None,
             order: None,
             next_order: Time::default(),
+            stands_by: false,
             obstacle: None,
         }
     }
@@ -266,8 +270,10 @@ impl Part {
             }
             ToOrchestrator::Failed { ref refusal, .. } => {
                 self.target.take_if(|it| matches!(it.place, DataPlace::Local(_)) && refusal.code() == Code::NotFound);
-                return self
-                    .lose_target(cx, format!("no suitable provider has accepted '{}': {}", self.heir, refusal.text()));
+                self.stands_by |= refusal.is_standby();
+                let problem =
+                    if refusal.is_standby() { "no room yet for" } else { "no suitable provider has accepted" };
+                return self.lose_target(cx, format!("{problem} '{}': {}", self.heir, refusal.text()));
             }
             ToOrchestrator::Ended { ref text, .. } => {
                 return self.lose_target(cx, format!("the contract with the new provider has ended: {text}"));
@@ -336,6 +342,9 @@ impl Part {
     fn leave_target(self, cx: &mut Context<'_>, set: &mut ReplicaSet, stop: Stop) {
         self.sources.iter().for_each(|it| set.close_data(cx, it.access()));
         let keep = set.keep(usize::MAX, stop);
+        if self.stands_by {
+            cx.emit(Effect::Rear(ToRear::EndStandby { origin: self.origin(cx) }));
+        }
         let mut notice = Notice::Due;
         match self.order {
             Some((request, Some(on))) => {
@@ -381,8 +390,17 @@ impl Part {
             Some(DataPlace::Remote(data)) => (None, Some(data)),
             None => (None, self.beside_source(cx, request)),
         };
+        let options = SearchOptions { prefers_firm: true, stands_by: true, ..SearchOptions::default() };
         cx.emit(Effect::Rear(if may_be_here && remote.is_none() {
-            ToRear::LookUp { request, selector, data: local, origin, trace }
+            let stands_by = local.is_some() || next.local_build(&self.heir).is_some();
+            ToRear::LookUp {
+                request,
+                selector,
+                data: local,
+                options: SearchOptions { stands_by, ..options },
+                origin,
+                trace,
+            }
         } else {
             let ceiling = next.ceiling_with(workload.resources.gpu);
             ToRear::Acquire {
@@ -393,6 +411,7 @@ impl Part {
                 away: AWAY,
                 data: remote,
                 ceiling,
+                options,
                 origin,
                 trace,
             }

@@ -22,6 +22,8 @@ pub(crate) struct Replaced {
     /// Index of the replacement; `usize::MAX` if it has none.
     pub(crate) by: usize,
     pub(crate) is_slot: bool,
+    /// Whether its provider is taking the capacity back, so that stopping it makes no room.
+    pub(crate) has_notice: bool,
     pub(crate) resources: Resources,
     /// The open question whether its larger replacement would fit in its place.
     pub(crate) probe: Option<RequestId>,
@@ -55,6 +57,7 @@ impl Replaced {
             by: index,
             is_slot: replica.is_slot(),
             resources: replica.workload.resources,
+            has_notice: false,
             probe: None,
             architectures: Vec::new(),
             targets: BTreeMap::new(),

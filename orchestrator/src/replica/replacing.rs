@@ -64,6 +64,7 @@ impl ReplicaSet {
                 origin: replica.origin,
                 by,
                 is_slot: false,
+                has_notice: false,
                 resources: replica.workload.resources,
                 probe: None,
                 architectures: self.intent.architectures(&replica.component).to_vec(),
@@ -180,11 +181,12 @@ impl ReplicaSet {
 impl Placer {
     /// Makes room for a replacement that has found no capacity several times.
     pub(super) fn make_room(&self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
-        if set[index].losses.max(self.queue.refusals()) >= REFUSALS {
+        if set[index].losses.max(self.queue.refusals()) >= REFUSALS && !set[index].is_preempting() {
             let needed = set.intent.architectures(&set[index].component).to_vec();
             let may_suit =
                 |old: &[String]| needed.is_empty() || old.is_empty() || old.iter().any(|it| needed.contains(it));
-            let is_in_the_way = |it: &Replaced| it.by == index && it.left.is_none() && may_suit(&it.architectures);
+            let is_in_the_way =
+                |it: &Replaced| it.by == index && it.left.is_none() && !it.has_notice && may_suit(&it.architectures);
             let need = set[index].workload.resources;
             set.stop_replaced(cx, |it| is_in_the_way(it) && it.resources.holds(&need).is_ok());
             if let Some(at) = set.replaced.iter().position(|it| is_in_the_way(it) && it.probe.is_none()) {

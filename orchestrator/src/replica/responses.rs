@@ -196,7 +196,7 @@ impl Placer {
                         let place = here(cx.me, Placement::Local(allocation));
                         self.place(cx, set, index, request, place, true);
                     }
-                    None => set.request_remote(cx, index, request),
+                    None => set.request_remote(cx, index, request, self.search_options(set, index, cx.now)),
                 }
             }
             (State::Reclaiming { on: Placement::Local(_), .. }, Some(allocation)) => {
@@ -256,7 +256,7 @@ impl Placer {
     ) {
         match set[index].state {
             State::LookingUp { .. } | State::Acquiring { .. } | State::Held { .. } | State::Buying { .. } => {
-                self.refused(cx, set, index, refusal);
+                self.search_failed(cx, set, index, refusal);
             }
             State::Reclaiming { .. } | State::Placed { .. } | State::Deployed { .. } | State::Restarting { .. } => {
                 self.handle_loss(cx, set, index, refusal.to_string());
@@ -273,6 +273,12 @@ impl Placer {
         reason: EndReason,
         text: String,
     ) {
+        let cause = set[index].notice_cause();
+        if cause.is_some() {
+            set[index].losses = 0;
+            self.wait_anew(set, cx.now);
+        }
+        let text = cause.map_or(text, |cause| cause.sentence().to_owned());
         // A provider that has ended the contract on purpose won't sell another one soon.
         let replica = &mut set.replicas[index];
 
@@ -297,5 +303,5 @@ impl Placer {
 
 /// Returns the place of a replica that runs on this node.
 const fn here(me: NodeId, on: Placement) -> Assignment {
-    Assignment { on, node: me, price: None }
+    Assignment { on, node: me, price: None, notice: None }
 }

@@ -127,9 +127,14 @@ impl Placer {
                 Some(self.sentence(set, replica, trouble) + &end)
             }
             (_, Some(trouble @ Trouble::Refused(_)))
-                if set.replaced.iter().any(|it| it.origin == replica.origin && it.left.is_none()) =>
+                if let Some(old) = set.replaced.iter().find(|it| it.origin == replica.origin && it.left.is_none()) =>
             {
-                Some(self.sentence(set, replica, trouble) + "; its previous version is still running")
+                let meanwhile = if old.has_notice {
+                    "it keeps running until its notice ends"
+                } else {
+                    "its previous version is still running"
+                };
+                Some(format!("{}; {meanwhile}", self.sentence(set, replica, trouble)))
             }
             (_, Some(trouble)) => Some(self.sentence(set, replica, trouble)),
             (_, None) => set.order_wait(replica).map(|wait| format!("{} {wait}", replica.workload.name)),
@@ -138,7 +143,9 @@ impl Placer {
 
     pub(crate) fn sentence(&self, set: &ReplicaSet, replica: &Replica, trouble: &Trouble) -> String {
         let name = replica.name_for_people();
-        if let (Trouble::Refused(_), Some(_), Some(survey)) = (trouble, &replica.slot, self.queue.survey()) {
+        if let (Trouble::Refused(_), Some(_), Some(survey)) = (trouble, &replica.slot, self.queue.survey())
+            && !replica.stands_by()
+        {
             match survey {
                 Some(diagnosis) => return diagnosis.to_string(),
                 None if replica.is_held() => return "earlier intents in the queue go first".to_owned(),
@@ -150,6 +157,9 @@ impl Placer {
             Trouble::Lost(why) => format!("{name} lost its provider: {}", cut(why)),
             Trouble::Data(text) => format!("{name} {text}"),
             Trouble::Port(_, text) => text.clone(),
+            Trouble::Refused(refusal) if replica.course.outlook.is_some() => {
+                format!("no room for {name} yet: {}", cut(&refusal.text()))
+            }
             Trouble::Refused(refusal) if replica.is_service() || set.contract.is_some() => cut(&refusal.text()),
             Trouble::Refused(refusal) => match refusal.code() {
                 Code::Unavailable => {

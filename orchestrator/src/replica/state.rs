@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use kernel::{ClockCorrection, ContractId, FlavourId, Key, NodeId, Rebase, RequestId, Span, Time};
-use manager_messages::{DataPlace, RemoteData};
+use manager_messages::{DataPlace, Outlook, RemoteData};
 use rear_proto::{
     Action, Refusal,
+    lending::NoticeCause,
     local::Placement,
     price::Rate,
     workload::{Cause, Reason, Status, Workload},
@@ -191,6 +192,8 @@ pub(crate) struct Assignment {
     pub(crate) node: NodeId,
     /// Price, if the place belongs to another node.
     pub(crate) price: Option<Rate>,
+    /// The notice with which its owner may take it back; `None` if it is firm.
+    pub(crate) notice: Option<Span>,
 }
 
 /// State of a deployed workload.
@@ -230,6 +233,10 @@ pub(crate) struct Course {
     pub(super) has_gone_back: bool,
     /// The request whose provider has stopped responding.
     pub(super) unreachable: Option<RequestId>,
+    /// The request whose provider has given notice.
+    pub(super) notice: Option<(RequestId, NoticeCause)>,
+    /// Its latest search, if that has found something to wait for.
+    pub(super) outlook: Option<(RequestId, Outlook)>,
     /// Whether an update has ended its contract, and it has yet to get the next one.
     pub(super) is_returning: bool,
     /// The bytes in the volumes that it no longer mounts. They count towards its limit at the provider.
@@ -314,6 +321,7 @@ impl Course {
     /// Notes that the replica has found capacity.
     pub(super) fn end_search(&mut self) {
         self.is_returning = false;
+        self.outlook = None;
         self.trouble.take_if(|trouble| !matches!(trouble, Trouble::Ended(_)));
     }
 }

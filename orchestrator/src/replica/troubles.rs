@@ -1,6 +1,7 @@
 //! Records what happens to each replica, for its status and its events.
 
 use kernel::{NodeId, Time};
+use manager_messages::Outlook;
 use rear_proto::workload::Status;
 
 use super::{placer::Placer, set::ReplicaSet, standing::never_started, state::Trouble};
@@ -59,6 +60,10 @@ impl Placer {
         }
         let text = self.sentence(set, replica, &trouble);
         let change = if matches!(trouble, Trouble::Lost(_)) { Change::Lost(text) } else { Change::Waiting(text) };
+        if replica.course.outlook.is_some_and(|(_, outlook)| outlook == Outlook::Closed) {
+            // The text counts the minutes down, which would displace all other events.
+            set.events.drop_wait(&set.replicas[index].workload.name);
+        }
         set[index].course.trouble = Some(trouble);
         set.note_event(now, index, change);
     }

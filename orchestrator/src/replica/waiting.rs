@@ -84,7 +84,8 @@ impl Placer {
             return set.wait(cx, index, pause);
         }
         if refusal.retry_after.is_some() && set.replicas.iter().any(Replica::may_get_capacity) {
-            // The provider limits concurrent orders of one buyer; it accepts the others afterwards.
+            // The provider limits concurrent orders of one buyer; it accepts the others afterwards. Or it is making
+            // room, and guests must not get back what the other replicas have.
             set[index].is_queued = true;
             set.wait(cx, index, pause);
             return self.advance(cx, set);
@@ -151,6 +152,7 @@ impl Placer {
         let Some(refusal) = self.queue.join_behind(cx, set, index) else { return false };
         cx.cancel_timer(TimerKind::Replica(index));
         set[index].state = State::Waiting { until: Time::MAX };
+        set[index].course.outlook = None;
         if !is_extra {
             let obstacle = Some(Obstacle::Refused(refusal.code()));
             set.reason = Some(Why { text: set.about(index, &refusal), obstacle });

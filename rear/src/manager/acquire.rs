@@ -437,7 +437,7 @@ impl Manager {
         // The offer was known to be full, so a refusal is neither news nor a fault.
         if let Some(search) = search.filter(|search| search.standby.is_asking()) {
             search.current = None;
-            search.standby.note_response(refusal.retry_after.filter(|_| refusal.is_standby()));
+            search.standby.note_refusal(&refusal);
             return self.try_next(cx, id);
         }
         self.judge_failure(cx, id, &refusal);

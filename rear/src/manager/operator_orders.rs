@@ -90,6 +90,7 @@ impl Manager {
             partition: attempt.partition,
             mode: order.mode,
             is_probe: false,
+            standby: None,
             term: order.term,
             renewal: order.term,
             // The operator has chosen how long the capacity is needed.

@@ -39,7 +39,16 @@ fn search(
     offers: &[Candidate],
     accepts: fn(u8) -> bool,
 ) -> (Vec<u8>, Vec<Effect>) {
-    let mut out = begin(n, options);
+    let out = begin(n, options);
+    respond(n, out, offers, accepts)
+}
+
+fn respond(
+    n: &mut Node,
+    mut out: Vec<Effect>,
+    offers: &[Candidate],
+    accepts: fn(u8) -> bool,
+) -> (Vec<u8>, Vec<Effect>) {
     let mut asked = Vec::new();
     let request = request(1);
     loop {
@@ -91,6 +100,19 @@ fn a_borrower_waits_at_four_lenders_and_withdraws_when_one_has_room() {
     let signed =
         ToRear::Signed { request: request(1), key: order.key, contract: bought(1, order.seller.node), trace: OWN };
     assert!(describe(&n.handle(Input::Manager(signed))).contains("WithdrawStandby"));
+}
+
+#[test]
+fn a_standby_order_survives_one_lost_repeat() {
+    let mut n = Node::new(Config::default());
+    search(&mut n, standby(), &[own(5)], |_| true);
+    for expected in ["Preempting Failed(Unavailable)", "WithdrawStandby Failed(Unavailable)"] {
+        begin(&mut n, standby());
+        let key =
+            placed_order(&n.handle(Input::Manager(ToRear::Found { request: request(1), candidates: Vec::new() }))).key;
+        let out = n.handle(Input::Manager(ToRear::Refused { request: request(1), key, refusal: Code::Timeout.into() }));
+        check(&respond(&mut n, out, &[], |_| true).1, expected);
+    }
 }
 
 #[test]

@@ -66,8 +66,15 @@ mod tests {
         });
         let (request, contract) = (request.unwrap_or(RequestId(0)), ContractId([3; 16]));
         let price = "0.1EUR/h".parse().unwrap_or_else(|_| unreachable!());
-        let ready =
-            ToOrchestrator::Ready { request, contract, provider: NodeId([2; 32]), price, data: None, place: None };
+        let ready = ToOrchestrator::Ready {
+            request,
+            contract,
+            provider: NodeId([2; 32]),
+            price,
+            data: None,
+            place: None,
+            notice: None,
+        };
         handle(&mut manager, Input::Manager(ready));
         let stop = intent(POD, CLAIM);
         handle(&mut manager, Input::Submit { ticket: Ticket(2), id: POD.0, intent: stop, contract: None });

@@ -10,6 +10,7 @@ use orchestrator::{
 };
 use rear_proto::{
     Code, Flavour, Selector,
+    lending::LendingTerms,
     selector::{Bounds, Field, Filter, SERVICE, WordTest},
 };
 
@@ -23,6 +24,8 @@ pub(super) struct Offer {
     pub(super) terms: survey::Offer,
     /// Its provider, in words.
     pub(super) place: String,
+    /// Whether it belongs to another domain.
+    pub(super) is_lent: bool,
 }
 
 impl Offer {
@@ -91,8 +94,8 @@ pub(super) fn again() -> String {
 pub(super) fn tied(tie: Tie) -> Vec<String> {
     let wait = |node, what| {
         format!(
-            "wait for node {node}, which has its {what}: it must be online and offer you enough capacity. If it is drained, \
-             its operator can run `tombolo node drain --end`"
+            "wait for node {node}, which has its {what}: it must be online and offer you enough capacity. Its operator can end \
+             a pause with `tombolo lend --resume`, or a drain with `tombolo node drain --end`"
         )
     };
     let start_empty = "give up its data and start empty: submit it again with --delete-data".to_owned();
@@ -250,6 +253,9 @@ fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<Str
     };
     let offer = offers.iter().find(is_busy)?;
     let start = if replicas.has_given_up { "submit it again" } else { "wait: the intent starts" };
+    if offer.is_lent && LendingTerms::read(&offer.terms.flavour.properties).closed.is_some() {
+        return Some(format!("{start} when {} lends again", offer.place));
+    }
     Some(format!("{start} when other workloads have released enough capacity of {}", offer.place))
 }
 

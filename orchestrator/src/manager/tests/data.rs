@@ -57,6 +57,7 @@ pub(super) fn sell(harness: &mut Harness, request: u64, number: u8) -> Vec<Effec
             price: rate(),
             place: Some(DataPlace::Remote(RemoteData { origin: FlavourId([number; 16]), channel: Key([number; 16]) })),
             data: Some(DataTerms { kept_for: WEEK, is_there: true, becomes_overdue: false }),
+            notice: None,
         },
     )
 }

@@ -84,6 +84,7 @@ fn a_service_only_starts_without_data_if_its_provider_would_have_reported_any() 
             price: rate(),
             place: None,
             data,
+            notice: None,
         };
         assert_eq!(
             requests_in(&send(&mut harness, empty)),

@@ -27,6 +27,7 @@ fn run_story(harness: &mut Harness, path: OrderPath) -> RequestId {
         price,
         data: None,
         place: None,
+        notice: None,
     }));
     request
 }

@@ -1,5 +1,6 @@
 //! Jobs with workers: the plans that answer their reports, also when the two cross on the way.
 
+mod notices;
 mod providers;
 mod retry;
 mod stopping;
@@ -90,6 +91,7 @@ impl Batch {
             price: rate(),
             place: Some(DataPlace::Remote(data)),
             data: Some(DataTerms { kept_for: Span::secs(86_400), is_there: true, becomes_overdue: false }),
+            notice: None,
         }));
         self.handle(Input::Manager(ToOrchestrator::Status { request, status: self.status.clone() }));
     }

@@ -1,0 +1,110 @@
+//! Replicas that wait for guests to leave, and replicas that get notice themselves.
+
+use manager_messages::{Keep, Outlook};
+use rear_proto::{lending::NoticeCause, workload::Restart};
+
+use super::{data::*, *};
+
+const REPEAT: Span = Span::secs(2);
+
+fn server(replicas: u16) -> Intent {
+    let mut intent = intent(&[("web", replicas)]);
+    intent.workloads[0].workload.restart = Restart::Always;
+    intent
+}
+
+fn refuse(harness: &mut Harness, request: u64, outlook: Option<Outlook>) -> Vec<String> {
+    let request = RequestId(request);
+    let mut refusal = no_capacity();
+    if let Some(outlook) = outlook {
+        send(harness, ToOrchestrator::Outlook { request, outlook });
+        refusal.retry_after = (outlook != Outlook::Closed).then_some(REPEAT);
+    }
+    requests_in(&send(harness, ToOrchestrator::Failed { request, refusal }))
+}
+
+fn give_notice(harness: &mut Harness) -> Vec<String> {
+    let notice = ToOrchestrator::Notice { request: RequestId(1), left: Span::secs(120), cause: NoticeCause::Pause };
+    requests_in(&send(harness, notice))
+}
+
+#[test]
+fn a_standby_order_is_repeated_at_the_providers_pace_beyond_the_default_wait() {
+    let mut harness = Harness::new();
+    let start = harness.now;
+    harness.submit_intent(server(1));
+    for request in 1..=100 {
+        assert!(refuse(&mut harness, request, Some(Outlook::Preempting)).is_empty());
+        assert_eq!(requests_in(&harness.wake()), [format!("look up {}", request + 1)]);
+    }
+    assert_eq!(harness.now.since(start), REPEAT.times(100));
+}
+
+#[test]
+fn an_explicit_wait_ends_on_time_and_withdraws_the_order() {
+    let mut harness = Harness::new();
+    harness.submit_intent(Intent { wait: Some(Span::millis(100)), ..server(1) });
+    refuse(&mut harness, 1, Some(Outlook::NextInLine));
+    assert_eq!(requests_in(&harness.wake()), ["end standby"]);
+    assert_eq!(harness.view().phase, Phase::Failed);
+}
+
+#[test]
+fn an_owners_intents_preempt_in_parallel_but_a_borrowers_queue() {
+    for (outlook, searches) in [(Outlook::Preempting, true), (Outlook::NextInLine, false)] {
+        let mut harness = Harness::new();
+        harness.submit_intent(server(1));
+        refuse(&mut harness, 1, Some(outlook));
+        let intent = Intent { name: "second".into(), ..server(1) };
+        let id = IntentId([8; 16]);
+        harness.handle(Input::Submit { ticket: Ticket(2), id, intent, contract: None });
+        assert_eq!(harness.manager.intents[&id].set[0].may_get_capacity(), searches);
+    }
+}
+
+#[test]
+fn a_replica_keeps_its_room_while_guests_leave_for_its_sibling() {
+    let mut harness = Harness::new();
+    harness.submit_intent(server(2));
+    send(&mut harness, ToOrchestrator::LookedUp { request: RequestId(1), local: Some(AllocationId([3; 16])) });
+    assert!(refuse(&mut harness, 2, Some(Outlook::Preempting)).is_empty());
+}
+
+#[test]
+fn an_intent_stops_preempting_if_one_of_its_replicas_cannot_fit() {
+    let mut harness = Harness::new();
+    harness.submit_intent(server(2));
+    refuse(&mut harness, 1, Some(Outlook::Preempting));
+    assert_eq!(refuse(&mut harness, 2, None), ["end standby"]);
+    harness.wake();
+    let out = send(&mut harness, ToOrchestrator::LookedUp { request: RequestId(3), local: None });
+    assert!(out.iter().any(|it| matches!(it, Effect::Rear(ToRear::Acquire { options, .. }) if !options.stands_by)));
+}
+
+#[test]
+fn a_server_under_notice_serves_until_its_replacement_runs() {
+    let mut harness = running(server(1));
+    assert_eq!(give_notice(&mut harness), ["look up 2"]);
+    assert!(give_notice(&mut harness).is_empty());
+    for request in 2..8 {
+        assert!(refuse(&mut harness, request, Some(Outlook::Closed)).is_empty());
+        while requests_in(&harness.wake()).is_empty() {}
+    }
+    place(&mut harness, 8, 6);
+    assert_eq!(requests_in(&status(&mut harness, 8, Status::Running)), ["undeploy 1 web contract 5"]);
+    assert_eq!(harness.view().standing.restarts, 0);
+}
+
+#[test]
+fn a_database_uses_its_notice_and_then_waits_for_its_data() {
+    let mut harness = running(database());
+    assert!(give_notice(&mut harness).is_empty());
+    let end = ToOrchestrator::Ended { request: RequestId(1), reason: EndReason::Released, text: String::new() };
+    let out = send(&mut harness, end);
+    assert_eq!(keeps(&out), [Keep::Wanted]);
+    assert_eq!(asked(&out), Some((RequestId(2), 5)));
+    assert!(harness.view().reason.unwrap().ends_with(NoticeCause::Pause.sentence()));
+    refuse(&mut harness, 2, Some(Outlook::Closed));
+    assert!(!harness.view().reason.unwrap().contains("--delete-data"));
+    assert_eq!(harness.manager.intents[&ID].placer.lost_replicas(), 0);
+}
