@@ -12,6 +12,7 @@ mod chain_world;
 mod chaos;
 mod clocks;
 mod faults;
+mod lending;
 mod past;
 mod relay;
 mod relay_ends;

@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use kernel::{AllocationId, ContractId, Key, Manager as _, NodeId, OutgoingRequestId, RequestId, Span, Ticket, Time};
+use kernel::{
+    AllocationId, ContractId, DomainKey, Key, Manager as _, NodeId, OutgoingRequestId, RequestId, Span, Ticket, Time,
+};
 use manager_messages::{OrderPlan, Partner, ToContract, ToDiscovery, ToRear};
 use rear_proto::{
     Code, Epoch, Mode, Refusal, Request, Response, Row, Table, Trace,
@@ -113,6 +115,10 @@ pub(super) struct World {
     pub(super) cut: Option<(usize, usize)>,
     /// Whether capacity is free as soon as it is closed.
     pub(super) frees_at_once: bool,
+    /// The notice that the fake REAR grants.
+    pub(super) notice: Option<Span>,
+    /// The standby orders that it has got. It accepts them all, and never has room for them.
+    pub(super) standbys: Vec<(Key, DomainKey)>,
 }
 
 pub(super) fn id(number: usize) -> NodeId {
@@ -164,6 +170,11 @@ impl World {
                 Effect::Keep(row) => {
                     rows.push(row);
                     None
+                }
+                Effect::Rear(ToRear::Reserve { allocation, standby: Some(standby), domain, .. }) => {
+                    self.standbys.push((standby, domain));
+                    let refusal = Refusal::from(Code::Unavailable).retry_after(Span::secs(2));
+                    Some(Input::Manager(ToContract::Denied { allocation, refusal }))
                 }
                 Effect::Rear(ToRear::Reserve { allocation, partition, ceiling, .. }) => {
                     Some(self.reserve(node, allocation, &partition, &ceiling))
@@ -247,7 +258,7 @@ impl World {
         let before =
             self.nodes[node].grants.insert(allocation, Grant { cores, contract: None, closed: None, forwarding: None });
         assert_eq!(before, None, "granted twice");
-        Input::Manager(ToContract::Granted { allocation, price, epoch: Epoch::default() })
+        Input::Manager(ToContract::Granted { allocation, price, epoch: Epoch::default(), notice: self.notice })
     }
 
     fn execute(&mut self, node: usize, output: Effect) {
