@@ -11,6 +11,7 @@ mod endpoint_choice;
 mod endpoint_queries;
 mod feed_messages;
 mod feeds;
+mod lending;
 mod limits;
 mod net;
 mod partner_cycles;

@@ -19,6 +19,7 @@ use crate::{
     endpoints::Group,
     fan_out::{FanOut, ListQuery},
     index::{Offer, OfferKey, Reception, ScanBudget},
+    lending,
     messages::{Context, Effect},
     offer_checks::{self, OfferSource},
     visibility::Viewer,
@@ -333,6 +334,10 @@ impl Manager {
     pub(super) fn store_candidate(&mut self, cx: &mut Context<'_>, via: NodeId, mut flavour: Flavour) {
         let now = cx.now;
         flavour.domain.name = self.visibility.name_of(&flavour.domain);
+        if flavour.domain.key != self.visibility.own_domain() {
+            // A supernode of version 0.3 passes on its members' limits without applying them.
+            flavour.available = lending::lendable(&flavour);
+        }
         let key = (flavour.provider.node, flavour.id);
         let epoch = flavour.epoch;
         let expires = now + flavour.expires_in.min(self.config.longest_life);
