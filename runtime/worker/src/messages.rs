@@ -1,6 +1,6 @@
 //! The messages between a customer and its worker. Each is its length (`u32`, big-endian) and JSON; some are followed by bytes.
 //!
-//! The customer opens all connections, and begins each with an [`Opening`].
+//! Each connection begins with an [`Opening`]. The customer opens all of them except [`Call::Hold`].
 
 use std::{
     io::{self, Read, Write},
@@ -12,7 +12,8 @@ use rear_proto::tasks::{Brief, Plan, Progress, TaskEnd};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// The version of these messages; those without one have 0. From 1 on, tasks are independent, and can be interrupted.
-pub const VERSION: u32 = 1;
+/// Version 2 adds [`Report::Leaving`].
+pub const VERSION: u32 = 2;
 /// The most bytes of a message.
 pub const MAX_MESSAGE: u32 = 1 << 20;
 /// Archives up to this size follow their [`Report::Ended`], so that small tasks need no further request.
@@ -48,6 +49,9 @@ pub enum Call {
     Output { task: u32, run: Option<u64>, from: [u64; 2] },
     /// The customer sends so many bytes of a checkpoint, and the worker `true` once it has them.
     Restore { task: u32, size: u64 },
+    /// The provider keeps the worker from starting tasks until this connection closes. The worker sends `true` once it is idle.
+    /// If the provider then stops the worker, a running task gets `grace` to exit.
+    Hold { grace: Span },
 }
 
 /// The settings of a job, and what its customer understands.
@@ -91,6 +95,8 @@ pub enum Report {
         id: u64,
         archive: Packed,
     },
+    /// The provider is stopping the worker, which will never start the rest of its plan.
+    Leaving,
     Alive,
 }
 

@@ -16,6 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kernel::Span;
 use rear_proto::{
     tasks::{KEY_VARIABLE, STOP_GRACE},
     workload::Cause,
@@ -41,8 +42,8 @@ const CHECK_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 const LAST_OUTPUT: Duration = Duration::from_millis(200);
 /// The grace period at the disk limit. It is short because the program may keep writing.
 const DISK_GRACE: Duration = Duration::from_secs(3);
-/// The part of the grace period for processes whose parent hasn't passed on the signal.
-const LAST_CHANCE: Duration = Duration::from_secs(10);
+/// The last of this many parts of a grace period is for processes whose parent hasn't passed on the signal.
+const GRACE_PARTS: u32 = 3;
 /// The shortest pause between two measurements of memory.
 const MEMORY_INTERVAL: Duration = Duration::from_millis(20);
 /// The time that the children of a finished program get to exit by themselves, as the readers of its output do.
@@ -58,8 +59,8 @@ const SIGNALLED: i32 = 128;
 pub(crate) enum Halt {
     /// Nobody needs its result.
     Cancel,
-    /// Its customer or its provider stops it.
-    Interrupt,
+    /// Its customer or its provider stops it, with this grace period.
+    Interrupt(Span),
     DiskLimit,
 }
 
@@ -130,6 +131,7 @@ struct Watched<'a> {
 /// Why the worker stops a program, and when it kills it.
 struct Stop {
     cause: Cause,
+    grace: Duration,
     deadline: Instant,
 }
 
@@ -137,7 +139,7 @@ impl Watched<'_> {
     /// Asks the program to exit, or kills it if it gets no time. Only the first cause counts.
     fn stop(&mut self, cause: Cause, grace: Duration) {
         self.pause.detach();
-        let is_first = self.stop.set(Stop { cause, deadline: clock::now() + grace }).is_ok();
+        let is_first = self.stop.set(Stop { cause, grace, deadline: clock::now() + grace }).is_ok();
         if grace.is_zero() {
             self.cut.add_killed(self.family.written_files());
             self.family.signal(Signal::KILL);
@@ -227,7 +229,7 @@ impl Process<'_> {
         let failure = match stop.get() {
             Some(stop) => Some(stop.cause),
             // A machine that shuts down signals the program along with the worker.
-            None if halt == Some(Halt::Interrupt) => Some(Cause::Lost),
+            None if matches!(halt, Some(Halt::Interrupt(_))) => Some(Cause::Lost),
             None if lacked_memory => Some(Cause::OutOfMemory),
             None => self.judge(status, if has_survivors { &[] } else { &cut_off })?,
         };
@@ -267,14 +269,15 @@ impl Process<'_> {
     /// Stops the program if its time is over, or it must halt.
     fn enforce_limits(&self, watched: &mut Watched<'_>) {
         if !watched.spared.is_empty() {
-            let is_late = watched.stop.get().is_some_and(|stop| stop.deadline <= clock::now() + LAST_CHANCE);
+            let is_late =
+                watched.stop.get().is_some_and(|stop| stop.deadline <= clock::now() + stop.grace / GRACE_PARTS);
             watched.spared = watched.family.terminate_spared(&watched.spared, is_late);
         }
         let is_overdue = watched.stop.get().is_some_and(|stop| stop.deadline <= clock::now());
         match if is_overdue { Some(Halt::Cancel) } else { (self.halt)() } {
             Some(Halt::Cancel) => watched.stop(Cause::Lost, Duration::ZERO),
             _ if watched.has_exited.load(Ordering::Relaxed) => {}
-            Some(Halt::Interrupt) => watched.stop(Cause::Lost, STOP_GRACE.to_std()),
+            Some(Halt::Interrupt(grace)) => watched.stop(Cause::Lost, grace.to_std()),
             Some(Halt::DiskLimit) => watched.stop(Cause::DiskLimit, DISK_GRACE),
             None if self.time.is_some_and(|time| clock::now() - watched.began > time) => {
                 watched.stop(Cause::TimeLimit, STOP_GRACE.to_std());

@@ -93,14 +93,16 @@ fn next(shared: &Shared) -> Option<(Running, Brief)> {
         if let Some(attempt) = state.next() {
             let running = Running { attempt, run: messages::new_id(), halt: None, is_saving: false, checkpoint: None };
             state.running = Some(running);
+            state.is_idle = false;
             drop(state);
             return shared.change(|state| Some((running, state.brief.clone()?)));
         }
         if state.transfers > 0 {
             busy_at = clock::now();
         }
-        let is_unfetched = state.alone_since.is_some() || clock::now() - busy_at >= FETCH_WAIT;
-        let has_left = state.is_leaving && (state.results.is_empty() || is_unfetched);
+        let is_cut_off = state.alone_since.is_some() && state.connection > 0;
+        state.is_idle = state.results.is_empty() || is_cut_off || clock::now() - busy_at >= FETCH_WAIT;
+        let has_left = state.is_leaving && state.is_idle && (is_cut_off || !state.must_report_leaving);
         if has_left || state.alone_for() >= state.lease().to_std().max(heartbeat(state.lease()) * 2) {
             state.has_ended = true;
             return None;

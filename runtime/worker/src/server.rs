@@ -1,4 +1,4 @@
-//! The worker's end of the connections from its customer.
+//! The worker's end of the connections from its customer and its provider.
 
 use std::{
     fs::{self, File},
@@ -9,6 +9,9 @@ use std::{
     thread,
     time::Duration,
 };
+
+use kernel::Span;
+use rear_proto::tasks::STOP_GRACE;
 
 use crate::{
     archive::STREAMS,
@@ -21,6 +24,8 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two looks at the output of a task.
 const OUTPUT_INTERVAL: Duration = Duration::from_millis(20);
+/// The pause between two checks of whether a held worker is idle. The owner of the machine may be waiting for it.
+const HOLD_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause after a batch of reports, in which those of very short tasks gather.
 const REPORT_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -51,6 +56,7 @@ fn serve(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
             shared.change(|state| state.transfers -= 1);
             sent
         }
+        Call::Hold { grace } => hold(shared, &mut stream, grace),
         Call::Output { task, run, from } => output(shared, &mut stream, task, run, from),
         Call::Restore { task, size } => {
             let part = shared.path("restored").join(format!("{}.part", messages::new_id()));
@@ -63,6 +69,29 @@ fn serve(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
             messages::write(&mut stream, &is_whole)
         }
     }
+}
+
+/// Holds back new tasks until the provider closes the connection.
+fn hold(shared: &Shared, stream: &mut TcpStream, grace: Span) -> io::Result<()> {
+    stream.set_read_timeout(Some(HOLD_INTERVAL))?;
+    shared.change(|state| {
+        state.holds += 1;
+        state.grace = grace;
+    });
+    let is_open = |error: io::Error| matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted);
+    let mut is_reported = false;
+    while stream.read(&mut [0]).is_err_and(is_open) {
+        if !is_reported && shared.state.lock().is_idle {
+            is_reported = messages::write(stream, &true).is_ok();
+        }
+    }
+    shared.change(|state| {
+        state.holds -= 1;
+        if state.holds == 0 {
+            state.grace = STOP_GRACE;
+        }
+    });
+    Ok(())
 }
 
 /// Sends a result or a checkpoint, from an offset on.
@@ -121,6 +150,7 @@ fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Durati
     let (mut progress, mut checkpoint) = (shared.state.lock().progress(), None);
     let mut reports = vec![Report::Progress(progress.clone())];
     loop {
+        let reports_leaving = reports.contains(&Report::Leaving);
         for report in reports.drain(..) {
             messages::write(&mut stream, &report)?;
             if let Report::Ended(outcome) = &report
@@ -135,6 +165,9 @@ fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Durati
         stream.flush()?;
         let sent = clock::now();
         thread::sleep(REPORT_INTERVAL);
+        if reports_leaving {
+            shared.change(|state| state.must_report_leaving = false);
+        }
         let mut state = shared.state.lock();
         while reports.is_empty() {
             if state.connection != connection || state.alone_since.is_some() {
@@ -151,6 +184,7 @@ fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Durati
             if let Some((task, (id, archive))) = saved.filter(|(_, (id, _))| checkpoint.replace(*id) != Some(*id)) {
                 reports.push(Report::Checkpoint { task, id, archive });
             }
+            reports.extend(state.must_report_leaving.then_some(Report::Leaving));
             match interval.checked_sub(clock::now() - sent).filter(|_| reports.is_empty()) {
                 Some(left) => shared.wait(&mut state, left),
                 None if reports.is_empty() => reports.push(Report::Alive),

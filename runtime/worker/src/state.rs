@@ -11,7 +11,7 @@ use std::{
 
 use kernel::Span;
 use parking_lot::{Condvar, Mutex, MutexGuard};
-use rear_proto::tasks::{Attempt, Brief, Plan, Progress, Share};
+use rear_proto::tasks::{Attempt, Brief, Plan, Progress, STOP_GRACE, Share};
 
 use crate::{
     Settings, clock,
@@ -92,6 +92,14 @@ pub(crate) struct State {
     pub(crate) alone_since: Option<Instant>,
     /// Whether the provider is stopping the container.
     pub(crate) is_leaving: bool,
+    /// Whether the customer has yet to be told so.
+    pub(crate) must_report_leaving: bool,
+    /// The time that a task gets to exit then.
+    pub(crate) grace: Span,
+    /// The number of connections with which the provider holds back new tasks.
+    pub(crate) holds: usize,
+    /// Whether no task is running, and the customer isn't fetching any results.
+    pub(crate) is_idle: bool,
     pub(crate) has_ended: bool,
 }
 
@@ -124,6 +132,10 @@ impl Shared {
             alone_since: Some(clock::now()),
             is_tight: false,
             is_leaving: false,
+            must_report_leaving: false,
+            grace: STOP_GRACE,
+            holds: 0,
+            is_idle: false,
             has_ended: false,
         };
         let shared = Self { settings, state: Mutex::new(state), pause: Pause::default(), changed: Condvar::new() };
@@ -200,7 +212,8 @@ impl State {
     /// Interrupts the running task, and begins no other one.
     pub(crate) fn leave(&mut self) {
         self.is_leaving = true;
-        self.halt(Halt::Interrupt);
+        self.must_report_leaving = self.customer_version >= 2;
+        self.halt(Halt::Interrupt(self.grace));
     }
 
     /// Ends the running task, with its result if anybody wants that.
@@ -212,7 +225,7 @@ impl State {
     pub(crate) fn follow(&mut self, Assignment { plan: Plan { tasks, share }, interrupts }: Assignment) {
         let attempt = self.attempt();
         if attempt.is_some_and(|attempt| !tasks.contains(&attempt)) {
-            self.halt(if interrupts { Halt::Interrupt } else { Halt::Cancel });
+            self.halt(if interrupts { Halt::Interrupt(STOP_GRACE) } else { Halt::Cancel });
         }
         let mut named: BTreeSet<_> = tasks.iter().copied().collect();
         named.extend(self.results.iter().filter_map(ended));
@@ -224,7 +237,7 @@ impl State {
     /// Removes and returns the next task. There is none while results take half of the storage that the input leaves.
     pub(crate) fn next(&mut self) -> Option<Attempt> {
         let half = self.brief.as_ref()?.storage.saturating_sub(self.input_bytes) / 2;
-        if self.is_leaving || self.bytes > if self.is_tight { NEGLIGIBLE } else { half } {
+        if self.is_leaving || self.holds > 0 || self.bytes > if self.is_tight { NEGLIGIBLE } else { half } {
             return None;
         }
         // A customer that closes the slot disconnects a moment before.

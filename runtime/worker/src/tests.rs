@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod endings;
+mod holds;
 mod independence;
 mod results;
 mod resuming;
