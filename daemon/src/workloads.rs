@@ -16,14 +16,17 @@ use futures::{
     FutureExt as _,
     future::{BoxFuture, Shared},
 };
-use kernel::{NodeId, Resources, Span, Time};
+use kernel::{Key, NodeId, Resources, Span, Time};
 use rear_proto::{
     pod::Bundle,
     workload::{Cause, Image, LogLine, Reason, Status, Workload},
 };
 use runtime::{DataOptions, Driver, Place, PodOptions, PodSpec, StartError};
 use tokio::sync::mpsc;
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::{
+    sync::{CancellationToken, DropGuard},
+    task::TaskTracker,
+};
 use vfabric::messages::{Instance, Keep, RuntimeEvent};
 
 pub use self::pod::Policy;
@@ -52,6 +55,8 @@ pub struct WorkloadExecutor {
     last: BTreeMap<Instance, Done>,
     /// The completion of the last sweep.
     swept: Done,
+    /// Each of these holds a worker until it is dropped.
+    holds: BTreeMap<Instance, DropGuard>,
 }
 
 /// Completes when an order has been carried out, successfully or not.
@@ -78,7 +83,18 @@ impl WorkloadExecutor {
         places: Option<Places>,
     ) -> Self {
         let swept = async {}.boxed().shared();
-        Self { names, driver, agent, tasks, policy, bundles, places, last: BTreeMap::new(), swept }
+        Self {
+            names,
+            driver,
+            agent,
+            tasks,
+            policy,
+            bundles,
+            places,
+            last: BTreeMap::new(),
+            swept,
+            holds: BTreeMap::new(),
+        }
     }
 
     /// Passes the driver's reports to the agent, until the driver has ended or `stop` is cancelled.
@@ -193,11 +209,29 @@ impl WorkloadExecutor {
         self.enqueue(instance, async move { driver.adjust(&id, options).await });
     }
 
+    /// Keeps a worker from starting tasks.
+    pub fn hold(&mut self, instance: Instance, key: Key, grace: Span) {
+        let end = CancellationToken::new();
+        self.holds.insert(instance.clone(), end.clone().drop_guard());
+        let hold = daemon_jobs::hold_worker(Arc::clone(&self.driver), self.agent.clone(), instance, key, grace);
+        self.tasks.spawn(end.run_until_cancelled_owned(hold));
+    }
+
+    pub fn resume(&mut self, instance: &Instance) {
+        self.holds.remove(instance);
+    }
+
+    pub fn restore_priority(&self, instance: &Instance) {
+        self.driver.restore_priority(&instance.to_string());
+    }
+
     /// Stops an instance, and reports when only the parts in `keep` are left.
     pub fn stop(&mut self, instance: Instance, grace: Span, keep: Keep) {
         let (driver, agent) = (Arc::clone(&self.driver), self.agent.clone());
+        let hold = self.holds.remove(&instance);
         self.enqueue(instance.clone(), async move {
             let Some(halted) = data::stop(&*driver, &agent, &instance, grace, keep).await else { return };
+            drop(hold);
             if keep == Keep::All {
                 let (instance, lines) = (instance.clone(), halted.log.into_iter().map(line_of).collect());
                 let _ = agent.send_event(Event::Runtime(RuntimeEvent::LastLines { instance, lines })).await;

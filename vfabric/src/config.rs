@@ -96,6 +96,11 @@ impl Config {
         if self.grace == LONGEST_GRACE { USUAL_GRACE } else { self.grace }
     }
 
+    /// Returns the longest grace period under a contract. A stop can't be cut short, so it must not outlast a later notice.
+    pub(crate) fn longest_grace(&self, notice_period: Option<Span>) -> Span {
+        notice_period.map_or(self.grace, |period| period.max(USUAL_GRACE).min(self.grace))
+    }
+
     /// Returns the grace period of a workload, before its provider's limit applies.
     pub(crate) fn grace_of(&self, workload: &Workload, lifetimes: Lifetimes) -> Span {
         let Image::Pod(text) = &workload.image else { return self.usual_grace() };

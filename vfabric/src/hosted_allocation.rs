@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{ContractId, NodeId, Resources, Ticket};
+use kernel::{ContractId, NodeId, Resources, Span, Ticket};
 use manager_messages::{DataTerms, Keep};
 use rear_proto::{
     Epoch, Trace,
@@ -29,6 +29,10 @@ pub(crate) struct HostedAllocation {
     pub(crate) workloads: BTreeMap<String, HostedWorkload>,
     /// Set while everything there must stop and nothing may start.
     pub(crate) clearing: Option<ClearingState>,
+    /// Whether it starts no further task, because it may be another borrower's turn.
+    pub(crate) is_yielding: bool,
+    /// Whether REAR knows that it runs tasks.
+    pub(crate) is_slot: bool,
     /// The bytes that REAR was last told its workloads have.
     pub(crate) written: Option<u64>,
     /// The most bytes that they may have beyond its storage.
@@ -56,6 +60,8 @@ pub(crate) struct Tenant {
     pub(crate) partition: Resources,
     /// Whether its workloads run for another domain, which must not learn this node's identity.
     pub(crate) abroad: bool,
+    /// The notice period in its contract; `None` if that is firm.
+    pub(crate) notice_period: Option<Span>,
     /// What happens to its data after the contract.
     pub(crate) terms: DataTerms,
     /// Whether REAR has activated the allocation.
@@ -74,6 +80,13 @@ pub(crate) struct ClearingState {
 
 kernel::rebase!(ClearingState: since);
 
+/// The state of a worker that may start no task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Hold {
+    Finishing,
+    Idle,
+}
+
 /// A workload that runs on this node.
 #[derive(Debug)]
 pub(crate) struct HostedWorkload {
@@ -89,6 +102,7 @@ pub(crate) struct HostedWorkload {
     /// The parts of it that stay after that.
     pub(crate) keep: Keep,
     pub(crate) data: HostedData,
+    pub(crate) hold: Option<Hold>,
     /// Whether the customer has yet to confirm the latest status.
     pub(crate) unconfirmed: bool,
     pub(crate) push: Tries,
@@ -108,6 +122,8 @@ impl HostedAllocation {
             user,
             workloads: BTreeMap::new(),
             clearing: None,
+            is_yielding: false,
+            is_slot: false,
             written: None,
             room: u64::MAX,
             undeploy_versions: BTreeMap::new(),
@@ -135,6 +151,13 @@ impl HostedAllocation {
         match &self.user {
             AllocationUser::Own => None,
             AllocationUser::Tenant(tenant) => Some(tenant.partition),
+        }
+    }
+
+    pub(crate) const fn notice_period(&self) -> Option<Span> {
+        match &self.user {
+            AllocationUser::Own => None,
+            AllocationUser::Tenant(tenant) => tenant.notice_period,
         }
     }
 

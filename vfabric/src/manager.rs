@@ -24,7 +24,7 @@ mod volume_streams;
 use std::collections::BTreeMap;
 
 use kernel::{AllocationId, ClockCorrection, ContractId, NodeId, Rebase as _, RequestId, Rng, Time, Timers, Wake};
-use manager_messages::{DataTerms, ToVfabric};
+use manager_messages::{DataTerms, Notice, ToVfabric};
 use rear_proto::{
     Code, RecordError, Refusal, Table,
     fabric::{FabricResponse, FabricResponseMessage},
@@ -73,6 +73,8 @@ pub struct Manager {
     pub(crate) allocations: BTreeMap<ContractId, AllocationId>,
     /// At the provider: contracts whose customers have yet to learn that this node restarted.
     pub(crate) restart_notices: BTreeMap<ContractId, RestartNotice>,
+    /// At the provider: the allocations whose guests have to leave.
+    notices: BTreeMap<AllocationId, Notice>,
     /// Stored workloads that this node does not run.
     pub(crate) dormant: BTreeMap<Instance, Dormant>,
     volume_streams: BTreeMap<Instance, VolumeStreams>,
@@ -96,6 +98,7 @@ impl Manager {
             hosted_allocations: BTreeMap::new(),
             allocations: BTreeMap::new(),
             restart_notices: BTreeMap::new(),
+            notices: BTreeMap::new(),
             dormant: BTreeMap::new(),
             volume_streams: BTreeMap::new(),
         }
@@ -230,6 +233,7 @@ impl kernel::Manager for Manager {
     fn clock_set(&mut self, set: &ClockCorrection, _out: &mut Vec<Effect>) {
         self.timers.rebase(set);
         self.peerings.rebase(set);
+        self.notices.rebase(set);
         self.stopping_replicas.rebase(set);
         self.hosted_allocations.rebase(set);
     }

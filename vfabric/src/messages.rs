@@ -1,7 +1,7 @@
 //! The inputs and effects of the Virtual Fabric Manager.
 
 use kernel::{AllocationId, ContractId, Digest, Key, RequestId, Resources, Span, Ticket};
-use manager_messages::{DataTerms, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
+use manager_messages::{DataTerms, Notice, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Refusal, Row, Trace,
     data::{DataOptions, DataReport, PodOptions},
@@ -10,7 +10,7 @@ use rear_proto::{
     workload::{LogLine, Status, Workload},
 };
 
-pub use manager_messages::{EngineState, Keep};
+pub use manager_messages::{EngineState, Keep, OutsideUse};
 
 /// The time of the present input, and its effects so far.
 pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
@@ -24,6 +24,8 @@ pub enum Input {
     Vacate {
         /// The allocation.
         allocation: AllocationId,
+        /// The notice that its guest has been given; `None` in a drain.
+        notice: Option<Notice>,
     },
     // -- from the operator ------------------------------------------------------------------------------
     /// The operator requests lines of a replica's log.
@@ -172,7 +174,7 @@ pub enum RuntimeEvent {
     /// The state of the container engine has changed. The agent passes this to REAR.
     Engine(EngineState),
     /// A measurement of the programs outside Tombolo. The agent passes this to REAR.
-    OutsideUse(manager_messages::OutsideUse),
+    OutsideUse(OutsideUse),
 }
 
 /// A command for the runtime.

@@ -30,6 +30,8 @@ pub(crate) enum Timer {
     Stuck(AllocationId),
     /// Stop waiting for the workers of an allocation that is about to end.
     Vacate(AllocationId),
+    /// Stop the next workload of an allocation that has been given notice.
+    Notice(AllocationId),
 }
 
 impl kernel::TimerKey for Timer {
@@ -43,6 +45,7 @@ impl kernel::TimerKey for Timer {
             Self::Logs(_) | Self::EmptyLog { .. } => "logs",
             Self::Stuck(_) => "stuck",
             Self::Vacate(_) => "vacate",
+            Self::Notice(_) => "notice",
         }
     }
 }

@@ -7,6 +7,7 @@ mod consumer;
 mod data;
 mod ended;
 mod local;
+mod notices;
 mod pair;
 mod provider;
 mod restarts;

@@ -55,8 +55,14 @@ fn input((what, a, b, n): (u8, u8, u8, u64), ticket: u64, last: u64) -> Input {
         }),
         2 => Input::Manager(ToVfabric::Clear { allocation, keep: DELETE }),
         3 | 4 => {
-            let found =
-                FoundContract { id: contract, allocation, customer: PEER, partition: resources(2), abroad: n == 1 };
+            let found = FoundContract {
+                id: contract,
+                allocation,
+                customer: PEER,
+                partition: resources(2),
+                abroad: n == 1,
+                notice: None,
+            };
             Input::Manager(ToVfabric::LookedUp { inquiry: id, found: (b < 3).then_some(found), trace: Trace::None })
         }
         5 => Input::Manager(ToVfabric::Closed { contract }),

@@ -9,12 +9,14 @@
 //! |---|---|
 //! | `slot.rs`, `calls.rs` | the connection to one worker; single requests to it |
 //! | `job.rs` | stores the results of all slots in batches, and reports them |
+//! | `hold.rs` | at the provider: keeps a worker from starting tasks |
 //! | `store.rs` | the folder of a job, with its journal |
 //! | `check.rs`, `checksum.rs` | finds results that are missing or damaged; damaged checkpoints |
 
 mod calls;
 mod check;
 mod checksum;
+mod hold;
 mod job;
 mod slot;
 mod store;
@@ -46,6 +48,7 @@ use worker::messages::{Assignment, Details, Outcome, Packed, new_id};
 
 pub use self::{
     calls::LiveOutput,
+    hold::hold_worker,
     store::{Entry, Page},
 };
 use self::{calls::Worker, job::Job, slot::SlotSession, store::Folder};

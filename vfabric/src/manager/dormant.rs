@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// A stored workload that this node does not run.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Dormant {
     pub(crate) record: WorkloadRecord,
     /// Whether the runtime has removed its programs and measured its data, since the start of this node and the last stream to
@@ -75,8 +75,13 @@ impl Dormant {
         !is_stopped && (end.is_some() || Workload::from(workload.clone()).restart == Restart::Never && !resumes)
     }
 
+    /// Returns whether its containers may have outlived the previous run of this node.
+    pub(super) const fn may_run(&self) -> bool {
+        !self.is_down && !self.record.is_stopped && self.record.data.is_some()
+    }
+
     /// Returns the workload, to have it stopped.
-    fn hosted(self) -> HostedWorkload {
+    pub(super) fn hosted(self) -> HostedWorkload {
         let (keep, data) = (self.record.keep(), HostedData::restored(&self.record));
         let WorkloadRecord { workload, end, lines, cause, .. } = self.record;
         let mut hosted = HostedWorkload::new(Box::new(workload.into()));
@@ -150,7 +155,8 @@ impl Manager {
     }
 
     /// Tells REAR that nothing runs on an allocation any more, and how much data is left.
-    pub(crate) fn report_cleared(&self, cx: &mut Context<'_>, allocation: AllocationId) {
+    pub(crate) fn report_cleared(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
+        self.notices.remove(&allocation);
         cx.emit(Effect::Rear(ToRear::Cleared { allocation, left: self.left_on(allocation) }));
     }
 

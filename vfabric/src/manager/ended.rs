@@ -55,10 +55,12 @@ impl Manager {
         let before = self.dormant.remove(&instance).map(|it| HostedData::restored(&it.record)).unwrap_or_default();
         let allocation = instance.allocation;
         let room = self.hosted_allocations.get(&allocation).map_or(0, |it| it.room);
+        let is_guest = self.hosted_allocations.get(&allocation).is_some_and(|it| it.notice_period().is_some());
         let Some(hosted) = self.hosted(&instance) else { return };
         hosted.data = HostedData { options, status: DataStatus::default(), ..before };
         let (workload, mut options) = (hosted.workload.clone(), Box::<PodOptions>::default());
         options.data = *hosted.data.granted.insert(hosted.data.within(room));
+        options.is_guest = is_guest;
         options.earlier_log.clone_from(&hosted.data.unread_log);
         // A worker that has lost its results runs their tasks again.
         if !workload.image.has_worker() {

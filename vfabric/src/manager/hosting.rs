@@ -100,12 +100,19 @@ impl Manager {
         if self.hosted(instance).is_none() && !self.wake_dormant(cx, instance, keep) {
             return false;
         }
-        let allocation = self.hosted_allocations.get_mut(&instance.allocation);
-        let Some(hosted) = allocation.and_then(|it| it.workloads.get_mut(&instance.workload)) else { return false };
+        let Some(allocation) = self.hosted_allocations.get_mut(&instance.allocation) else { return false };
+        let longest = self.config.longest_grace(allocation.notice_period());
+        let Some(hosted) = allocation.workloads.get_mut(&instance.workload) else { return false };
         hosted.keep = hosted.keep.min(keep);
         if hosted.stopping.is_none() {
             hosted.stopping = Some(Vec::new());
-            let (grace, keep) = (hosted.grace(&self.config), hosted.keep);
+            let keep = hosted.keep;
+            let grace = match self.notices.get(&instance.allocation).map(|notice| cx.now.until(notice.deadline)) {
+                Some(left) if hosted.hold.is_some() && keep.deletion().is_none() => left,
+                // Without a hold, its task counts on the usual grace period.
+                None if hosted.workload.image.has_worker() => hosted.grace(&self.config),
+                left => hosted.grace(&self.config).min(left.unwrap_or(longest)),
+            };
             cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance: instance.clone(), grace, keep }));
         }
         true
@@ -151,6 +158,8 @@ impl Manager {
         if is_idle {
             cx.emit(Effect::Rear(ToRear::Idle { allocation: instance.allocation }));
         }
+        self.report_slot(cx, instance);
+        self.continue_vacating(cx, instance.allocation);
     }
 
     /// Handles the runtime's report that an instance can't start without its component.
@@ -169,6 +178,7 @@ impl Manager {
             cx.emit(response(ticket, plain(FabricResponse::Missing(digest))));
         }
         self.remove_hosted(cx, instance, Dormant::unstarted);
+        self.continue_vacating(cx, instance.allocation);
     }
 
     /// Handles the runtime's report that an instance is gone.
@@ -200,9 +210,8 @@ impl Manager {
         cx.emit_all(stopping.into_iter().map(|ticket| response(ticket, done.clone())));
         self.remove_hosted(cx, instance, |hosted| Dormant::stopped(hosted, data));
         self.handle_instance_end(cx, instance);
-        if self.timers.has(&Timer::Vacate(instance.allocation)) {
-            self.vacate(cx, instance.allocation);
-        }
+        self.report_yielded(cx, instance.allocation);
+        self.continue_vacating(cx, instance.allocation);
     }
 
     /// Removes an instance; `remains` returns what stays of it.
@@ -236,6 +245,7 @@ impl Manager {
         for request in self.replicas.on(Placement::Local(allocation)) {
             self.drop_replica(cx, request);
         }
+        self.end_vacating(allocation);
         self.clear_dormant(cx, allocation, keep);
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else {
             // Nothing has started there since this node started: it is a virtual node, or a contract that was never
@@ -325,6 +335,7 @@ impl HostedWorkload {
             stopping: None,
             keep: Keep::All,
             data: HostedData::default(),
+            hold: None,
             unconfirmed: false,
             push: Tries::default(),
             request: None,

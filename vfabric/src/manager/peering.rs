@@ -17,7 +17,9 @@ use kernel::{AllocationId, ContractId, NodeId, Span, Time};
 use manager_messages::{DataTerms, ToRear};
 use rear_proto::{
     Code, Refusal, Trace,
-    extensions::resource_offer::{DATA, KNOWS_STDIN, LONGEST_GRACE, OVERDUE, REMEMBERS_ENDS, SERVES_VOLUMES, VERSION},
+    extensions::resource_offer::{
+        DATA, KNOWS_STDIN, LONGEST_GRACE, NOTICE, OVERDUE, REMEMBERS_ENDS, SERVES_VOLUMES, VERSION,
+    },
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse},
     local::Placement,
     story::Action,
@@ -128,6 +130,7 @@ impl Manager {
                     });
                 }
                 self.opened(cx, contract, start_count);
+                self.handle_notice(cx, contract, NOTICE.read(&extensions));
             }
             RequestResult::Refused(refusal) => {
                 let unknown = matches!(refusal.code(), Code::NotFound | Code::Closed);

@@ -2,7 +2,7 @@
 //!
 //! The sender is not trusted. Each request is checked and limited, and may arrive twice or in any order.
 
-use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Ticket};
+use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Ticket, Time};
 use manager_messages::{DataTerms, FoundContract, Keep, ToContract};
 use rear_proto::{
     Code, Epoch, Extensions, Refusal, Trace,
@@ -15,7 +15,7 @@ use rear_proto::{
     workload::{Status, Workload},
 };
 
-use super::{Manager, ended, replica::without_stdin};
+use super::{Manager, dormant::Dormant, ended, replica::without_stdin};
 use crate::{
     check,
     data_status::DataStatus,
@@ -88,11 +88,11 @@ impl Manager {
             cx.emit(refuse(ticket, Code::NotFound, text));
             return;
         };
-        let FoundContract { id: _, allocation, customer, partition, abroad } = found;
+        let FoundContract { id: _, allocation, customer, partition, abroad, notice: notice_period } = found;
         self.stop_notices(contract);
         let tenant = || {
             let (terms, waiting) = (DataTerms::default(), Vec::new());
-            Box::new(Tenant { contract, customer, partition, abroad, terms, open: false, waiting })
+            Box::new(Tenant { contract, customer, partition, abroad, notice_period, terms, open: false, waiting })
         };
         // Each contract has one allocation, and each allocation one contract.
         if self.allocations.get(&contract).is_some_and(|other| *other != allocation) {
@@ -120,7 +120,7 @@ impl Manager {
         if tenant.open {
             let terms = tenant.terms;
             cx.emit(Effect::StepDone(trace, Action::ResourceOfferSent));
-            return cx.emit(response(ticket, self.offer(allocation, partition, terms)));
+            return cx.emit(response(ticket, self.offer(cx.now, allocation, partition, terms)));
         }
         if let Some((displaced, _)) = push_waiting(&mut tenant.waiting, (ticket, trace)) {
             cx.emit(refuse(displaced, Code::Overloaded, "replaced by a newer request"));
@@ -142,7 +142,7 @@ impl Manager {
         let (waiting, partition) = (std::mem::take(&mut tenant.waiting), tenant.partition);
         for (ticket, trace) in waiting {
             cx.emit(Effect::StepDone(trace, Action::ResourceOfferSent));
-            let offer = self.offer(allocation, partition, terms);
+            let offer = self.offer(cx.now, allocation, partition, terms);
             cx.emit(response(ticket, offer));
         }
         self.report_written(cx, allocation);
@@ -150,7 +150,13 @@ impl Manager {
 
     /// Makes an offer. Its version contains this node's number of starts, and its extensions the abilities that earlier
     /// versions lack.
-    fn offer(&mut self, allocation: AllocationId, resources: Resources, terms: DataTerms) -> FabricResponseMessage {
+    fn offer(
+        &mut self,
+        now: Time,
+        allocation: AllocationId,
+        resources: Resources,
+        terms: DataTerms,
+    ) -> FabricResponseMessage {
         let mut offer = plain(FabricResponse::ResourceOffer { resources, runtimes: self.config.runtimes.clone() });
         offer.set(resource_offer::VERSION, &self.versions.next());
         if terms.kept_for > Span::ZERO {
@@ -159,7 +165,11 @@ impl Manager {
         if terms.becomes_overdue {
             offer.mark(resource_offer::OVERDUE);
         }
-        offer.set(resource_offer::LONGEST_GRACE, &self.config.grace);
+        if let Some(notice) = self.notice_for_customer(now, allocation) {
+            offer.set(resource_offer::NOTICE, &notice);
+        }
+        let notice_period = self.hosted_allocations.get(&allocation).and_then(HostedAllocation::notice_period);
+        offer.set(resource_offer::LONGEST_GRACE, &self.config.longest_grace(notice_period));
         offer.mark(resource_offer::REMEMBERS_ENDS);
         offer.mark(resource_offer::KNOWS_STDIN);
         offer.mark(resource_offer::GIVES_ACCOUNTS);
@@ -247,6 +257,12 @@ impl Manager {
             }
             return Ok(());
         }
+        let instance = Instance { allocation, workload: name.clone() };
+        let is_new = !self.dormant.get(&instance).is_some_and(Dormant::may_run);
+        if is_new && (self.notices.contains_key(&allocation) || hosted_allocation.is_yielding) {
+            let refusal = Refusal::new(Code::Unavailable, "the provider needs this capacity for another workload");
+            return Err(refusal.retry_after(grace.divided(10)));
+        }
         let free = partition.saturating_sub(&kept);
         check::fits(&workload, hosted_allocation.others(&name), &free, most).map_err(|refusal| {
             // Room will soon be free, so a retry is worthwhile.
@@ -256,8 +272,7 @@ impl Manager {
         let mut hosted = HostedWorkload::new(Box::new(workload));
         hosted.deploy_version = version;
         hosted.waiting.push(ticket);
-        hosted_allocation.workloads.insert(name.clone(), hosted);
-        let instance = Instance { allocation, workload: name };
+        hosted_allocation.workloads.insert(name, hosted);
         self.start_instance(cx, instance, options, partition, abroad);
         Ok(())
     }
@@ -317,6 +332,7 @@ impl Manager {
         let request = self.replicas.named(Placement::Remote(contract), &workload).ok_or_else(unknown)?;
         let data = DataStatus::read(fabric_request::VOLUMES, extensions);
         let version = fabric_request::VERSION.read(extensions);
+        self.handle_notice(cx, contract, fabric_request::NOTICE.read(extensions));
         self.handle_report(cx, request, status.read_cause(extensions), data, version);
         cx.emit(response(ticket, plain(FabricResponse::Done)));
         Ok(())

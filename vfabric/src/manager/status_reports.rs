@@ -8,7 +8,7 @@ use rear_proto::{
     Code, Trace,
     extensions::{
         Extended as _,
-        fabric_request::{CAUSE, VERSION, VOLUMES},
+        fabric_request::{CAUSE, NOTICE, VERSION, VOLUMES},
     },
     fabric::FabricRequest,
 };
@@ -51,6 +51,9 @@ impl Manager {
         message.set(VERSION, &self.versions.next());
         if let Some(cause) = &cause {
             message.set(CAUSE, cause);
+        }
+        if let Some(notice) = self.notice_for_customer(cx.now, instance.allocation) {
+            message.set(NOTICE, &notice);
         }
         data.write(VOLUMES, &mut message.extensions);
         let deadline = self.config.answer_within;

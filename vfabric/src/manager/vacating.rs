@@ -1,31 +1,156 @@
-//! Stops the workers of an allocation while its contract still lasts, so that their customer can fetch the last results.
+//! Stops the workloads of an allocation while its contract still lasts, so that their customer can fetch the last results.
+//!
+//! Without a notice, workers stop at once, and the end of the contract stops the rest. A notice is used like this:
+//!
+//! ```text
+//!          given                                                            deadline
+//!  worker    ├─ task may finish ─┼──────── task saves ────────┼─ results travel ─┤
+//!  others    ├─ keep running ───────────────────────────────────┼─ grace period ─┤
+//! ```
 
-use kernel::AllocationId;
-use manager_messages::Keep;
-use rear_proto::workload::Status;
+use kernel::{AllocationId, ContractId, Span, Time, planted::Mutation};
+use manager_messages::{Keep, Notice, ToOrchestrator};
+use rear_proto::{
+    data::Deletion,
+    lending::NoticeCause,
+    local::Placement,
+    workload::{Cause, Reason, Status, Workload},
+};
 
-use super::Manager;
+use super::{Manager, dormant};
 use crate::{
-    messages::{Context, Effect, Instance},
+    config::Config,
+    hosted_allocation::{Hold, HostedWorkload},
+    messages::{Context, Effect, Instance, RuntimeCommand},
     timers::Timer,
 };
 
+/// The time that a customer gets to read the last log lines, or to delete a worker's volume: a few round trips.
+const CLEANUP_GRACE: Span = Span::secs(2);
+
+const PREEMPTED: &str = "its provider needed the machine back, and 'restart: never' prevents running it again";
+
 impl Manager {
-    /// Stops the running workers of an allocation, or reports that none is left. A repetition doesn't extend their time.
-    pub(super) fn vacate(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
-        let hosted = self.hosted_allocations.get(&allocation).into_iter().flat_map(|it| &it.workloads);
-        let workers = hosted.filter(|(_, it)| it.status == Some(Status::Running) && it.workload.image.has_worker());
-        let (names, graces): (Vec<_>, Vec<_>) =
-            workers.map(|(name, it)| (name.clone(), it.grace(&self.config))).unzip();
-        let Some(grace) = graces.into_iter().max() else { return self.report_vacated(cx, allocation) };
-        self.timers.set_earlier(Timer::Vacate(allocation), cx.now + grace);
-        for workload in names {
-            self.stop_here(cx, &Instance { allocation, workload }, Keep::All);
+    /// Begins to vacate an allocation. A repetition doesn't extend its time.
+    pub(super) fn vacate(&mut self, cx: &mut Context<'_>, id: AllocationId, notice: Option<Notice>) {
+        let is_news = notice.is_some_and(|notice| self.notices.insert(id, notice).is_none());
+        let workers = self.workloads_on(id).filter(|(_, it)| it.is_running_worker());
+        let grace = workers.map(|(_, it)| it.grace(&self.config)).max().unwrap_or(CLEANUP_GRACE);
+        self.timers.set_earlier(Timer::Vacate(id), self.notices.get(&id).map_or(cx.now + grace, |it| it.deadline));
+        if is_news {
+            for instance in Vec::from_iter(self.workloads_on(id).map(|(instance, _)| instance)) {
+                self.report_status(cx, &instance, false);
+                cx.emit(Effect::Runtime(RuntimeCommand::RestorePriority { instance }));
+            }
+        }
+        self.continue_vacating(cx, id);
+    }
+
+    fn workloads_on(&self, allocation: AllocationId) -> impl Iterator<Item = (Instance, &HostedWorkload)> {
+        let all = self.hosted_allocations.get(&allocation).into_iter().flat_map(|it| &it.workloads);
+        all.map(move |(name, hosted)| (Instance { allocation, workload: name.clone() }, hosted))
+    }
+
+    /// Returns when each workload has to stop, including those that haven't been deployed again since this node restarted.
+    fn stop_times(&self, now: Time, id: AllocationId) -> Vec<(Instance, Time)> {
+        let time = |hosted: &HostedWorkload| hosted.stop_time(now, self.notices.get(&id).copied(), &self.config);
+        let survivors = dormant::on(&self.dormant, id).into_iter().filter_map(|instance| {
+            let hosted = self.dormant.get(&instance).filter(|it| it.may_run())?.clone().hosted();
+            Some((instance, time(&hosted)?))
+        });
+        self.workloads_on(id).filter_map(|(instance, it)| Some((instance, time(it)?))).chain(survivors).collect()
+    }
+
+    /// Stops the workloads whose time has come, if their allocation is being vacated.
+    pub(super) fn continue_vacating(&mut self, cx: &mut Context<'_>, id: AllocationId) {
+        if !self.timers.has(&Timer::Vacate(id)) {
+            return;
+        }
+        self.update_holds(cx, id);
+        let stops = self.stop_times(cx.now, id);
+        if stops.is_empty() && self.awaits_cleanup(id) {
+            self.timers.set_earlier(Timer::Vacate(id), cx.now + CLEANUP_GRACE);
+        } else if stops.is_empty() {
+            self.report_vacated(cx, id);
+        }
+        for (instance, at) in stops {
+            if at > cx.now {
+                self.timers.set_earlier(Timer::Notice(id), at);
+            } else if self.hosted(&instance).is_some_and(|it| it.fails_if_stopped()) {
+                // Its customer reads the log and then stops it, unless the end of the contract comes first.
+                self.instance_status(cx, &instance, Status::Failed { reason: Reason::new(Cause::Lost, PREEMPTED) });
+            } else if Mutation::DropAtNotice.is_active() {
+                self.stop_here(cx, &instance, Keep::Nothing(Deletion::Owner));
+            } else {
+                self.stop_here(cx, &instance, Keep::All);
+            }
         }
     }
 
+    /// Returns whether a customer would need another contract just to clean up.
+    fn awaits_cleanup(&self, id: AllocationId) -> bool {
+        let Some(allocation) = self.hosted_allocations.get(&id).filter(|it| it.contract().is_some()) else {
+            return false;
+        };
+        let mut stopped = dormant::on(&self.dormant, id).into_iter().filter_map(|it| self.dormant.get(&it));
+        self.notices.contains_key(&id) && !allocation.workloads.is_empty()
+            || stopped.any(|it| Workload::from(it.record.workload.clone()).image.has_worker())
+    }
+
     pub(super) fn report_vacated(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
-        self.timers.cancel(&Timer::Vacate(allocation));
+        self.end_vacating(allocation);
         cx.emit(Effect::Vacated { allocation });
+    }
+
+    pub(super) fn end_vacating(&mut self, allocation: AllocationId) {
+        self.timers.cancel(&Timer::Vacate(allocation));
+        self.timers.cancel(&Timer::Notice(allocation));
+    }
+
+    /// Returns the notice of an allocation as it is sent to the customer.
+    pub(super) fn notice_for_customer(&self, now: Time, id: AllocationId) -> Option<(Span, NoticeCause)> {
+        let notice = self.notices.get(&id)?;
+        Some((now.until(notice.deadline), notice.cause))
+    }
+
+    /// At the consumer: passes on the notice in a provider's message, if there is one.
+    pub(super) fn handle_notice(
+        &self,
+        cx: &mut Context<'_>,
+        contract: ContractId,
+        notice: Option<(Span, NoticeCause)>,
+    ) {
+        let Some((left, cause)) = notice else { return };
+        for request in self.replicas.on(Placement::Remote(contract)) {
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Notice { request, left, cause }));
+        }
+    }
+}
+
+impl HostedWorkload {
+    fn is_running_worker(&self) -> bool {
+        self.status == Some(Status::Running) && self.workload.image.has_worker()
+    }
+
+    fn fails_if_stopped(&self) -> bool {
+        self.runs_once() && !self.workload.image.has_worker()
+    }
+
+    /// Returns when it has to stop; `None` if that can wait until the contract has ended.
+    fn stop_time(&self, now: Time, notice: Option<Notice>, config: &Config) -> Option<Time> {
+        let Some(Notice { given, deadline, .. }) = notice else { return self.is_running_worker().then_some(now) };
+        let period = deadline.since(given);
+        let delay = if self.log.is_closed() {
+            return None;
+        } else if self.hold == Some(Hold::Idle) {
+            Span::ZERO
+        } else if self.workload.image.has_worker() {
+            period.divided(4)
+        } else if self.fails_if_stopped() {
+            period.minus(self.grace(config)).minus(CLEANUP_GRACE)
+        } else {
+            period.minus(self.grace(config))
+        };
+        Some(given + delay)
     }
 }

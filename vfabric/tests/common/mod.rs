@@ -59,7 +59,14 @@ pub fn instance(name: &str) -> Instance {
 }
 
 pub fn signed() -> FoundContract {
-    FoundContract { id: CONTRACT, allocation: ALLOCATION, customer: PEER, partition: resources(2), abroad: false }
+    FoundContract {
+        id: CONTRACT,
+        allocation: ALLOCATION,
+        customer: PEER,
+        partition: resources(2),
+        abroad: false,
+        notice: None,
+    }
 }
 
 pub fn failed(reason: &str) -> Status {
@@ -247,9 +254,13 @@ impl ManagerTest {
     }
 
     pub fn provider_with(config: Config) -> Self {
+        Self::provider_of(config, signed())
+    }
+
+    pub fn provider_of(config: Config, contract: FoundContract) -> Self {
         let mut test = Self::with(config);
         test.receives(FabricRequest::ResourceRequest { contract: CONTRACT }, &["look up in Served(1)"]);
-        let found = test.looked_up(Some(signed()));
+        let found = test.looked_up(Some(contract));
         test.on(found, &["did ProviderTold in Served(1)", "peered in Served(1)"]).on(
             Input::Manager(ToVfabric::Activated {
                 becomes_overdue: false,
@@ -324,6 +335,12 @@ impl ManagerTest {
             Effect::Peered { trace, .. } => format!("peered in {trace:?}"),
             Effect::Rear(ToRear::Unpeered { refusal, .. }) => format!("unpeered {}", refusal.code()),
             Effect::Rear(ToRear::Cleared { .. }) => "cleared".to_owned(),
+            Effect::Rear(ToRear::Slot { .. }) => "slot".to_owned(),
+            Effect::Rear(ToRear::Yielded { .. }) => "yielded".to_owned(),
+            Effect::Orchestrator(ToOrchestrator::Notice { left, .. }) => format!("notice of {left}"),
+            Effect::Runtime(RuntimeCommand::Hold { grace, .. }) => format!("hold with {grace}"),
+            Effect::Runtime(RuntimeCommand::Resume { .. }) => "resume".to_owned(),
+            Effect::Runtime(RuntimeCommand::RestorePriority { .. }) => "restore priority".to_owned(),
             Effect::Vacated { .. } => "vacated".to_owned(),
             Effect::Orchestrator(ToOrchestrator::Status { request, status }) => {
                 format!("status {} {}", request.0, status_text(status))

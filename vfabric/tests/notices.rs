@@ -1,0 +1,137 @@
+//! Guests that have been given notice, or that yield to another borrower.
+
+use kernel::{Key, Span};
+use manager_messages::{FoundContract, Notice, ToVfabric};
+use rear_proto::{
+    fabric::{FabricRequest, FabricResponse},
+    lending::NoticeCause,
+    pod::{Container, Pod, Value, Variable},
+    tasks::{KEY_VARIABLE, TASK_VARIABLE},
+    workload::{Image, Restart, Status, Workload},
+};
+use vfabric::{Effect, Input, messages::RuntimeEvent};
+
+use crate::common::*;
+
+const PERIOD: Span = Span::secs(40);
+
+fn worker() -> Workload {
+    let env = vec![Variable { name: KEY_VARIABLE.to_owned(), value: Value::Text(Key([7; 16]).to_string()) }];
+    let container =
+        Container { name: "web".to_owned(), image: "web".to_owned(), worker: true, env, ..Container::default() };
+    Workload { image: Image::Pod(Pod::single(container).to_json()), ..workload("web") }
+}
+
+fn hosting(workload: Workload) -> ManagerTest {
+    let config = vfabric::Config { runtimes: vec!["wasm".to_owned(), "oci".to_owned()], ..config() };
+    let mut test = ManagerTest::provider_of(config, FoundContract { notice: Some(PERIOD), ..signed() });
+    test.effects_of_request(FabricRequest::Deploy(workload));
+    test.effects_of(status("web", Status::Running));
+    test
+}
+
+fn notice(test: &ManagerTest) -> Input {
+    let notice = Notice { given: test.now, deadline: test.now + PERIOD, cause: NoticeCause::Pause };
+    Input::Vacate { allocation: ALLOCATION, notice: Some(notice) }
+}
+
+fn under_notice(workload: Workload) -> ManagerTest {
+    let mut test = hosting(workload);
+    test.effects_of(notice(&test));
+    test.responds("Status", FabricResponse::Done, &[]);
+    test
+}
+
+fn held() -> Input {
+    Input::Runtime(RuntimeEvent::Held { instance: instance("web") })
+}
+
+fn turn(on: bool) -> Input {
+    Input::Manager(ToVfabric::Yield { allocation: ALLOCATION, on })
+}
+
+fn undeploy_request() -> FabricRequest {
+    FabricRequest::Undeploy { workload: "web".to_owned() }
+}
+
+#[test]
+fn task_is_interrupted_after_a_quarter_of_the_notice_and_nothing_extends_the_deadline() {
+    let mut test = hosting(worker());
+    let notice = notice(&test);
+    test.on(notice.clone(), &["send Status web Running", "restore priority", "hold with 20s"]);
+    test.responds("Status", FabricResponse::Done, &[]).quiet_for(Span::secs(9)).on(notice, &[]);
+    assert_eq!(test.advance(Span::secs(1)), ["stop web in 30s"]);
+    assert_eq!(test.quiet_for(Span::secs(29)).advance(Span::secs(1)), ["vacated"]);
+}
+
+#[test]
+fn idle_worker_stops_at_once_and_its_customer_gets_a_moment_to_delete_the_volume() {
+    for is_online in [true, false] {
+        let mut test = under_notice(worker());
+        let stopped = RuntimeEvent::Gone { instance: instance("web"), data: Some(report(&["job"], 1)) };
+        test.on(held(), &["stop web in 40s"]);
+        assert!(!test.effects_of(Input::Runtime(stopped)).contains(&"vacated".to_owned()));
+        let effects = if is_online {
+            test.receives(undeploy_request(), &["stop web in 0s"]).effects_of(gone("web"))
+        } else {
+            test.advance(Span::secs(2))
+        };
+        assert_eq!(effects.last().unwrap(), "vacated");
+    }
+}
+
+#[test]
+fn server_runs_until_only_its_grace_period_is_left_and_nothing_new_starts() {
+    let mut test = under_notice(workload("web"));
+    assert!(test.effects_of_request(FabricRequest::Deploy(workload("new")))[0].contains("Unavailable"));
+    assert_eq!(test.quiet_for(Span::secs(29)).advance(Span::secs(1)), ["stop web in 10s"]);
+    test.on(status("web", Status::Succeeded), &[]).on(gone("web"), &["vacated"]);
+}
+
+#[test]
+fn job_that_must_not_run_twice_is_reported_as_failed_while_the_contract_lasts() {
+    let mut test = under_notice(Workload { restart: Restart::Never, ..workload("web") });
+    let effects = test.quiet_for(Span::secs(27)).advance(Span::secs(1));
+    assert!(effects[0].starts_with("send Status web Failed: its provider needed the machine back"), "{effects:?}");
+    assert_eq!(test.advance(Span::secs(2)), ["vacated"]);
+    test.now = test.now + Span::secs(7);
+    test.on(clear(), &["stop web in 3s"]);
+}
+
+#[test]
+fn yielding_worker_is_never_interrupted_and_can_go_on() {
+    let mut test = hosting(worker());
+    test.on(turn(true), &["hold with 20s"]).on(turn(true), &[]);
+    assert!(test.advance(Span::secs(600)).iter().all(|effect| effect.starts_with("send Status")));
+    test.on(held(), &["yielded"]).on(turn(false), &["resume"]).on(held(), &[]);
+}
+
+#[test]
+fn slot_without_a_worker_yields_between_two_tasks() {
+    let task = |name| Workload { env: [(TASK_VARIABLE.to_owned(), "1".to_owned())].into(), ..workload(name) };
+    let mut test = hosting(task("web"));
+    test.on(turn(true), &[]).receives(undeploy_request(), &["stop web in 10s"]);
+    test.on(gone("web"), &["reply 3 done", "yielded"]);
+    assert!(test.effects_of_request(FabricRequest::Deploy(task("next")))[0].contains("Unavailable"));
+    assert!(test.on(turn(false), &[]).effects_of_request(FabricRequest::Deploy(task("next")))[0].starts_with("start"));
+}
+
+#[test]
+fn customer_learns_of_the_notice_before_the_status() {
+    let mut provider = hosting(workload("web"));
+    provider.effects_of(notice(&provider));
+    let Effect::Send { message, .. } = provider.effects.remove(0) else { panic!("the customer must be told first") };
+    let mut consumer = ManagerTest::consumer();
+    consumer.effects_of(deploy(THERE));
+    let input = consumer.request_input(message.request, message.extensions);
+    assert_eq!(consumer.effects_of(input)[..2], ["notice of 40s", "status 7 Running"]);
+}
+
+#[test]
+fn deadline_applies_to_a_container_from_before_a_restart() {
+    let mut test = hosting(worker());
+    test.effects_of(Input::Runtime(RuntimeEvent::Data { instance: instance("web"), report: report(&["job"], 1) }));
+    let notice = notice(&test);
+    assert_eq!(test.restart().on(notice, &[]).advance(Span::secs(10)), ["stop web in 30s"]);
+    assert_eq!(test.effects_of(gone("web")).last().unwrap(), "vacated");
+}
