@@ -243,6 +243,8 @@ pub enum SlotNews {
     Ended(TaskEnd),
     /// An attempt was interrupted, and its output, files and checkpoint are on this node's disk.
     Interrupted(Attempt),
+    /// Its provider is stopping it, so it will never start the rest of its plan.
+    Leaving,
     /// The state of its transfers.
     Transfer(Transfer),
     /// A checkpoint of this task is on this node's disk.

@@ -157,6 +157,8 @@ pub struct TasksView {
     pub succeeded: u32,
     /// Those that have failed for good.
     pub failed: u32,
+    /// How often providers have interrupted tasks.
+    pub interruptions: u32,
     /// Those that run.
     pub running: Vec<RunningTask>,
     /// The first of those that have failed.

@@ -163,6 +163,10 @@ impl SlotSession {
         loop {
             let wanted = match timeout(self.silence(), read(reader)).await?? {
                 Report::Alive => continue,
+                Report::Leaving => {
+                    self.report(SlotNews::Leaving, None).await;
+                    continue;
+                }
                 Report::Progress(progress) => {
                     *self.running.lock() = progress.running;
                     self.report(SlotNews::Progress(progress), None).await;

@@ -16,6 +16,9 @@ pub struct Tasks {
     pub succeeded: u32,
     /// Number of tasks that have failed and have no retries left.
     pub failed: u32,
+    /// How often providers have interrupted tasks to take their machines back.
+    #[serde(default)]
+    pub interruptions: u32,
     /// The running tasks.
     pub running: Vec<RunningTask>,
     /// The first 20 failed tasks.

@@ -35,6 +35,7 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         count,
         succeeded,
         failed,
+        interruptions: view.interruptions,
         running: running.collect(),
         failures: failures.collect(),
         remaining_ms: remaining.map(|span| span.0),

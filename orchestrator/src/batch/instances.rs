@@ -114,7 +114,7 @@ impl Batch {
         reason: Option<EndReason>,
     ) {
         let Some(slot) = set.slot(index) else { return };
-        slot.is_evicted = reason.map_or(slot.is_evicted, |reason| reason == EndReason::Released);
+        slot.is_evicted = slot.is_leaving || reason.map_or(slot.is_evicted, |reason| reason == EndReason::Released);
         if let Some(status) = set[index].final_status().filter(|_| !self.has_workers()).cloned() {
             self.count_instance(cx, set, index, &status, Vec::new());
         }

@@ -54,7 +54,8 @@ impl Batch {
 
     /// Returns whether a suspended slot stays open, because it may get tasks again.
     pub(super) fn is_on_hold(&self, set: &ReplicaSet, index: usize) -> bool {
-        set[index].slot().is_some_and(|slot| slot.is_suspended && !slot.is_retiring) && self.table.has_open()
+        set[index].slot().is_some_and(|slot| slot.is_suspended && !slot.is_retiring && !slot.is_leaving)
+            && self.table.has_open()
     }
 
     /// Moves the idle slots away from faulty providers.

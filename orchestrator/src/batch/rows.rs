@@ -33,6 +33,7 @@ struct JobRecord {
     slots: Vec<SlotRecord>,
     /// Its final status, while it collects its last results.
     stopping: Option<(stored::Status, Option<Cause>)>,
+    interruptions: u32,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +67,7 @@ impl Batch {
         let record = JobRecord {
             failed_attempts: self.failed_attempts,
             began: self.began,
+            interruptions: self.interruptions,
             stopping: self.stopping.as_ref().map(|it| (Status::Failed { reason: it.clone() }.into(), it.cause)),
             end: self.end.clone().map(|(at, status)| (at, status.clone().into(), status.cause())),
             slots: slots.filter(|it| it.task.is_some() || it.instance.is_some() || it.only_collects).collect(),
@@ -92,9 +94,11 @@ impl Batch {
             self.table.restore(number, record::decode(Table::Tasks, bytes)?);
             return Ok(());
         }
-        let JobRecord { failed_attempts, began, end, slots, stopping } = record::decode(Table::Tasks, bytes)?;
+        let JobRecord { failed_attempts, began, end, slots, stopping, interruptions } =
+            record::decode(Table::Tasks, bytes)?;
         self.failed_attempts = failed_attempts;
         self.began = began;
+        self.interruptions = interruptions;
         self.end = end.map(|(at, status, cause)| (at, Status::from(status).with_cause(cause)));
         if let Some(Status::Failed { reason }) = stopping.map(|(status, cause)| Status::from(status).with_cause(cause))
         {
@@ -139,13 +143,15 @@ impl Batch {
 }
 
 impl Record for JobRecord {
-    const VERSION: u16 = 2;
+    const VERSION: u16 = 3;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
-        if version != 1 {
-            return Err(format!("unknown version {version}"));
-        }
-        codec::decode(&[bytes, &codec::encode(&None::<()>)].concat()).map_err(|error| error.to_string())
+        let added = match version {
+            1 => codec::encode(&(None::<()>, 0_u32)),
+            2 => codec::encode(&0_u32),
+            _ => return Err(format!("unknown version {version}")),
+        };
+        codec::decode(&[bytes, &added].concat()).map_err(|error| error.to_string())
     }
 }
 
@@ -169,11 +175,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn row_of_version_1_is_not_stopping() {
+    fn rows_of_earlier_versions_are_neither_stopping_nor_interrupted() {
         let read = record::decode(Table::Tasks, &[1, 0, 7, 0, 0, 0]).ok();
+        assert_eq!(read, record::decode(Table::Tasks, &[2, 0, 7, 0, 0, 0, 0]).ok());
         assert_eq!(
             read,
-            Some(JobRecord { failed_attempts: 7, began: None, end: None, slots: Vec::new(), stopping: None })
+            Some(JobRecord {
+                failed_attempts: 7,
+                began: None,
+                end: None,
+                slots: Vec::new(),
+                stopping: None,
+                interruptions: 0
+            })
         );
     }
 }

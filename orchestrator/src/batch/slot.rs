@@ -10,6 +10,9 @@ use crate::{context::Context, messages::Transfer};
 /// The time after which a quiet worker is assumed to have read its latest orders, which it doesn't acknowledge.
 pub(super) const SETTLING: Span = Span::secs(3);
 
+/// The longest wait for a checkpoint at a full provider: the working day of its owner.
+const COLLECT_TIMEOUT: Span = Span::secs(12 * 3600);
+
 /// Something that holds up a slot, in the order of importance to the user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Wait {
@@ -70,6 +73,10 @@ pub(crate) struct Slot {
     pub(super) is_ending: bool,
     /// Whether its provider has ended the contract on purpose.
     pub(super) is_evicted: bool,
+    /// Whether its provider is about to end the contract, so that it gets no further tasks.
+    pub(super) is_leaving: bool,
+    /// How long it keeps asking for the checkpoint that its task has left with the provider.
+    collects_until: Option<Time>,
     /// Whether it gets no tasks because its provider has failed all so far.
     pub(super) is_suspended: bool,
     pub(super) transfer: Transfer,
@@ -83,11 +90,15 @@ pub(crate) struct Slot {
     pub(super) is_unsaved: bool,
 }
 
-kernel::rebase!(Slot: since, stored_since);
+kernel::rebase!(Slot: since, stored_since, collects_until);
 
 impl Slot {
     pub(crate) const fn has_reported(&self) -> bool {
         self.has_reported
+    }
+
+    pub(crate) const fn is_evicted(&self) -> bool {
+        self.is_evicted
     }
 
     pub(crate) fn new(number: u16) -> Self {
@@ -124,6 +135,13 @@ impl Slot {
     pub(super) const fn forget_work(&mut self) {
         self.stored_since = None;
         self.is_restored = false;
+        self.collects_until = None;
+    }
+
+    /// Returns whether a checkpoint at a full provider is still worth waiting for. It waits as long as the work would take again.
+    pub(crate) fn awaits_checkpoint(&mut self, now: Time) -> bool {
+        let Some(since) = self.working_since(now).filter(|_| self.is_evicted) else { return false };
+        now < *self.collects_until.get_or_insert(now + now.since(since).min(COLLECT_TIMEOUT))
     }
 
     pub(crate) const fn stored_since(&self) -> Option<Time> {
@@ -139,7 +157,11 @@ impl Slot {
     }
 
     pub(super) fn takes_tasks(&self) -> bool {
-        !self.is_retiring && !self.only_collects && !self.is_suspended && self.interrupted.is_empty()
+        !self.is_retiring
+            && !self.is_leaving
+            && !self.only_collects
+            && !self.is_suspended
+            && self.interrupted.is_empty()
     }
 
     /// Removes a task. Its worker gets a new plan if it `may_run` the task still.
@@ -153,6 +175,8 @@ impl Slot {
 
     pub(crate) const fn note_placement(&mut self) {
         self.is_newly_placed = true;
+        self.is_leaving = false;
+        self.collects_until = None;
     }
 
     pub(crate) const fn collect_only(&mut self) {

@@ -51,6 +51,8 @@ pub(crate) struct Batch {
     pub(super) table: TaskTable,
     /// The attempts that have failed since the start, or since the user's retry.
     pub(super) failed_attempts: u32,
+    /// How often providers have interrupted its tasks.
+    pub(super) interruptions: u32,
     /// The provider at which each open task has failed last.
     pub(super) failed_at: BTreeMap<u32, NodeId>,
     /// The mean duration of the latest tasks.
@@ -89,6 +91,7 @@ impl Batch {
             runs_once,
             table: TaskTable::new(tasks.count, retries),
             failed_attempts: 0,
+            interruptions: 0,
             failed_at: BTreeMap::new(),
             mean: None,
             began: None,
@@ -292,6 +295,7 @@ impl Batch {
             count: self.table.count(),
             succeeded: self.table.succeeded(),
             failed: self.table.failed(),
+            interruptions: self.interruptions,
             remaining: self.mean.filter(|_| !running.is_empty()).map(|mean| mean.times(rounds)),
             running,
             failures: failures

@@ -5,7 +5,7 @@
 //! ```
 //! An interruption is not the end of an attempt: its output is stored, and the task is open again.
 
-use kernel::Span;
+use kernel::{Span, planted::Mutation};
 use manager_messages::ToVfabric;
 use rear_proto::{
     tasks::{Attempt, TaskEnd},
@@ -107,6 +107,24 @@ impl Batch {
         self.take_back(cx, set, index, task);
     }
 
+    /// Handles a provider's notice: the slot closes once it has delivered its results.
+    pub(crate) fn slot_noticed(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
+        let Some(slot) = set.slot(index).filter(|slot| !slot.is_leaving) else { return };
+        slot.is_leaving = true;
+        slot.needs_plan = true;
+        if self.has_workers() && !slot.has_reported {
+            set.close_slot(cx, index);
+        } else if !self.runs_once {
+            self.take_back_queue(cx, set, index);
+        }
+    }
+
+    /// Counts an interruption, unless the job has stopped the task itself.
+    pub(super) fn count_interruption(&mut self) {
+        self.interruptions = self.interruptions.saturating_add(u32::from(!self.is_stopping()));
+        self.is_unsaved = true;
+    }
+
     /// Handles the stored result of an attempt that a worker has interrupted.
     pub(super) fn worker_interrupted(
         &mut self,
@@ -120,8 +138,11 @@ impl Batch {
             return;
         }
         slot.needs_plan = true;
-        self.is_unsaved |= self.runs_once;
-        if self.runs_once && self.stopping.is_none() {
+        self.count_interruption();
+        if Mutation::SignalledSucceeds.is_active() {
+            return self.count_end(cx, set, TaskEnd { attempt, failure: None, duration: Span::ZERO }, None);
+        }
+        if (self.runs_once || Mutation::CountInterruption.is_active()) && self.stopping.is_none() {
             return self.count_end(
                 cx,
                 set,

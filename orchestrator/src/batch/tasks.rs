@@ -232,6 +232,14 @@ impl TaskTable {
         is_too_often
     }
 
+    /// Forgets the losses of a task that has made progress since.
+    pub(crate) fn forget_losses(&mut self, task: u32) {
+        let trouble = self.blocks.get_mut(&(task / BLOCK)).and_then(|block| block.troubles.get_mut(&task));
+        if trouble.is_some_and(|it| std::mem::take(&mut it.losses) > 0) {
+            self.unsaved.insert(task / BLOCK);
+        }
+    }
+
     /// Opens the failed tasks again, with all their retries.
     pub(crate) fn retry(&mut self) {
         for (task, _) in self.failures().collect::<Vec<_>>() {

@@ -146,6 +146,12 @@ impl Batch {
         }
         match (news, index) {
             (SlotNews::Interrupted(attempt), Some(index)) => self.worker_interrupted(cx, set, index, attempt),
+            (SlotNews::Leaving, Some(index)) => {
+                self.slot_noticed(cx, set, index);
+                // Only now is it certain that these haven't begun.
+                self.take_back_queue(cx, set, index);
+                self.is_unsaved |= self.runs_once;
+            }
             (SlotNews::Transfer(transfer), Some(index)) => {
                 set.slot(index).into_iter().for_each(|slot| slot.transfer = transfer);
             }
@@ -159,7 +165,10 @@ impl Batch {
             (SlotNews::Progress(progress), Some(index)) => self.follow(cx, set, index, &progress),
             (SlotNews::Checkpoint(task), Some(index)) => {
                 let slot = set.slot(index).filter(|slot| slot.running == Some(task));
-                slot.into_iter().for_each(|slot| slot.begin_work(cx, self.mean));
+                if let Some(slot) = slot {
+                    slot.begin_work(cx, self.mean);
+                    self.table.forget_losses(task);
+                }
             }
             (SlotNews::Disconnected, Some(index)) => {
                 set.slot(index).into_iter().for_each(|slot| (slot.connection, slot.is_unreported) = (None, true));

@@ -41,6 +41,7 @@ impl Replica {
 impl ReplicaSet {
     /// Lets a replica that doesn't depend on its data start anywhere.
     pub(super) fn leave_data(&mut self, cx: &mut Context<'_>, index: usize) {
+        self.discard_results(cx, index);
         self.set_aside(cx, index, Keep::Wanted);
         self.replicas[index].data = None;
     }

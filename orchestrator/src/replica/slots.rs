@@ -11,9 +11,10 @@ use rear_proto::{
 use super::{
     backoff::backoff,
     exit::ReplicaExit,
+    keep::Stop,
     placer::Placer,
     set::{ReplicaSet, TargetState},
-    state::{Replica, State},
+    state::{Replica, ReplicaData, State},
 };
 use crate::{batch::slot::Slot, context::Context};
 
@@ -56,6 +57,11 @@ impl Replica {
         self.result_retries = retries;
     }
 
+    /// Returns the data of a slot whose provider has ended the contract on purpose.
+    pub(super) fn uncollected_results(&self) -> Option<&ReplicaData> {
+        self.needed_data().filter(|_| self.on().is_none() && self.slot.as_ref().is_some_and(Slot::is_evicted))
+    }
+
     pub(crate) const fn forget_results(&mut self) {
         self.data = None;
     }
@@ -81,10 +87,18 @@ impl ReplicaSet {
         self.replicas.get_mut(index)?.slot.as_mut()
     }
 
+    /// Has the provider of an evicted slot delete the results that won't be collected.
+    pub(super) fn discard_results(&mut self, cx: &mut Context<'_>, index: usize) {
+        if self.replicas[index].uncollected_results().is_some() {
+            self.set_aside(cx, index, self.keep(index, Stop::DeleteData));
+        }
+    }
+
     /// Stops a slot, and releases its place.
     pub(crate) fn close_slot(&mut self, cx: &mut Context<'_>, index: usize) {
         cx.is_dirty |= self.replicas[index].on().is_some() || self.replicas[index].data.is_some();
         // Nothing of it stays at the provider.
+        self.discard_results(cx, index);
         self.replicas[index].forget_results();
         self.release_slot(cx, index);
     }

@@ -14,7 +14,7 @@ use daemon::{
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::cli::{
-    cells::{Cell, short_node_id},
+    cells::{Cell, count, short_node_id},
     exit::OWN_ERROR,
     job_state::{obstacle, state},
     port_address, terminal,
@@ -146,7 +146,10 @@ pub(super) fn details(job: &Intent) -> anyhow::Result<Vec<String>> {
     let more = (tasks.failed as usize).checked_sub(tasks.failures.len()).filter(|more| *more > 0);
     let more =
         more.map(|more| format!("  {more} more have failed: `tombolo job fetch {name}` writes a table of all tasks"));
-    let notes = notes(job).into_iter().map(|note| format!("  note: {note}"));
+    let interruptions = (tasks.interruptions > 0).then(|| {
+        format!("{} by providers that needed their machines back", count(tasks.interruptions as usize, "interruption"))
+    });
+    let notes = notes(job).into_iter().chain(interruptions).map(|note| format!("  note: {note}"));
     Ok([format!("{name}: {}", state(job))].into_iter().chain(notes).chain(running).chain(failed).chain(more).collect())
 }
 
