@@ -9,7 +9,7 @@ use kernel::Span;
 use simulations::{
     plan::Trim,
     regressions, run,
-    search::{Budget, Stopwatch, Watch, command, processors, search, shrink_failure},
+    search::{Budget, Stopwatch, Watch, command, processors, search_with, shrink_failure},
     shipped,
 };
 
@@ -28,14 +28,18 @@ fn main() -> ExitCode {
     let at_once = threads as u64;
     let (mut held, mut failed) = (0, 0);
     for round in (0..).take_while(|round| *round == 0 || stopwatch.elapsed() < time) {
-        for scenario in shipped::all() {
+        for (scenario, options) in shipped::all_with_options() {
             let trim = Trim {
                 nodes: (scenario.nodes() > NODES.into()).then_some(NODES),
                 length: (scenario.length > LENGTH).then_some(LENGTH),
                 ..Trim::default()
             };
             let seeds = first.saturating_add(round * at_once)..first.saturating_add((round + 1) * at_once);
-            let found = match search(&scenario, seeds, &trim, threads, &mut |_| ControlFlow::Continue(())) {
+            let run = |seed, trim: &Trim, watch: &mut Watch<'_>| {
+                run::with_options(&scenario, &options, seed, trim, None, watch)
+            };
+            let whole = |seed, watch: &mut Watch<'_>| run(seed, &trim, watch);
+            let found = match search_with(&whole, seeds, threads, &mut |_| ControlFlow::Continue(())) {
                 Ok(found) => found,
                 Err(error) => {
                     println!("{}: {error}", scenario.name);
@@ -56,7 +60,6 @@ fn main() -> ExitCode {
                 continue;
             }
             let budget = Budget { runs: 200, time: SHRINK_TIMEOUT, threads };
-            let run = |seed, trim: &Trim, watch: &mut Watch<'_>| run::run(&scenario, seed, trim, watch);
             let shrunk = shrink_failure(&scenario, &run, &failure, &trim, budget, &mut || ControlFlow::Continue(()));
             println!("  smaller run: {}", command(&scenario.name, seed, &shrunk.trim));
         }

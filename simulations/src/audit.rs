@@ -17,6 +17,8 @@
 //! | nothing runs twice that must not | `once.rs` | on each order to a runtime |
 //! | schedules run; subscribers and partners with HTTP get all news | `recurring.rs` | each second, at the end |
 //! | each task counts once, and is stored before it is confirmed; jobs keep their limit of slots, and end | `tasks.rs` | on changes, each second |
+//! | guests get their notice and are gone at its end; a closed machine takes none | `notices.rs` | after each event of a lender, each second |
+//! | just enough guests leave for a standby order, which gets their room or lapses; borrowers take turns | `standbys.rs` | the same |
 //! | no intent passes one with the same need | `line.rs` | when an intent gets its first place |
 //! | honest nodes keep no more for a misbehaving one than its allowance | `victims.rs` | each second, at the end |
 //! | 3 nothing is reserved; 4 both parties have a contract, or neither | `quiet.rs` | at the end |
@@ -32,6 +34,7 @@ mod line;
 mod liveness;
 pub mod memory;
 mod model;
+mod notices;
 mod once;
 mod operators;
 mod parties;
@@ -40,6 +43,7 @@ mod quiet;
 mod recent;
 mod recurring;
 mod removals;
+mod standbys;
 mod tasks;
 mod victims;
 mod votes;
@@ -102,6 +106,8 @@ pub struct Auditor {
     schedules: recurring::Schedules,
     tasks: tasks::Tasks,
     lines: line::Lines,
+    /// The nodes that have terms for lending.
+    lenders: BTreeMap<NodeNo, (notices::Notices, standbys::Standbys)>,
     digests: Digests,
     next_sweep: Time,
     turns: TurnTimer,
@@ -155,6 +161,7 @@ impl Auditor {
             schedules: recurring::Schedules::default(),
             tasks: tasks::Tasks::default(),
             lines: line::Lines::default(),
+            lenders: BTreeMap::new(),
             digests: Digests::new(scenario),
             next_sweep: Time::default(),
             turns: TurnTimer::default(),
@@ -187,6 +194,7 @@ impl Auditor {
                 self.borders.check_output(world, *node, output)?;
                 self.votes.check_output(world, *node, output)?;
                 self.tasks.check_output(world, *node, output)?;
+                self.lenders.get(node).map_or(Ok(()), |(notices, _)| notices.check_output(world, *node, output))?;
             }
             WorldEvent::Submitted { node, intent, taken, .. } => {
                 if *taken {
@@ -200,6 +208,11 @@ impl Auditor {
                 self.borders.record_start(world, *node);
                 self.model.record_start(world, *node);
                 self.digests.record_start(world, *node);
+                if let Some(managers) = world.managers(*node).filter(|_| world.has_lending_terms(*node)) {
+                    let (notices, standbys) = self.lenders.entry(*node).or_default();
+                    notices.record_start(world, *node, managers);
+                    *standbys = standbys::Standbys::default();
+                }
                 self.liveness.record_start(world, *node)?;
             }
             WorldEvent::Died { node } => {
@@ -250,6 +263,10 @@ impl Auditor {
             self.removals.sweep(world)?;
             self.schedules.sweep(world)?;
             self.tasks.sweep(world)?;
+            for (node, (notices, standbys)) in self.lenders.iter_mut().filter(|(it, _)| world.agent(**it).is_some()) {
+                notices.sweep(world, *node)?;
+                standbys.sweep(world, *node)?;
+            }
         }
         Ok(())
     }
@@ -285,6 +302,12 @@ impl Auditor {
                     return failed("invariant 1", node, detail);
                 }
             }
+        }
+        if let Some((notices, standbys)) = self.lenders.get_mut(&node) {
+            let changes = notices.update(world, node, managers);
+            notices::check_notices(world, node, managers, &changes)?;
+            notices::check_closed(world, node, managers, &changes)?;
+            standbys.check(world, node, &managers.rear, &changes)?;
         }
         self.parties.mark_changed(node);
         if touched(&[Table::Contracts, Table::Renewals]) {

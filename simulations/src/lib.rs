@@ -19,6 +19,8 @@
 //! | nodes that misbehave, here and in `stack` | `misbehaviour/byzantine.rs` |
 //! | measuring the harm that they do | `misbehaviour/watch.rs`, `run/comparison.rs` |
 //! | simulated job workers, whose tasks only take up time | `world/jobs.rs` |
+//! | owners who take their machines back | `scenario/options.rs`, `world/owners.rs` |
+//! | job traces from CSV files | `replay.rs` |
 //! | checks of invariants | `audit.rs`, `audit/` |
 //! | planted bugs | `kernel/src/planted.rs`, `simulations/tests/mutations.rs` |
 #![warn(missing_docs)]
@@ -32,6 +34,7 @@ pub mod plan;
 pub mod planted;
 pub mod regressions;
 mod renamed;
+pub mod replay;
 pub mod report;
 pub mod run;
 pub mod scenario;

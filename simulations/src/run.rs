@@ -12,7 +12,7 @@ use crate::{
     measure::Meter,
     outcome::Outcome,
     plan::{Plan, PlanError, Trim},
-    scenario::Scenario,
+    scenario::{Scenario, ScenarioOptions},
     world::{Reader, START, World},
 };
 
@@ -54,8 +54,26 @@ pub fn traced(
     reader: Option<Reader>,
     watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> Result<Outcome, PlanError> {
+    with_options(scenario, &ScenarioOptions::default(), seed, trim, reader, watch)
+}
+
+/// Runs a scenario with its options, as [`traced`] does.
+///
+/// # Errors
+/// Fails as [`run`] does, or if the options name a job trace, which needs [`replay`](crate::replay::replay).
+pub fn with_options(
+    scenario: &Scenario,
+    options: &ScenarioOptions,
+    seed: u64,
+    trim: &Trim,
+    reader: Option<Reader>,
+    watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
+) -> Result<Outcome, PlanError> {
+    if options.replay.is_some() {
+        return Err(PlanError("[replay] is not supported here: run this scenario with `tombolo sim`".to_owned()));
+    }
     let plan = Plan::new(scenario, seed, trim)?;
-    let mut world = World::new(scenario, plan, seed)?;
+    let mut world = World::with_options(scenario, options, plan, seed)?;
     if let Some(reader) = reader {
         world.set_reader(reader);
     }
@@ -72,7 +90,8 @@ pub fn traced(
     let (intents, mut measures) = meter.borrow_mut().finish(&world);
     let mut violations = world.violations().to_vec();
     if let Some(victims) = victims.filter(|_| !stopped && violations.is_empty()) {
-        let (costs, violation) = comparison::compare((scenario, seed, trim), &world, &victims.borrow(), watch)?;
+        let (costs, violation) =
+            comparison::compare((scenario, options, seed, trim), &world, &victims.borrow(), watch)?;
         measures.misbehaviour = Some(costs);
         violations.extend(violation);
     }

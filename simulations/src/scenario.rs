@@ -16,6 +16,7 @@ mod invalid;
 mod load;
 mod misbehaviour;
 mod names;
+mod options;
 mod read;
 
 pub use crate::renamed::scenario::*;
@@ -25,6 +26,7 @@ pub use faults::{Fault, FaultKind, FaultTarget, Schedule};
 pub(crate) use invalid::hint;
 pub use load::{Load, Pattern, Placement, Program, TaskLoad};
 pub use misbehaviour::{Misbehaviour, MisbehaviourKind};
+pub use options::{LendingSpec, Periods, ReplaySpec, ScenarioOptions};
 pub use read::ScenarioError;
 
 pub(crate) use names::{DomainName, ROLES, node_suffix};

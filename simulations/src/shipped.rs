@@ -1,6 +1,6 @@
 //! The shipped scenarios, read from the files in `scenarios/`.
 
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, ScenarioOptions};
 
 /// Names and texts in listing order: small worlds first, large ones last.
 const TEXTS: &[(&str, &str)] = &[
@@ -15,6 +15,8 @@ const TEXTS: &[(&str, &str)] = &[
     ("lenders", include_str!("../scenarios/lenders.toml")),
     ("routines", include_str!("../scenarios/routines.toml")),
     ("batches", include_str!("../scenarios/batches.toml")),
+    ("owners", include_str!("../scenarios/owners.toml")),
+    ("turns", include_str!("../scenarios/turns.toml")),
     ("bad-lines", include_str!("../scenarios/bad-lines.toml")),
     ("churn", include_str!("../scenarios/churn.toml")),
     ("expelled", include_str!("../scenarios/expelled.toml")),
@@ -37,13 +39,18 @@ const TEXTS: &[(&str, &str)] = &[
 ];
 
 /// Returns all shipped scenarios; a test checks that each can be read.
+pub fn all_with_options() -> Vec<(Scenario, ScenarioOptions)> {
+    TEXTS.iter().filter_map(|(name, _)| with_options(name)).collect()
+}
+
+/// Returns the shipped scenarios that have no options.
 pub fn all() -> Vec<Scenario> {
     TEXTS.iter().filter_map(|(name, text)| Scenario::read(name, text).ok()).collect()
 }
 
-/// Returns the names of all shipped scenarios.
+/// Returns the names of the shipped scenarios that have no options.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    TEXTS.iter().map(|(name, _)| *name)
+    TEXTS.iter().map(|(name, _)| *name).filter(|name| by_name(name).is_some())
 }
 
 /// Returns the text of a shipped scenario, for example as a template for another.
@@ -52,13 +59,18 @@ pub fn text(name: &str) -> Option<&'static str> {
 }
 
 /// Returns the shipped scenario with this name, if there is one.
+pub fn with_options(name: &str) -> Option<(Scenario, ScenarioOptions)> {
+    text(name).and_then(|text| Scenario::read_with_options(name, text).ok())
+}
+
+/// Returns the shipped scenario with this name, if there is one and it has no options.
 pub fn by_name(name: &str) -> Option<Scenario> {
     text(name).and_then(|text| Scenario::read(name, text).ok())
 }
 
 /// Returns a hint for an unknown name: similar names, or all names.
 pub fn hint(word: &str) -> String {
-    crate::scenario::hint(word, &names().collect::<Vec<_>>())
+    crate::scenario::hint(word, &TEXTS.iter().map(|(name, _)| *name).collect::<Vec<_>>())
 }
 
 #[cfg(test)]
@@ -70,12 +82,13 @@ mod tests {
     #[test]
     fn shipped_scenarios_are_valid_and_described() {
         for (name, text) in TEXTS {
-            let scenario = Scenario::read(name, text).unwrap();
+            let (scenario, _) = Scenario::read_with_options(name, text).unwrap();
             assert_eq!(scenario.name, *name);
             assert!(scenario.about.ends_with('.'), "{name}: {}", scenario.about);
             assert!(!scenario.load.is_empty(), "{name} must have a load");
         }
-        assert_eq!(all().len(), TEXTS.len());
+        assert_eq!(all_with_options().len(), TEXTS.len());
+        assert_eq!(all().len(), names().count());
     }
 
     #[test]
@@ -84,14 +97,14 @@ mod tests {
         let mut files: Vec<String> =
             files.map(|file| file.unwrap().file_name().into_string().unwrap().replace(".toml", "")).collect();
         files.sort();
-        let mut shipped: Vec<&str> = names().collect();
+        let mut shipped: Vec<&str> = TEXTS.iter().map(|(name, _)| *name).collect();
         shipped.sort_unstable();
         assert_eq!(files, shipped);
     }
 
     #[test]
     fn shipped_scenarios_trigger_all_their_faults() {
-        for scenario in all() {
+        for (scenario, _) in all_with_options() {
             let plan = Plan::new(&scenario, 1, &Trim::default()).unwrap();
             for fault in 0..scenario.faults.len() {
                 assert!(plan.acts.iter().any(|planned| planned.fault == fault), "{}: fault {fault}", scenario.name);

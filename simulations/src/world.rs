@@ -28,6 +28,7 @@ mod misbehaving;
 mod node;
 pub mod observe;
 mod operators;
+mod owners;
 mod queue;
 mod retries;
 mod rows;
@@ -58,7 +59,7 @@ use crate::{
     misbehaviour::Misbehaving,
     outcome::Violation,
     plan::{DomainNo, NodeNo, Plan, PlanError},
-    scenario::{Disks, LinkSpec, Links, Scenario, Signing, Wire},
+    scenario::{Disks, LinkSpec, Links, Scenario, ScenarioOptions, Signing, Wire},
 };
 
 pub use self::{control::OutputFilter, rows::Rows, trace::Reader};
@@ -93,6 +94,8 @@ pub struct World {
     volumes: u64,
     /// The names of the domains that lend their machines.
     lenders: BTreeSet<String>,
+    /// The terms on which machines are lent until their owners change them.
+    lending: BTreeMap<NodeNo, rear::Lending>,
     jobs: jobs::Jobs,
     encodes_messages: bool,
     has_liars: bool,
@@ -152,6 +155,7 @@ enum ScheduledEvent {
     Job(Box<jobs::JobEvent>),
     Misbehave { node: NodeNo, run: u32 },
     Backup { node: NodeNo },
+    Owner(Box<owners::Habit>),
     CleanUp,
     Heal,
 }
@@ -213,6 +217,7 @@ impl World {
             last_conn: 0,
             volumes: 0,
             lenders: scenario.all_domains().filter(|it| scenario.domains[it.kind].lends()).map(|it| it.name).collect(),
+            lending: BTreeMap::new(),
             jobs: jobs::Jobs::default(),
             encodes_messages: as_bytes,
             has_liars,
@@ -230,6 +235,22 @@ impl World {
             _cheap: cheap,
         };
         world.schedule_plan();
+        Ok(world)
+    }
+
+    /// Creates a world as [`new`](Self::new) does, with the owners that the options describe.
+    ///
+    /// # Errors
+    /// Fails as that does, or if the options are invalid.
+    pub fn with_options(
+        scenario: &Scenario,
+        options: &ScenarioOptions,
+        plan: Plan,
+        seed: u64,
+    ) -> Result<Self, PlanError> {
+        scenario.check_options(options).map_err(|invalid| PlanError(invalid.to_string()))?;
+        let mut world = Self::new(scenario, plan, seed)?;
+        world.plan_lending(scenario, &options.lending, seed);
         Ok(world)
     }
 
@@ -335,6 +356,7 @@ impl World {
             ScheduledEvent::Job(event) => self.run_job_event(*event),
             ScheduledEvent::Misbehave { node, run } => self.misbehave(node, run),
             ScheduledEvent::Backup { node } => self.back_up(node),
+            ScheduledEvent::Owner(habit) => self.follow_habit(habit),
             ScheduledEvent::CleanUp => self.clean_up(),
             ScheduledEvent::Heal => self.end_all_faults(),
         }

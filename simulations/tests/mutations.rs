@@ -82,6 +82,17 @@ const HUNTS: &[MutationSearch] = &[
     MutationSearch::new(Mutation::DeleteOnSuccess, "lenders", 4),
     MutationSearch::new(Mutation::DeleteAtLoanEnd, "lenders", 4),
     MutationSearch::new(Mutation::DeleteUnknown, "lenders", 4),
+    MutationSearch::new(Mutation::SellKeptRoom, "owners", 4),
+    MutationSearch::new(Mutation::NoticePerRepeat, "owners", 4),
+    MutationSearch::new(Mutation::ForgetDeadline, "owners", 4),
+    MutationSearch::new(Mutation::ShortNotice, "owners", 4),
+    MutationSearch::new(Mutation::SellPaused, "owners", 4),
+    MutationSearch::new(Mutation::GrantWhileLeaving, "owners", 4),
+    MutationSearch::new(Mutation::DropAtNotice, "owners", 4),
+    MutationSearch::new(Mutation::KeepStandby, "owners", 4),
+    MutationSearch::new(Mutation::CountInterruption, "turns", 4),
+    MutationSearch::new(Mutation::SignalledSucceeds, "turns", 4),
+    MutationSearch::new(Mutation::NewestStandbyWins, "turns", 4),
 ];
 
 const fn hunt(bug: Bug, scenario: &'static str, seeds: u64) -> MutationSearch {

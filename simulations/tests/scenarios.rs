@@ -8,7 +8,8 @@ use std::ops::ControlFlow;
 use kernel::Span;
 use simulations::{
     plan::Trim,
-    search::{command, search},
+    run,
+    search::{Watch, command, search_with},
     shipped,
 };
 
@@ -17,7 +18,7 @@ const SLOW: bool = cfg!(debug_assertions);
 
 /// Runs a shipped scenario with at most this many nodes and minutes, for this many seeds from 1.
 fn all_holds(name: &str, nodes: u32, minutes: u64, seeds: u64) {
-    let scenario = shipped::by_name(name).expect("the scenario must be shipped");
+    let (scenario, options) = shipped::with_options(name).expect("the scenario must be shipped");
     let (nodes, minutes, seeds) = if SLOW { (nodes.min(24), minutes.min(2), 1) } else { (nodes, minutes, seeds) };
     let length = Span::secs(60 * minutes);
     let trim = Trim {
@@ -25,7 +26,8 @@ fn all_holds(name: &str, nodes: u32, minutes: u64, seeds: u64) {
         length: (scenario.length > length).then_some(length),
         ..Trim::default()
     };
-    let run = |seeds| search(&scenario, seeds, &trim, 1, &mut |_| ControlFlow::Continue(())).unwrap();
+    let once = |seed, watch: &mut Watch<'_>| run::with_options(&scenario, &options, seed, &trim, None, watch);
+    let run = |seeds| search_with(&once, seeds, 1, &mut |_| ControlFlow::Continue(())).unwrap();
     let found = run(1..seeds + 1);
     if let Some(failure) = found.failed {
         let (seed, violation) = (failure.outcome.seed, failure.violation);
@@ -49,7 +51,8 @@ macro_rules! scenarios {
 
         #[test]
         fn all_shipped_scenarios_are_tested() {
-            assert_eq!([$($name),*].to_vec(), shipped::names().collect::<Vec<_>>());
+            let shipped: Vec<_> = shipped::all_with_options().into_iter().map(|(it, _)| it.name).collect();
+            assert_eq!(shipped, [$($name),*]);
         }
     };
 }
@@ -66,6 +69,8 @@ scenarios! {
     all_holds_for_data_on_lent_machines: "lenders", 200 nodes, 60 min, 3 seeds;
     all_holds_for_recurring_work: "routines", 200 nodes, 60 min, 3 seeds;
     all_holds_for_jobs_with_tasks: "batches", 200 nodes, 60 min, 3 seeds;
+    all_holds_when_owners_return: "owners", 200 nodes, 60 min, 3 seeds;
+    all_holds_when_borrowers_take_turns: "turns", 200 nodes, 60 min, 3 seeds;
     all_holds_on_bad_lines: "bad-lines", 200 nodes, 60 min, 3 seeds;
     all_holds_when_nodes_come_and_go: "churn", 200 nodes, 60 min, 3 seeds;
     all_holds_when_members_are_removed: "expelled", 200 nodes, 60 min, 3 seeds;

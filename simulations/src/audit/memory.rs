@@ -70,5 +70,6 @@ fn durable_state(managers: &Managers, now: Time, silent: &BTreeSet<IntentId>) ->
         Some(format!("intent {id} failed: {} on {places:?}, tasks {ended:?}", phase == Phase::Failed))
     });
     let members = managers.federation.members().map(|it| format!("member {}", it.node));
-    contracts.chain(holds).chain(allocations).chain(books).chain(intents).chain(members).collect()
+    let lending = [format!("{:?}", managers.rear.lending())];
+    contracts.chain(holds).chain(allocations).chain(books).chain(intents).chain(members).chain(lending).collect()
 }

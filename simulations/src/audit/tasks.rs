@@ -1,5 +1,5 @@
 //! Checks jobs with tasks: each end counts once and is stored before a worker may remove it, a job has no more slots than it
-//! may, and it comes to its end.
+//! may, an interruption is no failure, and it comes to its end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,11 @@ use orchestrator::{
     messages::{Control, JobOrder, SlotNews},
     view::TasksView,
 };
-use rear_proto::{Table, tasks::TaskEnd};
+use rear_proto::{
+    Table,
+    tasks::TaskEnd,
+    workload::{Cause, Restart},
+};
 
 use super::{Checked, failed};
 use crate::{
@@ -39,6 +43,7 @@ pub(super) struct Tasks {
 struct TrackedJob {
     at_once: usize,
     has_workers: bool,
+    may_repeat: bool,
     /// The tasks with a reported success.
     reported: BTreeSet<u32>,
     /// Those that it has confirmed.
@@ -46,6 +51,7 @@ struct TrackedJob {
     /// The seconds in which it could have run and has ended no attempt, and their limit.
     stalled: u64,
     stall_limit: u64,
+    interruptions: u32,
     /// How often it has written its row since it has run a task, or waited.
     idle_writes: usize,
 }
@@ -58,6 +64,7 @@ impl TrackedJob {
         Some(Self {
             at_once: component.replicas.into(),
             has_workers: tasks.worker.is_some(),
+            may_repeat: component.workload.restart != Restart::Never,
             stall_limit,
             ..Self::default()
         })
@@ -131,7 +138,8 @@ impl Tasks {
 
     fn check_job(&self, world: &World, node: NodeNo, managers: &Managers, id: IntentId) -> Checked {
         let Some(job) = self.jobs.get(&(node, id)) else { return Ok(()) };
-        let Some(TasksView { count, succeeded, failed: given_up, running, .. }) = managers.orchestrator.tasks(&id)
+        let Some(TasksView { count, succeeded, failed: given_up, running, failures, .. }) =
+            managers.orchestrator.tasks(&id)
         else {
             return Ok(());
         };
@@ -145,6 +153,15 @@ impl Tasks {
             let detail = format!("job {id} counts {succeeded} successes and {given_up} failures of {count} tasks");
             let detail = format!("{detail}, but it has confirmed {least} of {most} reported successes");
             return failed("tasks", node, detail);
+        }
+        if let Some(lost) = failures.iter().find(|it| it.cause == Cause::Lost && job.may_repeat)
+            && world.has_only_interruptions()
+        {
+            return failed(
+                "tasks",
+                node,
+                format!("task {} of job {id} has failed, but was only interrupted", lost.task),
+            );
         }
         if job.has_workers && succeeded + given_up == count {
             let stored: BTreeSet<_> = world.task_ends(node, id).iter().filter_map(success).collect();
@@ -205,6 +222,10 @@ impl Tasks {
                 || orchestrator.awaits_data(&id)
                 || orchestrator.workloads(&id).iter().any(|workload| workload.silence.is_some());
             job.stalled += u64::from(!waits);
+            // A task without checkpoints starts all over again.
+            if std::mem::replace(&mut job.interruptions, tasks.interruptions) < tasks.interruptions {
+                job.stalled = 0;
+            }
             if waits || !tasks.running.is_empty() {
                 job.idle_writes = 0;
             }

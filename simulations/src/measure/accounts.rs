@@ -83,6 +83,8 @@ mod tests {
 
     fn bought(seller: NodeId, cpu: &str, price: &str) -> Allocation {
         Allocation {
+            guest: None,
+            is_slot: false,
             devices: Vec::new(),
             id: AllocationId([0; 16]),
             role: Role::VirtualNode { key: Key([0; 16]), seller, price: price.parse().unwrap(), origin: None },

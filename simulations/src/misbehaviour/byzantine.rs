@@ -4,7 +4,12 @@ use std::{collections::BTreeMap, ops::Range};
 
 use agent::{Command, Managers, Output};
 use kernel::{Key, OutgoingRequestId, Rng, Span, Time};
-use rear_proto::{Code, Mode, Refusal, Request, Response, Selector, message::EndReason};
+use rear_proto::{
+    Code, Mode, Refusal, Request, Response, Selector,
+    extensions::{Extended as _, order::STANDBY, release::WITHDRAW_STANDBY},
+    lending::STANDBY_TIMEOUT,
+    message::EndReason,
+};
 use vfabric::messages::RuntimeCommand;
 
 use super::padding;
@@ -33,6 +38,8 @@ pub struct Byzantine {
     late: BTreeMap<(Time, u64), Output>,
     count: u64,
     next_round: Time,
+    /// When it places the next standby order that it abandons: well after the last one has lapsed.
+    next_standby: Time,
 }
 
 impl Byzantine {
@@ -41,7 +48,15 @@ impl Byzantine {
 
     /// Creates the layer for one run of a node, which is honest before and after this time.
     pub fn new(all: &[Misbehaviour], during: Range<Time>, rng: Rng) -> Self {
-        Self { all: all.to_vec(), next_round: during.start, during, rng, late: BTreeMap::new(), count: 0 }
+        Self {
+            all: all.to_vec(),
+            next_round: during.start,
+            during,
+            rng,
+            late: BTreeMap::new(),
+            count: 0,
+            next_standby: Time(0),
+        }
     }
 
     /// Returns the output to carry out now, if any.
@@ -49,7 +64,7 @@ impl Byzantine {
         if !self.during.contains(&now) {
             return Some(output);
         }
-        if self.all.iter().any(|it| drops(it.kind, &output)) {
+        if self.all.iter().any(|it| drops(it.kind, &output)) || self.abandons(now, &output) {
             return None;
         }
         if self.find(MisbehaviourKind::Oversell).is_some()
@@ -101,6 +116,24 @@ impl Byzantine {
     /// Returns whether it will do nothing more.
     pub fn is_over(&self, now: Time) -> bool {
         now >= self.during.end && self.late.is_empty()
+    }
+
+    /// Returns whether to drop a message that would use or withdraw a standby order.
+    fn abandons(&mut self, now: Time, output: &Output) -> bool {
+        let (Some(_), Output::SendRequest { body, .. }) = (self.find(MisbehaviourKind::Abandon), output) else {
+            return false;
+        };
+        match &body.request {
+            Request::Release(release) => release.has(WITHDRAW_STANDBY),
+            Request::Reserve(reserve) if reserve.order.claimed().is_some_and(|order| order.get(STANDBY).is_some()) => {
+                let is_waiting = now <= self.next_standby;
+                if !is_waiting {
+                    self.next_standby = now + STANDBY_TIMEOUT + STANDBY_TIMEOUT.divided(3);
+                }
+                is_waiting
+            }
+            _ => false,
+        }
     }
 
     /// Keeps a message for later, if the node delays or reorders them.

@@ -11,8 +11,8 @@ use rear_proto::{
 };
 
 use super::{
-    DomainSpec, Fault, FaultKind, FaultTarget, LinkSpec, Load, Misbehaviour, Partners, Pattern, Program, Range,
-    Scenario, Schedule, TaskLoad,
+    DomainSpec, Fault, FaultKind, FaultTarget, LendingSpec, LinkSpec, Load, Misbehaviour, Partners, Pattern, Program,
+    Range, Scenario, ScenarioOptions, Schedule, TaskLoad,
     invalid::{Invalid, hint},
     names::ROLES,
 };
@@ -108,6 +108,39 @@ impl Scenario {
             self.check_misbehaviour(misbehaviour).map_err(|invalid| invalid.within(&format!("misbehaviour[{at}]")))?;
         }
         share("hold.running", self.hold.running)
+    }
+
+    pub(crate) fn check_options(&self, options: &ScenarioOptions) -> Checked {
+        at_most("lending", options.lending.len(), MAX_ENTRIES)?;
+        for (at, lending) in options.lending.iter().enumerate() {
+            self.check_lending(lending).map_err(|invalid| invalid.within(&format!("lending[{at}]")))?;
+        }
+        let Some(replay) = &options.replay else { return Ok(()) };
+        at_least("replay.speed", replay.speed, 1)?;
+        at_most("replay.resume", replay.resume, MAX_LENGTH)?;
+        at_most("replay.warm-up", replay.warm_up, self.length)?;
+        share("replay.checkpoints", replay.checkpoints)
+    }
+
+    fn check_lending(&self, lending: &LendingSpec) -> Checked {
+        self.count_targets(&lending.who)?;
+        if let Some(notice) = &lending.notice {
+            within("notice", notice, Span::ZERO, rear::MAX_NOTICE)?;
+            ensure(self.domains.iter().any(|it| it.price.least == 0), "notice", || {
+                "only free contracts have a notice: set 'price = 0' for the domains that lend".to_owned()
+            })?;
+        } else {
+            ensure(lending.change_every.is_none(), "change-every", || "requires 'notice'".to_owned())?;
+            ensure(lending.outside_use.is_none(), "outside-use", || "requires 'notice'".to_owned())?;
+        }
+        let times = [
+            ("change-every", lending.change_every),
+            ("pause.after", lending.pause.map(|it| it.after)),
+            ("pause.lasts", lending.pause.map(|it| it.lasts)),
+            ("outside-use.after", lending.outside_use.map(|it| it.after)),
+            ("outside-use.lasts", lending.outside_use.map(|it| it.lasts)),
+        ];
+        times.iter().try_for_each(|(key, time)| time.map_or(Ok(()), |it| within(key, &it, Span::secs(1), MAX_LENGTH)))
     }
 
     fn check_misbehaviour(&self, misbehaviour: &Misbehaviour) -> Checked {

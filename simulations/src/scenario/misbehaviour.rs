@@ -46,6 +46,8 @@ pub enum MisbehaviourKind {
     Pad,
     /// Holds all capacity that it finds, and neither buys nor releases it.
     Hoard,
+    /// Places standby orders, and neither repeats nor withdraws them, so that room is kept in vain.
+    Abandon,
 }
 
 impl MisbehaviourKind {
@@ -60,6 +62,7 @@ impl MisbehaviourKind {
             Self::Delay => "delay",
             Self::Pad => "pad",
             Self::Hoard => "hoard",
+            Self::Abandon => "abandon",
         }
     }
 
@@ -67,12 +70,12 @@ impl MisbehaviourKind {
     pub const fn cheats_buyers(self) -> bool {
         match self {
             Self::Oversell | Self::Renege | Self::Stall => true,
-            Self::Repeat | Self::Reorder | Self::Delay | Self::Pad | Self::Hoard => false,
+            Self::Repeat | Self::Reorder | Self::Delay | Self::Pad | Self::Hoard | Self::Abandon => false,
         }
     }
 }
 
-fn target<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<FaultTarget, D::Error> {
+pub(super) fn target<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<FaultTarget, D::Error> {
     String::deserialize(deserializer).map(|text| FaultTarget::read(&text))
 }
 

@@ -139,6 +139,9 @@ impl World {
         let mut config = self.plan.domains[plan.domain as usize].config.clone();
         // Assigned, not cloned into the existing list: that would allocate spare capacity.
         config.rear.offers = plan.offers.clone();
+        if let Some(lending) = self.lending.get(&node) {
+            config.rear.lending = lending.clone();
+        }
         config.rear.restore = it.disk.restore;
         if plan.role == Role::Supernode {
             config.federation.catalogues.extend(self.catalogues.iter().cloned());
@@ -216,6 +219,8 @@ const fn name(event: &Event) -> &'static str {
         Event::Runtime(RuntimeEvent::LogsRead { .. }) => "logs read",
         Event::Runtime(RuntimeEvent::EngineDisk { .. }) => "engine's disk",
         Event::Runtime(RuntimeEvent::Engine(_)) => "engine",
+        Event::Runtime(RuntimeEvent::Held { .. }) => "worker held",
+        Event::Runtime(RuntimeEvent::OutsideUse(_)) => "outside use",
         Event::Exposed { .. } => "exposed",
         Event::NotExposed { .. } => "not exposed",
         Event::AccountOpened { .. } => "account opened",

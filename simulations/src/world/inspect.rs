@@ -181,6 +181,11 @@ impl World {
         &self.node(node).disk.rows
     }
 
+    /// Returns whether all rows of a node are on its disk.
+    pub(crate) fn is_synced(&self, node: NodeNo) -> bool {
+        self.node(node).disk.waiting.is_empty()
+    }
+
     /// Returns a node's rows as they will be after all pending syncs.
     pub fn pending_rows(&self, node: NodeNo) -> Rows {
         self.node(node).disk.all()

@@ -6,8 +6,9 @@
 //!    └── report ◄─ journal ◄┘ └────── progress, results ────────┘
 //! ```
 //! `jobs/executor.rs` is the customer's part, `jobs/processes.rs` the provider's, and `jobs/connections.rs` the way between them.
-//! `jobs/worker.rs` has the rules of a worker.
+//! `jobs/worker.rs` has the rules of a worker, and `jobs/checkpoints.rs` the progress of replayed jobs.
 
+mod checkpoints;
 mod connections;
 mod executor;
 mod processes;
@@ -44,6 +45,8 @@ pub(super) struct Jobs {
     begun: BTreeSet<(String, u32)>,
     /// The number of attempts that have begun.
     runs: u64,
+    /// The progress of replayed jobs.
+    work: BTreeMap<IntentId, checkpoints::Work>,
 }
 
 impl Jobs {

@@ -61,7 +61,7 @@ impl World {
     }
 
     /// Returns the nodes of a domain that have offers.
-    pub(super) fn machines(&self, domain: DomainNo) -> impl Iterator<Item = NodeNo> {
+    pub(crate) fn machines(&self, domain: DomainNo) -> impl Iterator<Item = NodeNo> {
         let all = (0..).zip(&self.plan.nodes);
         all.filter(move |(_, it)| it.domain == domain && !it.offers.is_empty()).map(|(node, _)| node)
     }

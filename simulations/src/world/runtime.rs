@@ -48,6 +48,9 @@ impl World {
                     self.stop_instance(node, instance, keep);
                 }
             }
+            RuntimeCommand::Hold { instance, .. } => self.hold_worker(node, &instance, true),
+            RuntimeCommand::Resume { instance } => self.hold_worker(node, &instance, false),
+            RuntimeCommand::RestorePriority { .. } => {}
             RuntimeCommand::ReadLogs { inquiry, from, .. } => {
                 let read = RuntimeEvent::LogsRead { inquiry, lines: Vec::new(), next: from };
                 self.send_local(node, 1, 5, Event::Runtime(read));

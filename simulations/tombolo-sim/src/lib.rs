@@ -8,12 +8,14 @@
 //! |---|---|
 //! | `select.rs` | finds the scenario to run |
 //! | `show.rs`, `bar.rs` | output for people, and the progress bar |
+//! | `replay.rs` | replays a job trace |
 //! | `trace.rs` | writes a trace of all events to a file |
 //! | `with_daemons.rs` | the output of a run with real daemons |
 //! | `processes.rs`, `processes/` | runs the scenario with real daemons |
 
 mod bar;
 pub mod processes;
+mod replay;
 mod select;
 mod show;
 mod trace;
@@ -37,7 +39,7 @@ use simulations::{
     outcome::{Outcome, Violation},
     plan::{PlanError, Trim},
     regressions, report, run,
-    scenario::Scenario,
+    scenario::{Scenario, ScenarioOptions},
     search::{self, Budget, Failure, Found, Indices, Shrunk, Watch},
     shipped,
 };
@@ -89,9 +91,12 @@ async fn simulate(cli: Cli) -> anyhow::Result<()> {
     if args.text {
         return select::print_text(&name);
     }
-    let scenario = select::scenario(&name, &args)?;
+    let (scenario, options) = select::scenario(&name, &args)?;
     let trim = trim(&args)?;
     if args.on == On::Processes {
+        if !options.is_empty() {
+            bail!(WrongUsage("[[lending]] and [replay] don't work with real daemons: leave out --on".to_owned()));
+        }
         return with_daemons::run_with_daemons(&name, &scenario, &trim, &args, json).await;
     }
     let interrupted = Arc::new(AtomicBool::new(false));
@@ -99,6 +104,7 @@ async fn simulate(cli: Cli) -> anyhow::Result<()> {
     let sim = Sim {
         scenario_name: name,
         scenario,
+        options,
         args,
         trim,
         json,
@@ -121,6 +127,7 @@ struct Sim {
     /// The scenario's name or path, as the user typed it.
     scenario_name: String,
     scenario: Scenario,
+    options: ScenarioOptions,
     args: SimArgs,
     trim: Trim,
     json: bool,
@@ -157,6 +164,9 @@ impl Sim {
         if !self.json {
             show::begin(&self.scenario, &seeds, &self.trim)?;
         }
+        if let Some(replay) = &self.options.replay {
+            return self.replay(&replay.file);
+        }
         let trace = self.args.trace.as_deref().map(Trace::create).transpose()?;
         let found = self.search(seeds.clone(), trace.as_ref())?;
         if let Some(trace) = &trace {
@@ -189,7 +199,7 @@ impl Sim {
     ) -> Result<Outcome, PlanError> {
         #[cfg(feature = "planted")]
         let _planted = self.plant.map(kernel::planted::Mutation::plant);
-        run::traced(&self.scenario, seed, trim, trace.map(Trace::reader), watch)
+        run::with_options(&self.scenario, &self.options, seed, trim, trace.map(Trace::reader), watch)
     }
 
     fn check_interrupted(&self) -> ControlFlow<()> {
@@ -264,7 +274,8 @@ impl Sim {
         let mut scenario = self.scenario.clone();
         scenario.settings.discovery.digests = false;
         let bar = Bar::comparing();
-        let run = |seed, watch: &mut Watch<'_>| run::run(&scenario, seed, &self.trim, watch);
+        let run =
+            |seed, watch: &mut Watch<'_>| run::with_options(&scenario, &self.options, seed, &self.trim, None, watch);
         let found = search::search_with(&run, seed..seed + 1, 1, &mut |progress| {
             bar.show(progress);
             self.check_interrupted()

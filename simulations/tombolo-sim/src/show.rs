@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, io, ops::Range, path::Path};
 use kernel::Span;
 use serde_json::json;
 use simulations::{
+    measure::Percentiles,
     outcome::{Outcome, Violation},
     plan::{Plan, Trim},
     scenario::Scenario,
@@ -19,7 +20,7 @@ const MOST: usize = 8;
 
 /// Lists the shipped scenarios with their descriptions.
 pub(super) fn list(json: bool) -> anyhow::Result<()> {
-    let all = shipped::all();
+    let all: Vec<_> = shipped::all_with_options().into_iter().map(|(scenario, _)| scenario).collect();
     if json {
         let rows: Vec<_> = all
             .iter()
@@ -78,10 +79,7 @@ pub(super) fn outcome(outcome: &Outcome) -> io::Result<()> {
     let parts = [(tally.running, "ran"), (tally.refused, "refused"), (tally.failed, "failed")];
     let parts: Vec<String> = parts.iter().map(|(count, word)| format!("{} {word}", thousands(*count))).collect();
     row("intents", &format!("{}: {}", thousands(tally.total), parts.join(", ")))?;
-    let times = [("p50", figures.to_running.p50), ("p95", figures.to_running.p95), ("p99", figures.to_running.p99)];
-    let times: Vec<String> =
-        times.iter().filter_map(|(name, time)| Some(format!("{name} {}", short((*time)?)))).collect();
-    row("to running", &or_dash(times.join(", ")))?;
+    row("to running", &percentiles(figures.to_running))?;
     if let Some((count, mean)) = measures.interruptions() {
         row("outages", &format!("{} of running intents, {} on average", thousands(whole(count)), seconds(mean)))?;
     }
@@ -220,11 +218,17 @@ fn clean(text: &str) -> String {
     terminal::escape_controls(text)
 }
 
-fn row(name: &str, text: &str) -> io::Result<()> {
+pub(super) fn row(name: &str, text: &str) -> io::Result<()> {
     terminal::print_line(&format!("  {DIM}{name:<11}{DIM:#} {text}"))
 }
 
-fn or_dash(text: String) -> String {
+pub(super) fn percentiles(Percentiles { p50, p95, p99 }: Percentiles) -> String {
+    let times = [("p50", p50), ("p95", p95), ("p99", p99)];
+    let times: Vec<_> = times.iter().filter_map(|(name, time)| Some(format!("{name} {}", short((*time)?)))).collect();
+    or_dash(times.join(", "))
+}
+
+pub(super) fn or_dash(text: String) -> String {
     if text.is_empty() { "-".to_owned() } else { text }
 }
 
@@ -255,7 +259,7 @@ fn seconds(seconds: f64) -> String {
 }
 
 /// Formats a span with about three digits.
-fn short(span: Span) -> String {
+pub(super) fn short(span: Span) -> String {
     match span.0 {
         ..1000 => format!("{} ms", span.0),
         1000..60_000 => format!("{}.{:02} s", span.0 / 1000, span.0 % 1000 / 10),

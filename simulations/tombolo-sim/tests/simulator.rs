@@ -154,3 +154,26 @@ fn the_shipped_scenarios_are_listed_with_their_stories_and_their_texts_can_be_ha
     let (code, run) = json(dir.path(), "mine.toml --for 20s");
     assert_eq!((code, run["scenario"].as_str()), (Some(0), Some("mine")));
 }
+
+#[test]
+fn a_job_trace_is_read_from_the_folder_of_its_scenario() {
+    let dir = tempfile::tempdir().unwrap();
+    let write = |name, text: &str| fs::write(dir.path().join("site").join(name), text).unwrap();
+    fs::create_dir(dir.path().join("site")).unwrap();
+    write("town.toml", "length = '1m'\ndomains = [{ name = 'town', nodes = 1 }]\nreplay = { file = 'jobs.csv' }");
+    let assert_refused = |flags: &str, error: &str| {
+        let output = sim(dir.path(), &format!("site/town.toml {flags}"));
+        assert!(
+            output.status.code() == Some(2) && String::from_utf8_lossy(&output.stderr).contains(error),
+            "{output:?}"
+        );
+    };
+    assert_refused("", "cannot replay site/jobs.csv");
+    write("jobs.csv", "submitted,group,gpus,seconds\n0,city,1,5");
+    assert_refused("", "line 2 of the job trace");
+    write("jobs.csv", "submitted,group,gpus,seconds\n0,town,1,5");
+    assert_refused("--seeds 2", "--seeds doesn't work");
+    assert_refused("--on processes", "leave out --on");
+    let (code, replay) = json(dir.path(), "site/town.toml");
+    assert_eq!((code, replay["shared"]["jobs"][0]["succeeded"].as_bool()), (Some(0), Some(true)), "{replay:#}");
+}

@@ -39,6 +39,8 @@ pub(super) enum Payload {
     },
     /// The runs whose results the worker may remove.
     Confirm(BTreeSet<u64>),
+    /// The provider is stopping the worker.
+    Leaving,
     /// News for the executor, each result with its run.
     News(Vec<(SlotNews, Option<u64>)>),
 }
@@ -52,13 +54,16 @@ impl World {
         brief: &Brief,
     ) -> Option<u64> {
         let (provider, instance) = self.reach(slot.0, place)?;
-        let (&process, _) =
-            self.jobs.processes.iter().find(|(_, it)| it.node == provider && it.instance == instance)?;
+        let process = self.jobs.process_of(provider, &instance)?;
         let connection = self.jobs.number();
         let progress = self.jobs.worker(process)?.connect(connection, brief.lease);
+        self.jobs.worker(process)?.job = self.jobs.slots.get(&slot).map(|served| served.intent);
         self.name_job(process, brief.key);
         let link = if self.domain(slot.0) == self.domain(provider) { self.links.inside } else { self.links.between };
-        let (latency, heartbeat) = (link.latency.draw(&mut self.rng), heartbeat(brief.lease));
+        let latency = link.latency.draw(&mut self.rng);
+        // Heartbeats would take most of the time of a long replay, so there they grow with the lease.
+        let least = if self.jobs.work.is_empty() { Span::ZERO } else { brief.lease.divided(12) };
+        let heartbeat = heartbeat(brief.lease).max(least);
         self.jobs.connections.insert(connection, Connection { slot, process, latency, heartbeat });
         self.schedule_step(heartbeat, Step::Beat { connection });
         self.send_payload(connection, Payload::News(vec![(SlotNews::Connected { connection, progress }, None)]));
@@ -117,6 +122,10 @@ impl World {
                 run.into_iter().for_each(|run| self.end_interrupted(process, run));
             }
             Payload::Confirm(runs) => worker.remove(&runs),
+            Payload::Leaving => {
+                worker.is_reporting_leave = false;
+                self.take_news(slot, connection, vec![(SlotNews::Leaving, None)]);
+            }
             Payload::News(news) => return self.take_news(slot, connection, news),
         }
         self.move_worker(process);
@@ -128,12 +137,19 @@ impl World {
         }
     }
 
+    /// Returns whether an executor still uses a connection, and can reach its other end.
+    pub(super) fn is_reached(&self, connection: u64) -> bool {
+        let Some(Connection { slot, .. }) = self.jobs.connections.get(&connection) else { return false };
+        let served = self.jobs.slots.get(slot).filter(|served| served.connection == Some(connection));
+        served.is_some_and(|served| self.reach(slot.0, &served.place).is_some())
+    }
+
     /// Returns a connection if it still works. Otherwise it ends, which each end notices within three heartbeats.
     fn check_connection(&mut self, connection: u64) -> Option<&Connection> {
         let &Connection { slot, process, heartbeat, .. } = self.jobs.connections.get(&connection)?;
-        let served = self.jobs.slots.get(&slot).filter(|served| served.connection == Some(connection));
-        let is_reached = served.is_some_and(|served| self.reach(slot.0, &served.place).is_some());
-        if is_reached && self.jobs.worker(process).is_some_and(|worker| worker.connection == Some(connection)) {
+        if self.is_reached(connection)
+            && self.jobs.worker(process).is_some_and(|worker| worker.connection == Some(connection))
+        {
             return self.jobs.connections.get(&connection);
         }
         self.jobs.connections.remove(&connection);

@@ -29,7 +29,7 @@ const REPORT_RETRY_PAUSE: Span = Span::secs(1);
 pub(super) struct Served {
     /// Tells it from an earlier one with the same request.
     number: u64,
-    intent: IntentId,
+    pub(super) intent: IntentId,
     pub(super) place: WorkerPlace,
     brief: Brief,
     pub(super) connection: Option<u64>,
@@ -131,6 +131,11 @@ impl World {
                 _ => None,
             });
             self.jobs.journals.entry(job).or_default().extend(ends);
+            if let Some(work) = self.jobs.work.get_mut(&job.1) {
+                for (run, news) in reports.batch.iter().filter_map(|it| Some((it.run?, &it.news))) {
+                    work.store(run, news, self.now);
+                }
+            }
         }
         let news = reports.batch.iter().map(|it| (it.request, it.news.clone())).collect();
         let step = PendingStep::Reported { node: job.0, intent: job.1, batch };

@@ -1,14 +1,14 @@
 //! The processes of tasks at their providers: workers, and tasks that are components or pods of their own.
 
 use agent::Event;
-use kernel::Span;
+use kernel::{AllocationId, Span};
 use rear_proto::{
     tasks::{TaskEnd, describe},
     workload::{Cause, Reason, Restart, Status, Workload},
 };
 use vfabric::messages::{Instance, Keep, RuntimeEvent};
 
-use super::{Jobs, Step, worker::Worker};
+use super::{Jobs, Step, checkpoints::Work, connections::Payload, worker::Worker};
 use crate::{
     plan::{NodeNo, TaskProgram},
     world::World,
@@ -18,6 +18,8 @@ use crate::{
 const SLEEP_PAUSE: Span = Span::secs(1);
 /// The longest time that an interrupted task takes to save its work.
 const SAVE_TIME: Span = Span::millis(500);
+/// The longest time until an agent learns that a held worker is idle.
+const HOLD_INTERVAL: Span = Span::millis(5);
 
 /// An instance that runs tasks.
 #[derive(Debug)]
@@ -55,6 +57,23 @@ impl Jobs {
         self.kept.remove(&volume);
     }
 
+    /// Returns the runs of all tasks that workers are running.
+    pub(super) fn current_runs(&self) -> impl Iterator<Item = u64> {
+        self.processes.values().filter_map(|process| match &process.kind {
+            Kind::Worker(worker, _) => worker.running.map(|(run, _)| run),
+            Kind::Task(_) => None,
+        })
+    }
+
+    pub(super) fn process_of(&self, node: NodeNo, instance: &Instance) -> Option<u64> {
+        self.processes.iter().find(|(_, it)| it.node == node && it.instance == *instance).map(|(process, _)| *process)
+    }
+
+    fn work_of(&mut self, process: u64) -> Option<&mut Work> {
+        let job = self.worker(process)?.job?;
+        self.work.get_mut(&job)
+    }
+
     pub(super) fn worker(&mut self, process: u64) -> Option<&mut Worker> {
         match &mut self.processes.get_mut(&process)?.kind {
             Kind::Worker(worker, _) => Some(worker),
@@ -71,6 +90,13 @@ impl World {
             Kind::Worker(..) | Kind::Task(_) => None,
         });
         in_use.or(self.jobs.kept.get(&volume)).into_iter().flatten().map(|(_, end)| end)
+    }
+
+    /// Returns whether a task is running on an allocation.
+    pub(crate) fn runs_task(&self, node: NodeNo, allocation: AllocationId) -> bool {
+        let mut there =
+            self.jobs.processes.values().filter(|it| it.node == node && it.instance.allocation == allocation);
+        there.any(|process| !matches!(&process.kind, Kind::Worker(worker, _) if worker.running.is_none()))
     }
 
     /// Starts the process of an instance, if it runs tasks. The runtime reports it as running within `start`.
@@ -123,14 +149,18 @@ impl World {
     pub(super) fn move_worker(&mut self, process: u64) {
         let Some(&Process { node, program, .. }) = self.jobs.processes.get(&process) else { return };
         let (now, is_awake) = (self.now, !self.is_asleep(node));
-        let idle =
-            self.jobs.worker(process).filter(|worker| worker.running.is_none() && is_awake && !worker.is_leaving);
+        let idle = self.jobs.worker(process).filter(|worker| is_awake && worker.takes_task());
         if let Some(attempt) = idle.and_then(|worker| worker.next(now)) {
             let (run, (duration, failure)) = (self.jobs.number(), program.draw(&mut self.rng));
+            let duration = self.jobs.work_of(process).map_or(duration, |work| work.begin(run, now, duration));
             let end = TaskEnd { attempt, failure, duration };
             self.jobs.worker(process).into_iter().for_each(|worker| worker.running = Some((run, end)));
             self.schedule_step(duration, Step::Exit { process, run });
             self.count_run(node, self.jobs.processes.get(&process).and_then(|it| it.once.clone()), attempt.task);
+        }
+        if self.jobs.worker(process).is_some_and(|worker| worker.becomes_idle(now)) {
+            let instance = self.jobs.processes[&process].instance.clone();
+            self.send_local(node, 1, HOLD_INTERVAL.0, Event::Runtime(RuntimeEvent::Held { instance }));
         }
         let Some(worker) = self.jobs.worker(process) else { return };
         if worker.has_left() {
@@ -152,12 +182,23 @@ impl World {
         self.schedule_step(delay, Step::Exit { process, run });
     }
 
+    /// Keeps the worker of an instance from starting tasks, or lets it go on.
+    pub(in crate::world) fn hold_worker(&mut self, node: NodeNo, instance: &Instance, is_held: bool) {
+        let Some(process) = self.jobs.process_of(node, instance) else { return };
+        self.jobs.worker(process).into_iter().for_each(|worker| worker.hold = is_held.then_some(false));
+        self.move_worker(process);
+    }
+
     /// Tells the worker of an instance to stop within `grace`; returns whether there is one.
     pub(in crate::world) fn terminate_worker(&mut self, node: NodeNo, instance: &Instance, grace: Span) -> bool {
-        let found = self.jobs.processes.iter_mut().find(|(_, it)| it.node == node && it.instance == *instance);
-        let Some((&process, Process { kind: Kind::Worker(worker, _), .. })) = found else { return false };
+        let Some(process) = self.jobs.process_of(node, instance) else { return false };
+        let connection =
+            self.jobs.worker(process).and_then(|worker| worker.connection).filter(|it| self.is_reached(*it));
+        let Some(worker) = self.jobs.worker(process) else { return false };
+        worker.is_reporting_leave = connection.is_some();
         worker.is_leaving = true;
         worker.interrupt(&[]).into_iter().for_each(|run| self.end_interrupted(process, run));
+        connection.into_iter().for_each(|connection| self.send_payload(connection, Payload::Leaving));
         self.schedule_step(grace, Step::Kill { process });
         self.move_worker(process);
         true
@@ -188,6 +229,7 @@ impl World {
         match kind {
             Kind::Worker(worker, _) => {
                 worker.finish(run);
+                self.jobs.work_of(process).into_iter().for_each(|work| work.exit(run, self.now));
                 self.move_worker(process);
             }
             Kind::Task(None) => self.exit(process, Status::Succeeded),

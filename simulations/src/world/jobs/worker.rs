@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use kernel::{Span, Time};
+use kernel::{IntentId, Span, Time};
 use rear_proto::{
     tasks::{Attempt, Plan, Progress, Share, TaskEnd},
     workload::Cause,
@@ -10,6 +10,8 @@ use rear_proto::{
 
 /// The lease before the customer has named its own.
 const DEFAULT_LEASE: Span = Span::secs(60);
+/// How long a new worker that is held waits for its customer to fetch the results in its volume.
+const FETCH_WAIT: Span = Span::secs(10);
 /// The most results that a worker reports before its customer has confirmed one.
 const WINDOW: usize = 1024;
 
@@ -43,6 +45,12 @@ pub(super) struct Worker {
     pub(super) has_timer: bool,
     /// Whether its provider has told it to stop.
     pub(super) is_leaving: bool,
+    /// Whether the news of that is on its way to the customer.
+    pub(super) is_reporting_leave: bool,
+    /// Set while its provider holds back new tasks: whether it has reported that it is idle.
+    pub(super) hold: Option<bool>,
+    /// Its job, once a customer has connected.
+    pub(super) job: Option<IntentId>,
 }
 
 impl Worker {
@@ -61,6 +69,9 @@ impl Worker {
             alone_since: now,
             has_timer: false,
             is_leaving: false,
+            is_reporting_leave: false,
+            hold: None,
+            job: None,
         }
     }
 
@@ -111,7 +122,19 @@ impl Worker {
 
     /// Returns whether it was told to stop, and has nothing more to deliver.
     pub(super) fn has_left(&self) -> bool {
-        self.is_leaving && self.running.is_none() && (self.results.is_empty() || self.connection.is_none())
+        let has_delivered = self.results.is_empty() && !self.is_reporting_leave;
+        self.is_leaving && self.running.is_none() && (has_delivered || self.connection.is_none())
+    }
+
+    /// Returns `true` once for each hold: when no task is running, and the customer isn't fetching any results.
+    pub(super) fn becomes_idle(&mut self, now: Time) -> bool {
+        let is_cut_off = self.connection.is_none() && (self.job.is_some() || self.alone_for(now) >= FETCH_WAIT);
+        let is_idle = self.running.is_none() && (self.results.is_empty() || is_cut_off);
+        is_idle && self.hold.as_mut().is_some_and(|is_reported| !std::mem::replace(is_reported, true))
+    }
+
+    pub(super) const fn takes_task(&self) -> bool {
+        self.running.is_none() && !self.is_leaving && self.hold.is_none()
     }
 
     /// Removes and returns the next task: one of its plan, or of its share while the customer is away.

@@ -1,0 +1,129 @@
+//! Checks notices: a guest gets the time in its contract and no more, and a closed machine takes no guests.
+
+use std::collections::BTreeMap;
+
+use agent::{Managers, Output};
+use kernel::{AllocationId, Span, Time};
+use rear::{Allocation, Status};
+use rear_proto::lending::NoticeCause;
+use vfabric::messages::RuntimeCommand;
+
+use super::{Checked, failed};
+use crate::{plan::NodeNo, world::World};
+
+/// The time after a deadline within which the capacity must be free.
+const SLACK: Span = Span::secs(5);
+
+/// The guests of one node.
+#[derive(Debug, Default)]
+pub(super) struct Notices {
+    guests: BTreeMap<AllocationId, Option<Deadline>>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Deadline {
+    /// In the world's time.
+    at: Time,
+    /// How far the node's clock was ahead when the deadline was set.
+    ahead: i64,
+    /// Whether it would survive a crash.
+    is_stored: bool,
+}
+
+/// What an event has changed about a node's guests.
+#[derive(Debug, Default)]
+pub(super) struct Changes<'a> {
+    pub(super) arrived: Vec<&'a Allocation>,
+    /// The guests with a new notice, and its deadline.
+    pub(super) noticed: Vec<(&'a Allocation, NoticeCause, Time)>,
+}
+
+impl Notices {
+    pub(super) fn record_start(&mut self, world: &World, node: NodeNo, managers: &Managers) {
+        self.guests.retain(|_, deadline| deadline.is_some_and(|it| it.is_stored));
+        self.update(world, node, managers);
+        self.guests.values_mut().flatten().for_each(|deadline| deadline.at = deadline.at.max(world.now()));
+    }
+
+    pub(super) fn update<'a>(&mut self, world: &World, node: NodeNo, managers: &'a Managers) -> Changes<'a> {
+        let before = std::mem::take(&mut self.guests);
+        let mut changes = Changes::default();
+        for allocation in managers.rear.guests() {
+            changes.arrived.extend((!before.contains_key(&allocation.id)).then_some(allocation));
+            let deadline = before.get(&allocation.id).copied().flatten().or_else(|| {
+                let notice = allocation.guest?.leaving?;
+                changes.noticed.push((allocation, notice.cause, notice.deadline));
+                let at = world.now() + world.clock(node).until(notice.deadline);
+                Some(Deadline { at, ahead: world.clock_ahead(node), is_stored: false })
+            });
+            self.guests.insert(allocation.id, deadline);
+        }
+        changes
+    }
+
+    /// Checks that the grace period of a workload doesn't outlast its notice.
+    pub(super) fn check_output(&self, world: &World, node: NodeNo, output: &Output) -> Checked {
+        if let Output::Runtime(RuntimeCommand::Stop { instance, grace, .. }) = output
+            && let Some(Some(deadline)) = self.guests.get(&instance.allocation)
+            && *grace > world.now().until(deadline.at).plus(SLACK)
+            && deadline.ahead == world.clock_ahead(node)
+        {
+            return failed("owner", node, format!("{instance} gets {grace} to stop, which is longer than its notice"));
+        }
+        Ok(())
+    }
+
+    /// Checks that guests are gone at their deadlines. A node that is suspended or waits for its disk can't end anything.
+    pub(super) fn sweep(&mut self, world: &World, node: NodeNo) -> Checked {
+        for (id, deadline) in self.guests.iter_mut().filter_map(|(id, it)| Some((id, it.as_mut()?))) {
+            deadline.is_stored |= world.is_synced(node);
+            let ahead = world.clock_ahead(node);
+            let set_back = std::mem::replace(&mut deadline.ahead, ahead).saturating_sub(ahead);
+            deadline.at = deadline.at + Span(set_back.try_into().unwrap_or(0));
+            if world.is_asleep(node) || !world.is_synced(node) {
+                deadline.at = deadline.at.max(world.now());
+            }
+            if world.now() > deadline.at + SLACK {
+                return failed("owner", node, format!("guest {id} still has its capacity {SLACK} after its deadline"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Checks new notices against the signed contracts.
+pub(super) fn check_notices(world: &World, node: NodeNo, managers: &Managers, changes: &Changes<'_>) -> Checked {
+    for (Allocation { id, contract, .. }, cause, deadline) in &changes.noticed {
+        let Some(contract) = contract.and_then(|it| managers.contract.contract(&it)) else { continue };
+        let Some(signed) = contract.notice else {
+            return failed("notice", node, format!("guest {id} was given notice, although its contract is firm"));
+        };
+        let given = world.clock(node).until(*deadline);
+        if *cause == NoticeCause::Turn && world.runs_task(node, *id) {
+            return failed("turns", node, format!("the turn of guest {id} ends while it is running a task"));
+        }
+        if *cause != NoticeCause::Turn && given != signed {
+            return failed("notice", node, format!("guest {id} has {given} to leave, but its contract says {signed}"));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that during a pause and outside the lending hours, no guest arrives, and all that can be sent away are leaving.
+pub(super) fn check_closed(world: &World, node: NodeNo, managers: &Managers, changes: &Changes<'_>) -> Checked {
+    let now = world.clock(node);
+    let lending = managers.rear.lending();
+    let is_paused = lending.pause.is_some_and(|pause| pause.until.is_none_or(|until| now < until));
+    if !is_paused && lending.hours.as_ref().is_none_or(|hours| hours.next_open(now) == now) {
+        return Ok(());
+    }
+    if let Some(guest) = changes.arrived.first() {
+        return failed("pause", node, format!("guest {} was admitted while the machine is not lent", guest.id));
+    }
+    let stays = |it: &&Allocation| it.status != Status::Released && it.guest.is_some_and(|it| it.leaving.is_none());
+    // After a jump of its clock, a node may handle other events before its timers.
+    match managers.rear.guests().find(stays).filter(|_| world.jumped(node) < now) {
+        Some(guest) => failed("pause", node, format!("guest {} may stay although the machine is not lent", guest.id)),
+        None => Ok(()),
+    }
+}

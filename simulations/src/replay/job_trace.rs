@@ -1,0 +1,104 @@
+//! Reads job traces: CSV files with a header, and one line for each job.
+
+use std::str::FromStr;
+
+use kernel::Span;
+
+use crate::plan::PlanError;
+
+/// The accepted names of each column. Other columns are ignored.
+const COLUMNS: [&[&str]; 4] = [&["submitted"], &["group", "lab"], &["gpus", "cpus"], &["seconds"]];
+/// The largest time in a file, in seconds: enough for Unix timestamps.
+const MAX_SECONDS: f64 = 1e10;
+
+/// The jobs of a trace, in the order of their submission.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct JobTrace(pub(super) Vec<TracedJob>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct TracedJob {
+    pub(super) line: usize,
+    /// The time since the first submission.
+    pub(super) submitted: Span,
+    pub(super) group: String,
+    pub(super) size: u16,
+    pub(super) duration: Span,
+}
+
+impl FromStr for JobTrace {
+    type Err = PlanError;
+
+    fn from_str(text: &str) -> Result<Self, PlanError> {
+        let mut lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
+        let header = fields(lines.next().unwrap_or_default().1);
+        let mut columns = [0; COLUMNS.len()];
+        for (column, names) in columns.iter_mut().zip(COLUMNS) {
+            let found = names.iter().find_map(|name| header.iter().position(|it| it.eq_ignore_ascii_case(name)));
+            *column = found.ok_or_else(|| {
+                let names = names.join("' or '");
+                PlanError(format!("no column '{names}': start the file with a line like submitted,group,gpus,seconds"))
+            })?;
+        }
+        let read = |(line, text)| job(line, text, columns).map_err(|why| PlanError(format!("line {line}: {why}")));
+        let mut jobs = lines.map(read).collect::<Result<Vec<_>, _>>()?;
+        jobs.sort_by_key(|job| job.submitted);
+        let first = jobs.first().ok_or_else(|| PlanError("the file has no jobs".to_owned()))?.submitted;
+        jobs.iter_mut().for_each(|job| job.submitted = job.submitted.minus(first));
+        Ok(Self(jobs))
+    }
+}
+
+/// Splits a line at the commas outside of quotes.
+fn fields(line: &str) -> Vec<&str> {
+    let mut is_quoted = false;
+    let is_separator = |c| {
+        is_quoted ^= c == '"';
+        c == ',' && !is_quoted
+    };
+    line.split(is_separator).map(|field| field.trim().trim_matches('"')).collect()
+}
+
+fn job(line: usize, text: &str, columns: [usize; 4]) -> Result<TracedJob, String> {
+    let fields = fields(text);
+    let [Some(submitted), Some(group), Some(size), Some(duration)] = columns.map(|at| fields.get(at).copied()) else {
+        return Err("it has fewer columns than the header".to_owned());
+    };
+    let size = size.parse().ok().filter(|size| *size > 0);
+    Ok(TracedJob {
+        line,
+        submitted: seconds(submitted).ok_or("'submitted' must be a number of seconds, such as 90")?,
+        group: group.to_owned(),
+        size: size.ok_or("the number of GPUs or CPUs must be a whole number from 1 to 65535")?,
+        duration: seconds(duration).ok_or("'seconds' must be a number of seconds, such as 90")?,
+    })
+}
+
+fn seconds(text: &str) -> Option<Span> {
+    let seconds = text.parse().ok().filter(|seconds| (0.0..=MAX_SECONDS).contains(seconds))?;
+    Some(Span::millis((seconds * 1000.0) as u64))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn columns_and_jobs_may_come_in_any_order() {
+        let text = "name,Seconds,lab,cpus,submitted\r\n\"x, y\",1.5,\"b\",2,1700000060\r\n\r\nz,7,a,1,1700000000\r\n";
+        let JobTrace(jobs) = text.parse().unwrap();
+        let jobs: Vec<_> =
+            jobs.iter().map(|it| (it.line, it.submitted.0, &*it.group, it.size, it.duration.0)).collect();
+        assert_eq!(jobs, [(4, 0, "a", 1, 7000), (2, 60_000, "b", 2, 1500)]);
+    }
+
+    #[test]
+    fn errors_name_the_line_or_the_missing_column() {
+        let error = |text: &str| text.parse::<JobTrace>().unwrap_err().0;
+        assert!(error("").starts_with("no column 'submitted'"));
+        assert!(error("submitted,group,seconds").starts_with("no column 'gpus' or 'cpus'"));
+        assert_eq!(error("submitted,group,gpus,seconds"), "the file has no jobs");
+        for line in ["0,a,1", "-1,a,1,1", "0,a,0,1", "0,a,0.5,1", "0,a,1,NaN", "1e99,a,1,1", "0,\"a,1,1"] {
+            assert!(error(&format!("submitted,group,gpus,seconds\n{line}")).starts_with("line 2: "), "{line}");
+        }
+    }
+}
