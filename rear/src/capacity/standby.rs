@@ -187,14 +187,14 @@ impl Capacity {
         sum(taken.filter(|it| !self.allocations.contains_key(&it.allocation)).map(|it| it.part))
     }
 
-    /// Removes the orders that have lapsed. A borrower then sits out for as long as it has kept capacity idle in vain.
+    /// Removes the orders that have lapsed. That counts as a borrower's turn, and it sits out for as long as it has kept
+    /// capacity idle in vain.
     pub(super) fn expire_standbys(&mut self, cx: &mut Context<'_>) {
         let now = cx.now;
         let has_lapsed = |it: &StandbyOrder| it.lapses().is_some_and(|at| at <= now);
         for order in self.standbys().copied().filter(has_lapsed).collect::<Vec<_>>() {
-            if let Some((borrower, idle_since)) = order.borrower.zip(order.idle_since) {
-                let lapsed = order.lapses().unwrap_or(now);
-                self.standbys.note_turn(borrower, lapsed + lapsed.since(idle_since));
+            if let Some((borrower, lapsed)) = order.borrower.zip(order.lapses()) {
+                self.standbys.note_turn(borrower, lapsed + lapsed.since(order.idle_since.unwrap_or(lapsed)));
             }
         }
         self.remove_standbys(cx, has_lapsed);

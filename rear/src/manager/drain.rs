@@ -60,12 +60,12 @@ impl Manager {
             cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
         } else if self.capacity.allocation(&id).is_some_and(|it| it.notice().is_some() && it.status != Status::Released)
         {
-            self.evict(cx, id);
+            self.end_sale(cx, id);
         }
     }
 
     /// Ends a sale at once, unless it is being ended already.
-    pub(super) fn evict(&mut self, cx: &mut Context<'_>, id: AllocationId) {
+    pub(super) fn end_sale(&mut self, cx: &mut Context<'_>, id: AllocationId) {
         self.evicting.entry(id).or_insert_with(|| {
             cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
             Vec::new()
@@ -93,7 +93,7 @@ impl Manager {
                 }
                 self.release_allocation(cx, id, Keep::All);
             }
-            Some(Role::Node { .. }) => self.evict(cx, id),
+            Some(Role::Node { .. }) => self.end_sale(cx, id),
             Some(Role::VirtualNode { .. } | Role::Forwarding { .. } | Role::Found { .. }) | None => {}
         }
     }

@@ -69,7 +69,7 @@ impl Manager {
         let is_over =
             |it: &&Allocation| it.notice().is_some_and(|notice| notice.deadline <= cx.now || it.contract.is_none());
         for id in self.capacity.present_guests().map(|(it, _)| it).filter(is_over).map(|it| it.id).collect::<Vec<_>>() {
-            self.evict(cx, id);
+            self.end_sale(cx, id);
         }
     }
 

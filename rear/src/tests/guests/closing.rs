@@ -1,6 +1,7 @@
 //! Pauses, lending hours, and the deadline of a notice.
 
 use kernel::ClockCorrection;
+use rear_proto::wire::codec;
 
 use super::*;
 
@@ -29,6 +30,15 @@ fn notice_keeps_its_length_whatever_happens_to_terms_and_clock() {
     n.manager.clock_set(&set, &mut Vec::new());
     n.now = set.after;
     assert_eq!([n.pass(59), n.pass(1)], ["", "Evict"]);
+}
+
+#[test]
+fn terms_and_notices_keep_their_encoding() {
+    let mut n = lent(&["1"]);
+    n.lend(LendingChange::Hours(Some("Tue".parse().unwrap())));
+    n.lend(LendingChange::Pause(Some(NOTICE)));
+    let stored = [codec::encode(n.manager.lending()), codec::encode(&n.manager.guest(&allocation(1)))];
+    assert_eq!(stored.map(hex::encode).join("\n"), include_str!("../rows/lending.hex").trim());
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Standby orders of owners and borrowers.
 
 use super::*;
+use crate::StandbyOrder;
 
 impl Node {
     fn finish_task(&mut self, number: u8) -> String {
@@ -96,6 +97,26 @@ fn one_place_rotates_among_three_borrowers() {
         n.pass(20);
     }
     assert_eq!(holders, [MIRA, CARLA, DAN, MIRA, CARLA, DAN]);
+}
+
+#[test]
+fn borrower_whose_order_has_lapsed_goes_behind_the_others() {
+    let mut n = lent(&["2", "2"]);
+    n.order_as(10, CARLA, cores("2"));
+    assert_eq!(n.order_as(20, DAN, cores("2")), DENIED);
+    n.pass(90);
+    n.order_as(10, CARLA, cores("2"));
+    assert_eq!([n.order_as(20, DAN, cores("2")), n.order_as(10, CARLA, cores("2"))], ["Standby", DENIED]);
+}
+
+#[test]
+fn the_number_of_standby_orders_is_limited() {
+    let mut n = lent(&["4"]);
+    let order = |id: u128| StandbyOrder::new(n.now, Key(id.to_le_bytes()), n.edge(), resources("1m", "0"), None);
+    for order in (0..1025).map(order).collect::<Vec<_>>() {
+        n.manager.capacity.stand_by(&mut kernel::Context::new(n.now, &mut Vec::new()), order);
+    }
+    assert_eq!(n.manager.standbys().count(), 1024);
 }
 
 #[test]
