@@ -17,11 +17,11 @@ use crate::{
 };
 
 impl Manager {
-    /// Tells REAR when a guest turns out to run tasks.
+    /// Tells REAR when a customer turns out to run tasks.
     pub(super) fn report_slot(&mut self, cx: &mut Context<'_>, instance: &Instance) {
         let Some(allocation) = self.hosted_allocations.get_mut(&instance.allocation) else { return };
         let Some(hosted) = allocation.workloads.get(&instance.workload) else { return };
-        if allocation.is_slot || allocation.notice_period().is_none() || hosted.status != Some(Status::Running) {
+        if allocation.is_slot || allocation.contract().is_none() || hosted.status != Some(Status::Running) {
             return;
         }
         // The customer can't tell a refused task from a lost one, so it must be able to repeat it.
