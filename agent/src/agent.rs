@@ -228,7 +228,7 @@ impl Agent {
                 ManagerInput::Rear(rear::Input::Engine(state))
             }
             Event::Runtime(vfabric::messages::RuntimeEvent::OutsideUse(sample)) => {
-                ManagerInput::Rear(rear::Input::OutsideUse(sample))
+                ManagerInput::Rear(rear::Input::OutsideUse(*sample))
             }
             Event::Runtime(event) => ManagerInput::Vfabric(vfabric::Input::Runtime(event)),
             Event::Exposed { request, port, url } => {

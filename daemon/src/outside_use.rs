@@ -24,7 +24,7 @@ pub(crate) async fn report(meter: OutsideMeter, always_lent: Quantity, agent: Ag
             running.take().map(|_| OutsideUse::default())
         };
         if let Some(report) = report {
-            let _ = agent.send_event(agent::Event::Runtime(RuntimeEvent::OutsideUse(report))).await;
+            let _ = agent.send_event(agent::Event::Runtime(RuntimeEvent::OutsideUse(Box::new(report)))).await;
         }
         tokio::time::sleep(INTERVAL).await;
     }

@@ -174,7 +174,7 @@ pub enum RuntimeEvent {
     /// The state of the container engine has changed. The agent passes this to REAR.
     Engine(EngineState),
     /// A measurement of the programs outside Tombolo. The agent passes this to REAR.
-    OutsideUse(OutsideUse),
+    OutsideUse(Box<OutsideUse>),
 }
 
 /// A command for the runtime.
