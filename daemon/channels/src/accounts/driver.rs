@@ -115,6 +115,10 @@ impl Driver for AccountDriver {
         self.workloads.adjust(id, options).await;
     }
 
+    fn restore_priority(&self, id: &str) {
+        self.workloads.restore_priority(id);
+    }
+
     fn data(&self, id: &str) -> Option<DataReport> {
         self.workloads.data(id)
     }
