@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use daemon::api::schema::Flavour;
-use kernel::Resources;
-use rear_proto::Money;
+use kernel::{Resources, Span};
+use rear_proto::{Money, flavour::Properties, lending::LendingTerms};
 
 use super::{
     cells::{Cell as _, size},
@@ -25,6 +25,11 @@ pub(super) fn capacity(amounts: &Resources, offers: &[&Flavour]) -> String {
         models => format!(", gpu {} ({})", amounts.gpu, models.cell()),
     };
     format!("cpu {}, memory {}{gpus}", amounts.cpu, size(amounts.memory.to_units()))
+}
+
+/// Returns the notice that an offer's new guests get.
+pub(super) fn notice_of(offer: &Flavour) -> Option<Span> {
+    LendingTerms::read(&Properties { additional: offer.properties.additional.clone(), ..Properties::default() }).notice
 }
 
 /// Describes the prices of offers, each with the capacity that it is for.

@@ -8,7 +8,7 @@ use clap::{
 };
 
 /// The words of other programs, and the advice for them.
-const HABITS: [(&[&str], &str); 18] = [
+const HABITS: [(&[&str], &str); 19] = [
     (
         &["up", "apply", "create", "deploy", "compose", "stack"],
         "`tombolo submit FILE` runs an intent, a compose file or Kubernetes manifests",

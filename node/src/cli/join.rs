@@ -10,8 +10,6 @@ use daemon::{
     init::Domain,
 };
 use rear_proto::{
-    flavour::Properties,
-    lending::LendingTerms,
     membership::{Role, Token},
     partner::PartnerToken,
 };
@@ -23,7 +21,7 @@ use super::{
     cells::Cell as _,
     client::Client,
     exit::WrongUsage,
-    facts::{capacity, fact, prices},
+    facts::{capacity, fact, notice_of, prices},
     lend::partner_name,
     response,
     setup::{NewNode, ReadyNode},
@@ -95,7 +93,7 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
     let has_own = !client.read::<Vec<Flavour>>("/v1/flavours").await?.is_empty() || node.status.members > 1;
     let free = offers.iter().map(|offer| offer.available.0).max_by_key(|free| (free.gpu, free.cpu)).unwrap_or_default();
     terminal::print_line(&fact("borrows", &format!("{}\n{}", capacity(&free, &offers), prices(&offers))))?;
-    if let Some(notice) = offers.iter().filter_map(|offer| lending_terms(offer).notice).min() {
+    if let Some(notice) = offers.iter().filter_map(|offer| notice_of(offer)).min() {
         let text = format!("of {notice} for your workloads to save and leave, whenever the owner needs the machine");
         terminal::print_line(&fact("notice", &text))?;
     }
@@ -113,10 +111,6 @@ async fn offers_of(client: &Client, lender: &Partner) -> anyhow::Result<Vec<Flav
         }
         sleep(QUERY_INTERVAL).await;
     }
-}
-
-fn lending_terms(offer: &Flavour) -> LendingTerms {
-    LendingTerms::read(&Properties { additional: offer.properties.additional.clone(), ..Properties::default() })
 }
 
 /// Returns a command that runs something on one of the offers. It names their domain if others could take the workload.

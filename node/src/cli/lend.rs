@@ -192,7 +192,7 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
 
 async fn print_availability(node: &ReadyNode<'_>) -> anyhow::Result<()> {
     let offers: Vec<Flavour> = node.client()?.read("/v1/flavours").await?;
-    for (label, text) in terms::availability(&node.status, &offers) {
+    for (label, text) in terms::availability(node.status.lending.as_ref(), &offers) {
         setup::print_fact(label, &text);
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! Describes a loan to its lender: the amounts, the borrower, and the permissions of the borrower's workloads.
 
 use daemon::{
-    api::schema::{Flavour, Lent, Limits, Loan, Status},
+    api::schema::{Flavour, LendingStatus, Lent, Limits, Loan, Status},
     config::{Config, RUNTIME, Runtime},
 };
 use kernel::{Resource, Resources};
@@ -9,7 +9,7 @@ use rear_proto::{Money, library};
 
 use crate::cli::{
     cells::{self, Cell},
-    facts::{capacity, prices},
+    facts::{capacity, notice_of, prices},
     guests,
 };
 
@@ -62,30 +62,32 @@ pub(super) fn describe(
         facts.extend(isolation.map(|isolation| ("isolates", format!("with {}", isolation.cell()))));
     }
     facts.push(("reaches", hosts(runtime)));
-    facts.extend(status.map_or_else(
-        || vec![("returns", "as set with `tombolo lend --notice` on that machine".to_owned())],
-        |status| availability(status, &lent.offers),
-    ));
+    facts.extend(availability(status.and_then(|status| status.lending.as_ref()), &lent.offers));
     let to = if is_named || !others.is_empty() { format!(" --to {name}") } else { String::new() };
     facts.push(("ends", format!("with `{command} --stop{to}`")));
     facts
 }
 
-/// Returns the facts about when the machine is lent.
-pub(super) fn availability(status: &Status, offers: &[Flavour]) -> Vec<(&'static str, String)> {
-    let Some(lending) = &status.lending else { return Vec::new() };
-    let offers = offers.iter().filter(|offer| offer.characteristics.runtimes.is_some());
-    let (free, priced): (Vec<_>, Vec<_>) = offers.partition(|offer| offer.price.rate.amount == Money(0));
-    let mut returns = match lending.notice {
-        _ if free.is_empty() && !priced.is_empty() => {
-            "when the borrower's workloads end, because paid workloads can't be preempted".to_owned()
+/// Returns the facts about when a machine is lent. `lending` is only known if it is this machine.
+pub(super) fn availability(lending: Option<&LendingStatus>, offers: &[Flavour]) -> Vec<(&'static str, String)> {
+    let offers = || offers.iter().filter(|offer| offer.characteristics.runtimes.is_some());
+    let is_priced = |offer: &Flavour| offer.price.rate.amount != Money(0);
+    let chosen = lending.and_then(|lending| lending.notice);
+    let notice = offers().map(notice_of).max().unwrap_or(chosen);
+    let place = if lending.is_some() { "" } else { " on that machine" };
+    let firm = "when the borrower's workloads end";
+    let mut returns = match (notice, offers().any(is_priced)) {
+        (Some(notice), false) => format!("within {notice} when you need it; --notice{place} changes that"),
+        (Some(notice), true) => format!("within {notice} when you need it, except for offers with a price"),
+        (None, true) => format!("{firm}, because paid workloads can't be preempted"),
+        (None, false) if chosen.is_some() => {
+            format!("{firm}; with rear.keep-data = 0s, preemption would delete their data")
         }
-        Some(notice) if priced.is_empty() => format!("within {notice} when you need it; --notice changes that"),
-        Some(notice) => format!("within {notice} when you need it, except for offers with a price"),
-        None => "when the borrower's workloads end; --notice 2m lets you take it back sooner".to_owned(),
+        (None, false) => format!("{firm}; --notice 2m{place} lets you take it back sooner"),
     };
-    if !free.is_empty() && lending.guests.iter().any(|guest| guest.notice != lending.notice) {
-        returns.push_str("\nworkloads that are already running keep their earlier terms");
+    let Some(lending) = lending else { return vec![("returns", returns)] };
+    if lending.guests.iter().any(|guest| guest.notice != notice) {
+        returns.push_str("\nworkloads that are already running keep their terms");
     }
     let hours = lending.hours.as_ref().map(|hours| ("hours", hours.cell()));
     let now = [guests::closure(lending), guests::leaving(lending), guests::staying(lending)].into_iter().flatten();
