@@ -4,44 +4,67 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{Key, NodeId, Time, rebase};
-use rear_proto::{Party, lending::STANDBY_TIMEOUT};
+use kernel::{FlavourId, Key, NodeId, Time, rebase};
+use rear_proto::{
+    Code, Order, Party, Refusal,
+    extensions::{Extended as _, order::STANDBY},
+    lending::STANDBY_TIMEOUT,
+};
 
 use crate::record::OrderName;
 
 /// As many as there may be pending sales by default. Further standby orders work, but can't be withdrawn.
 const MAX_ROUTES: usize = 4096;
 
-/// When each standby order lapses at each seller. Its name is the node that placed it here, with that node's id for it.
 #[derive(Debug, Default)]
 pub(crate) struct Standbys {
-    routes: BTreeMap<(OrderName, NodeId), (Time, Party)>,
+    routes: Vec<Route>,
 }
 
 rebase!(Standbys: routes);
 
+/// A standby order for one offer. A relay may sell several offers for the same standby order.
+#[derive(Debug)]
+struct Route {
+    /// The node that placed it here, with that node's id for it.
+    name: OrderName,
+    seller: Party,
+    flavour: FlavourId,
+    /// The key of its latest repeat.
+    order: Key,
+    lapses: Time,
+}
+
+rebase!(Route: lapses);
+
 impl Standbys {
-    /// Notes that a standby order goes to a seller, and returns its id there.
-    pub(crate) fn place(&mut self, now: Time, name: OrderName, seller: &Party) -> Key {
-        let route = (name, seller.node);
-        self.routes.retain(|known, (lapses, _)| *lapses > now && *known != route);
+    /// Turns an order into a repeat of a standby order, and notes where it goes.
+    pub(crate) fn place(&mut self, now: Time, name: OrderName, order: &mut Order, seller: &Party) {
+        order.set(STANDBY, &id_at(&name, &seller.node));
+        let flavour = order.flavour;
+        self.routes
+            .retain(|it| it.lapses > now && (it.name, it.seller.node, it.flavour) != (name, seller.node, flavour));
         if self.routes.len() < MAX_ROUTES {
-            self.routes.insert(route, (now + STANDBY_TIMEOUT, seller.clone()));
+            let lapses = now + STANDBY_TIMEOUT;
+            self.routes.push(Route { name, seller: seller.clone(), flavour, order: order.key, lapses });
         }
-        id_at(&name, &seller.node)
     }
 
-    /// Forgets a standby order, and returns the sellers that may still have it, each with its id there.
-    pub(crate) fn withdraw(&mut self, now: Time, name: OrderName) -> Vec<(Key, Party)> {
-        let routes = self.routes.extract_if((name, NodeId([0; 32]))..=(name, NodeId([0xff; 32])), |_, _| true);
-        routes
-            .filter(|(_, (lapses, _))| *lapses > now)
-            .map(|(_, (_, seller))| (id_at(&name, &seller.node), seller))
-            .collect()
+    /// Forgets a standby order, and returns the sellers that may still have it, by its id there.
+    pub(crate) fn withdraw(&mut self, now: Time, name: OrderName) -> BTreeMap<Key, Party> {
+        let routes = self.routes.extract_if(.., |it| it.name == name);
+        routes.filter(|it| it.lapses > now).map(|it| (id_at(&name, &it.seller.node), it.seller)).collect()
+    }
+
+    /// Forgets the route of an order if its provider won't make room. After any other refusal, an earlier repeat may still count.
+    pub(crate) fn note_refusal(&mut self, order: Key, refusal: &Refusal) {
+        if refusal.code() == Code::Unavailable && !refusal.is_standby() {
+            self.routes.retain(|it| it.order != order);
+        }
     }
 
     pub(crate) fn forget_seller(&mut self, node: &NodeId) {
-        self.routes.retain(|(_, seller), _| seller != node);
+        self.routes.retain(|it| it.seller.node != *node);
     }
 }
 

@@ -4,10 +4,7 @@ use kernel::{Key, NodeId, OutgoingRequestId, RequestId, Span, Time};
 use manager_messages::{OrderPlan, PeerOutcome, ToDiscovery, ToRear};
 use rear_proto::{
     Code, Endorsement, Extensions, Order, Purchase, Refusal, Response, Signed, Trace, away,
-    extensions::{
-        Extended as _,
-        order::{PROBE, STANDBY},
-    },
+    extensions::{Extended as _, order::PROBE},
     local::PathNews,
     message::EndReason,
     story::Action,
@@ -63,7 +60,7 @@ impl Manager {
             order.mark(PROBE);
         }
         if let Some(key) = plan.standby {
-            order.set(STANDBY, &self.standbys.place(now, OrderName { buyer: self.me, key }, &plan.seller));
+            self.standbys.place(now, OrderName { buyer: self.me, key }, &mut order, &plan.seller);
         }
         let own_order = OwnOrder {
             request: Some(request),
@@ -222,6 +219,7 @@ impl Manager {
         let unreached = !responded && refusal.code() == Code::Unavailable;
         cx.emit_all(unreached.then(|| unreachable(peer)));
         let refusal = if unreached { Refusal::new(Code::Timeout, format!("{peer} can't be reached")) } else { refusal };
+        self.standbys.note_refusal(key, &refusal);
         // The seller may have granted the order all the same: an earlier try may still arrive there, and a response
         // that could not be decoded may have been a grant.
         let notify = if repeated || purchasing || refusal.code() == Code::Malformed { Notify::Yes } else { Notify::No };

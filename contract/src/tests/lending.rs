@@ -1,6 +1,6 @@
 //! Notices and standby orders, along a chain of four nodes.
 
-use kernel::{Key, RequestId, Span};
+use kernel::{FlavourId, Key, RequestId, Span};
 use manager_messages::{OrderPlan, ToContract, ToRear};
 use rear_proto::{
     Code, Mode, Response, Signed, Trace,
@@ -112,4 +112,22 @@ fn lapsed_standby_order_is_not_withdrawn() {
     stand_by(&mut world, C, 1);
     world.run(STANDBY_TIMEOUT);
     assert_eq!(withdraw(&mut world, C), []);
+}
+
+#[test]
+fn withdrawal_goes_only_to_a_seller_that_has_accepted_for_some_offer() {
+    for accepted in [0, 1] {
+        let mut world = chain();
+        (0..accepted).for_each(|_| stand_by(&mut world, C, 1));
+        let plan = order_plan(id(SC), 2, Mode::Direct);
+        world.buy(OrderPlan {
+            standby: Some(STANDBY),
+            flavour: FlavourId([99; 16]),
+            partition: cores(POOL + 1),
+            ..plan
+        });
+        world.deliver_all();
+        assert_eq!(world.refusals(2), [Code::Unavailable]);
+        assert_eq!(withdraw(&mut world, C).len(), accepted);
+    }
 }

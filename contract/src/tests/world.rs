@@ -117,7 +117,7 @@ pub(super) struct World {
     pub(super) frees_at_once: bool,
     /// The notice that the fake REAR grants.
     pub(super) notice: Option<Span>,
-    /// The standby orders that it has got. It accepts them all, and never has room for them.
+    /// The standby orders that it has got. It never has room for them, and accepts those within its pool.
     pub(super) standbys: Vec<(Key, DomainKey)>,
 }
 
@@ -171,7 +171,9 @@ impl World {
                     rows.push(row);
                     None
                 }
-                Effect::Rear(ToRear::Reserve { allocation, standby: Some(standby), domain, .. }) => {
+                Effect::Rear(ToRear::Reserve { allocation, standby: Some(standby), domain, partition, .. })
+                    if cores(POOL).cpu >= partition.cpu =>
+                {
                     self.standbys.push((standby, domain));
                     let refusal = Refusal::from(Code::Unavailable).retry_after(Span::secs(2));
                     Some(Input::Manager(ToContract::Denied { allocation, refusal }))

@@ -74,7 +74,7 @@ impl Manager {
             relay::add_share(&mut order, share);
         }
         if let Some(key) = front.get(STANDBY) {
-            order.set(STANDBY, &self.standbys.place(cx.now, OrderName { buyer: name.buyer, key }, &next_hop.seller));
+            self.standbys.place(cx.now, OrderName { buyer: name.buyer, key }, &mut order, &next_hop.seller);
         }
         let (key, mode) = (order.key, order.mode);
         let own = OrderName { buyer: self.me, key };
