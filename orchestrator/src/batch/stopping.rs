@@ -112,7 +112,7 @@ impl Batch {
         let Some(slot) = set.slot(index).filter(|slot| !slot.is_leaving) else { return };
         slot.is_leaving = true;
         slot.needs_plan = true;
-        if self.has_workers() && !slot.has_reported {
+        if self.has_workers() && !slot.has_reported && set[index].needed_data().is_none() {
             set.close_slot(cx, index);
         } else if !self.runs_once {
             self.take_back_queue(cx, set, index);

@@ -78,3 +78,12 @@ fn slot_waits_for_a_checkpoint_at_a_full_provider_as_long_as_the_work_has_taken(
     }
     assert!((Span::secs(3600)..Span::secs(4000)).contains(&batch.harness.now.since(ended)));
 }
+
+#[test]
+fn slot_stays_open_until_its_running_worker_has_said_whether_it_has_results() {
+    let mut batch = Batch::new("count: 9, atOnce: 1");
+    notice(&mut batch, 0);
+    assert!(batch.closed.is_empty());
+    batch.connect(0);
+    assert_eq!(batch.closed, batch.slots[..1]);
+}
