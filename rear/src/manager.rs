@@ -90,6 +90,8 @@ pub struct Manager {
     pub(crate) settles_at: Option<Time>,
     /// The standby orders of this node's replicas, by the replica's origin.
     pub(crate) standing_by: BTreeMap<Key, standing_by::Accepted>,
+    /// The offers that have declined such orders, by their origins.
+    pub(crate) declined: BTreeMap<FlavourId, standing_by::Declined>,
     /// The notices in the contracts of virtual nodes.
     pub(crate) bought_notices: BTreeMap<AllocationId, kernel::Span>,
     /// Recently removed nodes, oldest first; candidates of them that were found earlier are not ordered.
@@ -125,6 +127,7 @@ impl Manager {
             shares: None,
             settles_at: None,
             standing_by: BTreeMap::new(),
+            declined: BTreeMap::new(),
             bought_notices: BTreeMap::new(),
             removed: VecDeque::new(),
             avoided: BTreeMap::new(),
@@ -416,6 +419,8 @@ impl kernel::Manager for Manager {
         self.requests.rebase(set);
         self.operator_orders.rebase(set);
         self.setbacks.rebase(set);
+        self.standing_by.rebase(set);
+        self.declined.rebase(set);
         self.settles_at.rebase(set);
         self.custody_step.rebase(set);
         self.capacity.rebase_times(cx, set);

@@ -32,7 +32,7 @@ pub(crate) enum Machine {
 #[derive(Debug, Clone)]
 pub(crate) struct Target {
     machine: Machine,
-    origin: FlavourId,
+    pub(crate) origin: FlavourId,
     /// The name of its domain; `None` for the own domain.
     lender: Option<String>,
     notice: Option<Span>,
@@ -46,6 +46,8 @@ pub(crate) struct Target {
 pub(crate) struct StandbyRound {
     pub(crate) scope: Scope,
     pub(crate) awaits_offers: bool,
+    /// Whether its replica has recently queried other nodes.
+    pub(crate) is_recent: bool,
     pub(crate) queue: VecDeque<Target>,
     pub(crate) accepted: Vec<Target>,
     /// Describes the closed lender that reopens first.
@@ -79,6 +81,11 @@ impl StandbyRound {
             }
         }
         None
+    }
+
+    /// Returns whether the search can end without querying other nodes.
+    pub(crate) const fn is_mere_repeat(&self) -> bool {
+        self.is_recent && !self.accepted.is_empty()
     }
 
     /// Returns whether the search's open order is a standby order.

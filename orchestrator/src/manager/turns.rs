@@ -87,7 +87,9 @@ impl Manager {
                     is_retiring(&donor.set) || donor.intent().job().is_none() && placed(&donor.set) > 0
                 })
             };
-            turn.misses += u32::from(turn.rank.intent == id && !turn.donors.iter().any(is_giving));
+            // Most repeats of a standby order don't look for the freed places.
+            let has_searched = !state.set.replicas().iter().any(|it| it.stands_by());
+            turn.misses += u32::from(turn.rank.intent == id && has_searched && !turn.donors.iter().any(is_giving));
             if turn.misses >= MAX_MISSES {
                 self.end_turn(cx, true);
             }

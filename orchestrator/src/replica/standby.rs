@@ -89,7 +89,7 @@ impl Replica {
         self.outlook() == Some(Outlook::Preempting)
     }
 
-    pub(super) fn stands_by(&self) -> bool {
+    pub(crate) fn stands_by(&self) -> bool {
         matches!(self.outlook(), Some(Outlook::Preempting | Outlook::NextInLine))
     }
 }

@@ -276,7 +276,9 @@ impl Manager {
         }
         let Some(request) = self.requests.get_mut(&id) else { return };
         let Some(search) = &mut request.search else { return };
-        let may_discover = search.rounds < self.config.rounds && (search.rounds == 0 || search.has_tried);
+        let looks_further = !search.standby.is_mere_repeat();
+        let may_discover =
+            looks_further && search.rounds < self.config.rounds && (search.rounds == 0 || search.has_tried);
         if let Some(attempt) = search.next(may_discover, cx.now, &self.setbacks) {
             if search.probe.is_some() && attempt.partition.is_zero() {
                 return self.pass_probe(cx, id);
@@ -317,7 +319,7 @@ impl Manager {
             let (pick, tried) = (search.query(), search.tried.len());
             request.stage = Stage::Finding;
             cx.emit(self.find(id, pick, tried));
-        } else if search.options.stands_by && search.standby.scope != Scope::All {
+        } else if looks_further && search.options.stands_by && search.standby.scope != Scope::All {
             self.find_full(cx, id, Scope::All);
         } else {
             self.fail_search(cx, id);
@@ -433,11 +435,7 @@ impl Manager {
         if self.settle_probe(cx, id, &refusal) {
             return;
         }
-        let search = self.requests.get_mut(&id).and_then(|request| request.search.as_mut());
-        // The offer was known to be full, so a refusal is neither news nor a fault.
-        if let Some(search) = search.filter(|search| search.standby.is_asking()) {
-            search.current = None;
-            search.standby.note_refusal(&refusal);
+        if self.standby_refused(cx.now, id, &refusal) {
             return self.try_next(cx, id);
         }
         self.judge_failure(cx, id, &refusal);

@@ -23,6 +23,13 @@ use crate::{
 
 /// The most full offers that one search asks. Each refusal takes a round trip.
 const MAX_ASKED: usize = 8;
+/// While a standby order is accepted, only this often does a repeat also query other nodes.
+const SEARCH_INTERVAL: Span = Span::secs(30);
+/// How long a borrower leaves an offer alone that has declined, for each full offer that it knows. A large pool then gets no
+/// more orders than a single lender.
+const DECLINED_RETRY_PAUSE: Span = Span::secs(10);
+/// Limits that pause to half of the time after which a slot changes hands.
+const LONGEST_DECLINED_PAUSE: Span = Span::secs(300);
 
 /// The standby orders that providers have accepted for a replica.
 #[derive(Debug)]
@@ -30,7 +37,19 @@ pub(crate) struct Accepted {
     selector: Selector,
     has_data: bool,
     targets: Vec<Target>,
+    /// When the replica last queried other nodes.
+    searched: Time,
 }
+
+/// The latest standby order that an offer has declined.
+#[derive(Debug)]
+pub(crate) struct Declined {
+    at: Time,
+    need: Resources,
+}
+
+kernel::rebase!(Accepted: searched);
+kernel::rebase!(Declined: at);
 
 impl Manager {
     /// Returns the id of a replica's standby orders. It survives a restart, and so does the replica's turn.
@@ -42,7 +61,10 @@ impl Manager {
     pub(super) fn resume_standby(&mut self, cx: &mut Context<'_>, origin: Key, search: &mut Search) {
         let is_same = |it: &&Accepted| it.selector == search.selector && it.has_data == search.data.is_some();
         match self.standing_by.get(&origin).filter(is_same).filter(|_| search.options.stands_by) {
-            Some(accepted) => search.standby.queue.extend(accepted.targets.iter().cloned()),
+            Some(accepted) => {
+                search.standby.queue.extend(accepted.targets.iter().cloned());
+                search.standby.is_recent = cx.now.since(accepted.searched) < SEARCH_INTERVAL;
+            }
             None => self.end_standby(cx, origin),
         }
     }
@@ -72,7 +94,12 @@ impl Manager {
             let machine = search.standby.next()?;
             let selector = search.selector.clone();
             // From now on, there may be something to withdraw.
-            let none = Accepted { selector: selector.clone(), has_data: search.data.is_some(), targets: Vec::new() };
+            let none = Accepted {
+                selector: selector.clone(),
+                has_data: search.data.is_some(),
+                targets: Vec::new(),
+                searched: cx.now,
+            };
             self.standing_by.entry(origin).or_insert(none);
             match machine {
                 Machine::Other(attempt) => return Some(*attempt),
@@ -82,6 +109,19 @@ impl Manager {
                 }
             }
         }
+    }
+
+    /// Handles a refusal if it is that of a standby order, and returns whether it is. The offer was known to be full, so this is
+    /// no fault of the seller.
+    pub(super) fn standby_refused(&mut self, now: Time, id: RequestId, refusal: &Refusal) -> bool {
+        let search = self.requests.get_mut(&id).and_then(|request| request.search.as_mut());
+        let Some(search) = search.filter(|search| search.standby.is_asking()) else { return false };
+        search.standby.note_refusal(refusal);
+        if let Some(attempt) = search.current.take().filter(|_| !refusal.is_standby()) {
+            self.declined.retain(|_, it| now.since(it.at) < LONGEST_DECLINED_PAUSE);
+            self.declined.insert(attempt.capacity.1, Declined { at: now, need: search.selector.need() });
+        }
+        true
     }
 
     /// Asks the index for full offers.
@@ -107,9 +147,10 @@ impl Manager {
         if search.standby.scope == Scope::All && search.options.siblings.is_zero() {
             let open = lent.into_iter().filter(|it| terms(&it.flavour).closed.is_none()).collect();
             let mut lenders: Vec<_> = self.targets(search, open).collect();
-            // Each search asks other lenders first.
-            let first = self.count.checked_rem(lenders.len() as u64).unwrap_or(0);
-            lenders.rotate_left(first as usize);
+            let pause = DECLINED_RETRY_PAUSE.times(lenders.len() as u64).min(LONGEST_DECLINED_PAUSE);
+            let need = search.selector.need();
+            let is_current = |it: &Declined| cx.now.since(it.at) < pause && need.holds(&it.need).is_ok();
+            lenders.retain(|it| !self.declined.get(&it.origin).is_some_and(is_current));
             targets.extend(lenders);
         }
         let Some(search) = self.requests.get_mut(&id).and_then(|request| request.search.as_mut()) else { return };
@@ -153,7 +194,12 @@ impl Manager {
 
     /// Returns an order for each offer that would suit a search without its guests.
     fn targets(&self, search: &Search, mut offers: Vec<Candidate>) -> impl Iterator<Item = Target> {
-        offers.retain(|it| has_guests(&it.flavour) && !self.removed.contains(&it.flavour.provider.node));
+        // Guests may have filled an offer that still looks free.
+        let is_outdated =
+            |it: &Flavour| terms(it).notice.is_some() && search.tried.contains(&(it.provider.node, it.id));
+        offers.retain(|it| {
+            (has_guests(&it.flavour) || is_outdated(&it.flavour)) && !self.removed.contains(&it.flavour.provider.node)
+        });
         offers.iter_mut().for_each(|it| it.flavour = it.flavour.without_guests());
         self.ranked(search, offers).into_iter().filter_map(|(candidate, fit)| {
             let is_own = self.capacity.is_of_domain(&candidate.flavour);
@@ -174,7 +220,10 @@ impl Manager {
         }
         let targets = std::mem::take(&mut search.standby.accepted);
         match request.origin.and_then(|origin| self.standing_by.get_mut(&origin)) {
-            Some(accepted) if !targets.is_empty() => accepted.targets = targets,
+            Some(accepted) if !targets.is_empty() => {
+                accepted.targets = targets;
+                accepted.searched = if search.rounds > 0 { cx.now } else { accepted.searched };
+            }
             Some(_) | None => self.end_standby_of(cx, id),
         }
         self.fail(cx, id, refusal);
@@ -194,8 +243,10 @@ impl Manager {
             return None;
         }
         let retry_after = self.stand_by_locally(cx, selector, data, origin)?;
-        self.standing_by
-            .insert(origin, Accepted { selector: selector.clone(), has_data: data.is_some(), targets: Vec::new() });
+        self.standing_by.insert(
+            origin,
+            Accepted { selector: selector.clone(), has_data: data.is_some(), targets: Vec::new(), searched: cx.now },
+        );
         Some(retry_after)
     }
 
@@ -212,8 +263,6 @@ fn terms(offer: &Flavour) -> LendingTerms {
     LendingTerms::read(&offer.properties)
 }
 
-/// Returns whether an offer may have guests with a notice. They may have arrived since it was published.
 fn has_guests(offer: &Flavour) -> bool {
-    let terms = terms(offer);
-    terms.notice.is_some() || !terms.preemptible.is_zero()
+    !terms(offer).preemptible.is_zero()
 }

@@ -103,6 +103,17 @@ fn a_borrower_waits_at_four_lenders_and_withdraws_when_one_has_room() {
 }
 
 #[test]
+fn a_waiting_borrower_does_not_keep_asking_the_whole_pool() {
+    let mut n = Node::new(Config::default());
+    let pool = [5, 6, 7, 8, 9].map(lent);
+    assert_eq!(search(&mut n, standby(), &pool[..4], |seller| seller == 5).0.len(), 4);
+    for expected in [1, 2, 1, 4] {
+        n.advance(Span::secs(15));
+        assert_eq!(search(&mut n, standby(), &pool, |seller| seller == 5).0.len(), expected);
+    }
+}
+
+#[test]
 fn a_standby_order_survives_one_lost_repeat() {
     let mut n = Node::new(Config::default());
     search(&mut n, standby(), &[own(5)], |_| true);
@@ -119,7 +130,7 @@ fn a_standby_order_survives_one_lost_repeat() {
 fn a_declined_standby_order_is_no_fault_of_the_lender() {
     let mut n = Node::new(Config::default());
     for _ in 0..10 {
-        n.advance(Span::secs(1));
+        n.advance(Span::secs(10));
         let offer = Candidate { seen: n.now, ..lent(5) };
         assert_eq!(search(&mut n, standby(), &[offer], |_| false).0, [5]);
     }
