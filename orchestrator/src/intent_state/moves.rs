@@ -7,7 +7,7 @@
 
 use kernel::{RequestId, Span};
 use manager_messages::ToOrchestrator;
-use rear_proto::{Code, Refusal};
+use rear_proto::{Code, Refusal, message::EndReason};
 
 use super::IntentState;
 use crate::{
@@ -161,11 +161,16 @@ impl IntentState {
     }
 
     pub(crate) fn target_news(&mut self, cx: &mut Context<'_>, request: RequestId, message: &ToOrchestrator) {
-        let Some(Relocation { intent, parts, .. }) = self.relocation.as_deref_mut() else { return };
+        let Some(Relocation { intent, parts, stopped_before, .. }) = self.relocation.as_deref_mut() else { return };
         parts
             .iter_mut()
             .filter(|it| it.has_ordered(request))
             .for_each(|it| it.order_news(cx, &self.set, intent, message));
+        // Unlike a provider that reboots, this one won't be back soon.
+        let is_taken_back = matches!(message, ToOrchestrator::Ended { reason: EndReason::Released, .. });
+        if is_taken_back && self.set.stopped() != *stopped_before && parts.iter().all(|it| it.backup.is_none()) {
+            self.cancel_move(cx, "the new provider has taken its machine back: try again later");
+        }
     }
 
     /// Returns the status of a move, with the amounts of its running copies.

@@ -73,6 +73,16 @@ fn a_failed_or_cancelled_move_returns_to_the_original() {
 }
 
 #[test]
+fn a_stopped_workload_does_not_wait_for_a_target_that_its_owner_has_taken_back() {
+    for (reason, waits) in [(EndReason::Released, false), (EndReason::Lost, true)] {
+        let mut harness = almost_moved();
+        send(&mut harness, ToOrchestrator::Ended { request: RequestId(2), reason, text: String::new() });
+        assert_eq!(harness.view().is_moving, waits);
+        assert_eq!(harness.view().stopped.is_empty(), !waits);
+    }
+}
+
+#[test]
 fn a_move_without_a_target_stops_nothing() {
     let mut harness = searching();
     while harness.view().move_failure.is_none() {
