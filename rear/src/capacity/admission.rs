@@ -17,10 +17,11 @@ use super::Capacity;
 use crate::{allocation::Allocation, offer::Offer, preemption::sum};
 
 impl Capacity {
-    /// Returns the notice that an offer has for other domains. Priced offers are firm.
+    /// Returns the notice that an offer has for other domains. Priced offers are firm, and so are all if a preemption would
+    /// delete data.
     pub(super) fn notice_of(&self, offered: &Flavour) -> Option<Span> {
         let is_free = || offered.price_of(&offered.base).is_some_and(|rate| rate.amount.0 == 0);
-        self.guests.lending.notice.filter(|_| runs_workloads(offered) && is_free())
+        self.guests.lending.notice.filter(|_| runs_workloads(offered) && is_free() && self.promise.keeps_data())
     }
 
     pub(super) fn closure_of(&self, offered: &Flavour) -> Option<Closed> {

@@ -50,10 +50,12 @@ fn holds_and_vacated_guests_end_before_the_deadline() {
 }
 
 #[test]
-fn priced_and_earlier_contracts_are_firm() {
-    for config in
-        [Config { offers: vec![offer("edge")], ..config() }, Config { lending: Lending::default(), ..config() }]
-    {
+fn contracts_are_firm_with_a_price_or_without_notice_or_kept_data() {
+    for config in [
+        Config { offers: vec![offer("edge")], ..config() },
+        Config { lending: Lending::default(), ..config() },
+        Config { keep_data: Span::ZERO, ..config() },
+    ] {
         let mut n = Node::new(config);
         n.start_slot(1, MIRA, cores("3"));
         n.lend(LendingChange::Notice(Some(NOTICE)));
