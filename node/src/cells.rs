@@ -141,11 +141,11 @@ pub(crate) fn local(time: Time) -> Zoned {
     time.unwrap_or(Timestamp::MAX).to_zoned(TimeZone::system())
 }
 
-/// Returns a local time such as `19:00`, or `Mon 8 Jun 08:00` if it is on another day.
+/// Returns a local time such as `19:00`, or `Mon 2026-06-08 08:00` if it is on another day.
 pub(crate) fn time_of_day(time: Time) -> String {
     let time = local(time);
     let is_today = time.date() == local(clock::wall()).date();
-    time.strftime(if is_today { "%H:%M" } else { "%a %-d %b %H:%M" }).to_string()
+    time.strftime(if is_today { "%R" } else { "%a %F %R" }).to_string()
 }
 
 /// Returns a time in the past, such as `5m ago`.

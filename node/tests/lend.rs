@@ -219,7 +219,7 @@ async fn only_a_daemon_gets_a_signal_and_one_of_node_run_becomes_a_supernode() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pause_frees_the_machine_and_outlasts_a_restart() {
     let sandbox = support::sandbox();
-    let [ben, mira] = ["ben", "mira"].map(|name| Machine::new(&sandbox, name));
+    let [ben, mira, carla] = ["ben", "mira", "carla"].map(|name| Machine::new(&sandbox, name));
     let (token, _) = ben.first(&["lend", "--to", "mira", "--notice", "1s"]).await;
     assert!(mira.first(&["join", &token]).await.0.contains("of 1s"));
     mira.run(&["submit", "--wait", page(&sandbox, "guest").to_str().unwrap()]).await;
@@ -229,6 +229,8 @@ async fn a_pause_frees_the_machine_and_outlasts_a_restart() {
     ben.run(&["node", "stop"]).await;
     ben.run(&["node", "start"]).await;
     assert_eq!(ben.status().await["lending"]["paused"], true);
+    let (joined, _) = carla.first(&["join", &ben.run(&["lend", "--to", "carla"]).await]).await;
+    assert!(joined.contains("ben has paused lending") && joined.contains("of 1s"), "{joined}");
     ben.run(&["submit", "--wait", page(&sandbox, "own").to_str().unwrap()]).await;
 
     ben.run(&["lend", "--notice", "none"]).await;

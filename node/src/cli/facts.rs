@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use daemon::api::schema::Flavour;
-use kernel::{Resources, Span};
+use kernel::Resources;
 use rear_proto::{Money, flavour::Properties, lending::LendingTerms};
 
 use super::{
@@ -27,9 +27,8 @@ pub(super) fn capacity(amounts: &Resources, offers: &[&Flavour]) -> String {
     format!("cpu {}, memory {}{gpus}", amounts.cpu, size(amounts.memory.to_units()))
 }
 
-/// Returns the notice that an offer's new guests get.
-pub(super) fn notice_of(offer: &Flavour) -> Option<Span> {
-    LendingTerms::read(&Properties { additional: offer.properties.additional.clone(), ..Properties::default() }).notice
+pub(super) fn lending_terms(offer: &Flavour) -> LendingTerms {
+    LendingTerms::read(&Properties { additional: offer.properties.additional.clone(), ..Properties::default() })
 }
 
 /// Describes the prices of offers, each with the capacity that it is for.

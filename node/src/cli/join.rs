@@ -6,6 +6,7 @@ use anyhow::{bail, ensure};
 use clap::Args;
 use daemon::{
     api::schema::{BorrowBody, DiscoverBody, Discovered, Flavour, Partner},
+    clock,
     config::RUNTIME,
     init::Domain,
 };
@@ -21,7 +22,7 @@ use super::{
     cells::Cell as _,
     client::Client,
     exit::WrongUsage,
-    facts::{capacity, fact, notice_of, prices},
+    facts::{capacity, fact, lending_terms, prices},
     lend::partner_name,
     response,
     setup::{NewNode, ReadyNode},
@@ -77,11 +78,14 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
     }
     let response = client.post("/v1/loans/accept", &BorrowBody { token: token.to_string(), name: args.name }).await?;
     let lender: Partner = response::read(&response)?;
-    let offers = timeout(OFFERS_TIMEOUT, offers_of(&client, &lender)).await.unwrap_or_else(|_| Ok(Vec::new()))?;
+    let (offers, busy) =
+        timeout(OFFERS_TIMEOUT, offers_of(&client, &lender)).await.ok().transpose()?.unwrap_or_default();
     if global.json() {
         return terminal::print_json(&json!({ "lender": response, "offers": offers }));
     }
     let name = lender.name.cell();
+    let is_busy = offers.is_empty();
+    let offers: Vec<&Flavour> = if is_busy { &busy } else { &offers }.iter().collect();
     if offers.is_empty() {
         let text = format!(
             "{name}, which has no free capacity to share right now\n`{}` will list its offers when it does",
@@ -89,11 +93,15 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
         );
         return Ok(terminal::print_line(&fact("partner", &text))?);
     }
-    let offers: Vec<&Flavour> = offers.iter().collect();
     let has_own = !client.read::<Vec<Flavour>>("/v1/flavours").await?.is_empty() || node.status.members > 1;
     let free = offers.iter().map(|offer| offer.available.0).max_by_key(|free| (free.gpu, free.cpu)).unwrap_or_default();
-    terminal::print_line(&fact("borrows", &format!("{}\n{}", capacity(&free, &offers), prices(&offers))))?;
-    if let Some(notice) = offers.iter().filter_map(|offer| notice_of(offer)).min() {
+    let amounts = match offers.iter().find_map(|offer| lending_terms(offer).closed) {
+        _ if !is_busy => capacity(&free, &offers),
+        Some(closed) => format!("nothing yet: {}", closed.sentence(&name, clock::wall())),
+        None => format!("nothing yet: {name} has no free capacity right now"),
+    };
+    terminal::print_line(&fact("borrows", &format!("{amounts}\n{}", prices(&offers))))?;
+    if let Some(notice) = offers.iter().filter_map(|offer| lending_terms(offer).notice).min() {
         let text = format!("of {notice} for your workloads to save and leave, whenever the owner needs the machine");
         terminal::print_line(&fact("notice", &text))?;
     }
@@ -101,13 +109,17 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
     Ok(terminal::print_line(&fact("next", &first_command(global, &offers, has_own.then_some(&name))))?)
 }
 
-/// Waits until the lender has offers for this node, and returns them.
-async fn offers_of(client: &Client, lender: &Partner) -> anyhow::Result<Vec<Flavour>> {
-    let query = DiscoverBody { selector: format!("kind=K8Slice, domain={}", lender.key), ..DiscoverBody::default() };
+/// Waits until the lender has offers for this node. Returns the free ones, and those that are full or paused.
+async fn offers_of(client: &Client, lender: &Partner) -> anyhow::Result<(Vec<Flavour>, Vec<Flavour>)> {
+    let query = DiscoverBody { selector: format!("kind=K8Slice, domain={}", lender.key), limit: None, explain: true };
+    let is_lenders = |offer: &Flavour| lender.supernodes.iter().any(|it| it.node == offer.owner);
     loop {
         let found: Discovered = response::read(&client.post("/v1/discover", &query).await?)?;
-        if !found.candidates.is_empty() {
-            return Ok(found.candidates.into_iter().map(|candidate| candidate.seen.flavour).collect());
+        let free: Vec<_> = found.candidates.into_iter().map(|candidate| candidate.seen.flavour).collect();
+        let others = found.ruled_out.into_iter().filter(|it| it.filter.is_some()).map(|it| it.candidate.flavour);
+        let busy: Vec<_> = others.filter(|it| is_lenders(it) && it.characteristics.runtimes.is_some()).collect();
+        if !free.is_empty() || !busy.is_empty() {
+            return Ok((free, busy));
         }
         sleep(QUERY_INTERVAL).await;
     }

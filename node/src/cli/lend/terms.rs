@@ -9,7 +9,7 @@ use rear_proto::{Money, library};
 
 use crate::cli::{
     cells::{self, Cell},
-    facts::{capacity, notice_of, prices},
+    facts::{capacity, lending_terms, prices},
     guests,
 };
 
@@ -73,7 +73,7 @@ pub(super) fn availability(lending: Option<&LendingStatus>, offers: &[Flavour]) 
     let offers = || offers.iter().filter(|offer| offer.characteristics.runtimes.is_some());
     let is_priced = |offer: &Flavour| offer.price.rate.amount != Money(0);
     let chosen = lending.and_then(|lending| lending.notice);
-    let notice = offers().map(notice_of).max().unwrap_or(chosen);
+    let notice = offers().map(|offer| lending_terms(offer).notice).max().unwrap_or(chosen);
     let place = if lending.is_some() { "" } else { " on that machine" };
     let firm = "when the borrower's workloads end";
     let mut returns = match (notice, offers().any(is_priced)) {
