@@ -304,6 +304,7 @@ impl Auditor {
             }
         }
         if let Some((notices, standbys)) = self.lenders.get_mut(&node) {
+            self.digests.record_capacity(world, node);
             let changes = notices.update(world, node, managers);
             notices::check_notices(world, node, managers, &changes)?;
             notices::check_closed(world, node, managers, &changes)?;

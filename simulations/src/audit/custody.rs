@@ -113,7 +113,9 @@ impl Custody {
         let is_wanted = match owner.kind {
             Kind::Server => !owner.has_deleted_intent,
             Kind::Job => !owner.has_deleted_intent && !self.succeeded.contains(&volume),
-            Kind::Slot if awaits_results(world, owner, volume) => false,
+            Kind::Slot if awaits_results(world, owner, volume) && !is_visited(world, node, instance.allocation) => {
+                false
+            }
             Kind::Slot | Kind::OfCluster => return None,
         };
         // A node's own users read its settings.
@@ -200,6 +202,12 @@ impl Custody {
         }
         Ok(())
     }
+}
+
+/// Returns whether a customer has come back without any capacity. A job does so to delete results that it has failed to collect.
+fn is_visited(world: &World, node: NodeNo, allocation: AllocationId) -> bool {
+    let Some(rear) = world.managers(node).map(|managers| &managers.rear) else { return false };
+    rear.living().any(|it| it.id == allocation && it.contract.is_some_and(|contract| rear.is_data_only(contract)))
 }
 
 /// Returns whether a slot's volume has a result that its job still needs.

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use kernel::{FlavourId, Resource, Resources, Span, Time};
 use rear_proto::{
     Flavour, Selector,
+    lending::LendingTerms,
     membership::Role,
     message::{List, Scope},
 };
@@ -57,8 +58,12 @@ impl Digests {
 
     /// Records changes of a node's free capacity.
     pub(super) fn record_capacity(&mut self, world: &World, node: NodeNo) {
-        let books = world.managers(node).into_iter().flat_map(|managers| managers.rear.books());
-        for book in books {
+        let Some(managers) = world.managers(node) else { return };
+        for mut book in managers.rear.books() {
+            if world.has_lending_terms(node) {
+                let offer = managers.rear.flavours().find(|it| it.id == book.flavour);
+                book.available = offer.map_or(book.available, |it| lendable(&it));
+            }
             let (available, since) =
                 self.free_capacity.entry((node, book.flavour)).or_insert((book.available, world.now()));
             let grew = |resource: Resource| book.available.of(resource) > available.of(resource);
@@ -122,7 +127,7 @@ impl Digests {
         let fits = |flavour: &Flavour| {
             let price = config.margin.on(flavour.price.amount);
             price.is_some_and(|amount| {
-                let mut visible = flavour.clone();
+                let mut visible = Flavour { available: lendable(flavour), ..flavour.clone() };
                 visible.price.amount = amount;
                 selector.check(&visible, None).is_ok()
             })
@@ -132,4 +137,9 @@ impl Digests {
             flavours.find(|flavour| is_propagated(node, flavour.id) && fits(flavour)).map(|flavour| (node, flavour.id))
         })
     }
+}
+
+/// Returns the free capacity that other domains may have.
+fn lendable(offer: &Flavour) -> Resources {
+    LendingTerms::read(&offer.properties).lendable.map_or(offer.available, |limit| offer.available.min(&limit))
 }

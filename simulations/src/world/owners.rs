@@ -123,6 +123,6 @@ impl World {
         let machine = Resources { cpu: offer.base.cpu, memory: offer.base.memory, ..Resources::default() };
         let used = if is_busy { machine } else { Resources::default() };
         let sample = OutsideUse { machine, used, is_memory_low: is_busy, gpus: Vec::new() };
-        self.handle_event(node, Event::Runtime(RuntimeEvent::OutsideUse(sample)));
+        self.handle_event(node, Event::Runtime(RuntimeEvent::OutsideUse(Box::new(sample))));
     }
 }
