@@ -79,6 +79,14 @@ fn second_borrower_starts_within_one_task_and_30_seconds() {
 }
 
 #[test]
+fn three_borrowers_with_long_queues_share_one_place() {
+    let jobs = ["0,guest-1,4,40 ", "5,guest-2,4,40 ", "10,guest-3,4,40 "].map(|job| job.repeat(10)).concat();
+    let jobs = run("7m", "", &jobs).shared.jobs;
+    let done: Vec<_> = jobs.chunks(10).map(|own| own.iter().filter(|job| job.succeeded).count()).collect();
+    assert!(done.iter().all(|done| *done >= 2) && jobs.iter().all(|job| job.restarts == 0), "{done:?}");
+}
+
+#[test]
 fn borrower_that_abandons_its_turns_does_not_block_the_others() {
     let more = format!("{BATCH}[[misbehaviour]]\nwho = 'guest-3/1'\nkind = 'abandon'");
     let jobs = run("6m", &more, "0,ben,1,1 60,guest-3,1,10 90,guest-2,1,10").shared.jobs;
