@@ -199,6 +199,10 @@ impl Diagnosis {
             .map(|provider| Some((provider.name.clone(), provider.obstacle(&selector, now)?)));
         let mut named: Vec<_> = all.collect::<Option<_>>()?;
         named.sort_by_key(|(_, obstacle)| obstacle.rank());
+        if named.iter().any(|(_, obstacle)| matches!(obstacle, Obstacle::Closed(_))) {
+            // The cause is known, so don't speculate about nodes that may never have offered anything.
+            named.retain(|(_, obstacle)| *obstacle != Obstacle::NoOffer(Access::Open));
+        }
         let unnamed = named.len().saturating_sub(MAX_NAMED);
         named.truncate(MAX_NAMED);
         (!named.is_empty()).then_some(Self { named, unnamed, local_build: local_build(intent) })

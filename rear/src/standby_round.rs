@@ -50,7 +50,7 @@ pub(crate) struct StandbyRound {
     pub(crate) is_recent: bool,
     pub(crate) queue: VecDeque<Target>,
     pub(crate) accepted: Vec<Target>,
-    /// Describes the closed lender that reopens first.
+    /// Describes the closed lender that reopens first, or the full one that has the data.
     pub(crate) closure: Option<String>,
     asked: Option<Target>,
     retry_after: Option<Span>,

@@ -409,7 +409,7 @@ impl Placer {
         if data.is_overdue(cx.now) {
             waits += ". The data is overdue, so the provider may delete it";
         }
-        if has_own_data && has_outlook {
+        if has_own_data && has_outlook && !data.is_claimed {
             why += &format!(". To run it elsewhere, use `tombolo move {} --to DOMAIN`", set.intent.name);
         } else if has_own_data && data.is_claimed && refusal.code() != Code::NotShared {
             let remedy = format!(

@@ -142,7 +142,11 @@ impl Manager {
             candidates.into_iter().partition(|it| self.capacity.is_of_domain(&it.flavour));
         let closures = lent.iter().filter_map(|it| Some((terms(&it.flavour).closed?, &it.flavour.domain.name)));
         let closure = closures.min_by_key(|(closed, _)| closed.until.unwrap_or(Time::MAX));
-        let closure = closure.map(|(closed, lender)| closed.sentence(lender, cx.now));
+        let closure = closure.map(|(closed, lender)| closed.sentence(lender, cx.now)).or_else(|| {
+            let offer = &lent.first().filter(|_| search.data.is_some() && search.silent == 0)?.flavour;
+            let is_taken = terms(offer).notice.is_some() && offer.available.holds(&search.selector.need()).is_err();
+            is_taken.then(|| format!("{} has no room to lend right now", offer.domain.name))
+        });
         let mut targets = self.own_machines(search, own);
         if search.standby.scope == Scope::All && search.options.siblings.is_zero() {
             let open = lent.into_iter().filter(|it| terms(&it.flavour).closed.is_none()).collect();

@@ -1,6 +1,6 @@
 //! The buyer's standby orders, and its choice between firm offers and those with a notice.
 
-use manager_messages::SearchOptions;
+use manager_messages::{RemoteData, SearchOptions};
 use rear_proto::{
     Code,
     lending::{Closed, LendingTerms, NoticeCause},
@@ -155,6 +155,21 @@ fn a_closed_lender_gets_no_order_and_explains_the_wait() {
     let (asked, out) = search(&mut Node::new(Config::default()), standby(), &[offer], |_| true);
     assert!(asked.is_empty());
     assert_eq!(refusal_text(&out), "lab5 has paused lending for another 1h");
+}
+
+#[test]
+fn a_replica_with_data_stands_by_at_its_lender_and_learns_why_it_waits() {
+    for (accepts, expected) in [((|_| true) as fn(u8) -> bool, "next in line at lab5"), (|_| false, "lab5 has no room")]
+    {
+        let mut n = Node::new(Config::default());
+        let mut input = acquire("cpu>=1", Mode::Direct);
+        if let Input::Manager(ToRear::Acquire { options, data, .. }) = &mut input {
+            *options = standby();
+            *data = Some(RemoteData { origin: lent(5).flavour.origin, channel: ORIGIN });
+        }
+        let out = n.handle(input);
+        assert!(refusal_text(&respond(&mut n, out, &[lent(5)], accepts).1).contains(expected));
+    }
 }
 
 #[test]
