@@ -113,7 +113,10 @@ impl Batch {
         index: usize,
         reason: Option<EndReason>,
     ) {
+        let responds = set[index].silence().is_none();
         let Some(slot) = set.slot(index) else { return };
+        // A node that was offline never learns why the contract has ended.
+        slot.can_collect = reason.map_or(slot.can_collect, |_| responds);
         slot.is_evicted = slot.is_leaving || reason.map_or(slot.is_evicted, |reason| reason == EndReason::Released);
         if let Some(status) = set[index].final_status().filter(|_| !self.has_workers()).cloned() {
             self.count_instance(cx, set, index, &status, Vec::new());

@@ -134,6 +134,7 @@ impl Batch {
             let Some(slot) = replica.slot_mut() else { continue };
             slot.has_reported = had_place;
             slot.has_searched = true;
+            slot.can_collect = had_place;
             slot.is_unreported = had_place;
             slot.since = slot.stored_since().or(Some(cx.now));
             slot.is_restored = had_place && slot.stored_since().is_some() && !self.stores_tasks();

@@ -75,6 +75,8 @@ pub(crate) struct Slot {
     pub(super) is_evicted: bool,
     /// Whether its provider is about to end the contract, so that it gets no further tasks.
     pub(super) is_leaving: bool,
+    /// Whether its contract has ended although its provider responds, so that the results there are within reach.
+    pub(super) can_collect: bool,
     /// How long it keeps asking for the checkpoint that its task has left with the provider.
     collects_until: Option<Time>,
     /// Whether it gets no tasks because its provider has failed all so far.
@@ -97,8 +99,8 @@ impl Slot {
         self.has_reported
     }
 
-    pub(crate) const fn is_evicted(&self) -> bool {
-        self.is_evicted
+    pub(crate) const fn can_collect(&self) -> bool {
+        self.can_collect
     }
 
     pub(crate) fn new(number: u16) -> Self {
@@ -140,7 +142,7 @@ impl Slot {
 
     /// Returns whether a checkpoint at a full provider is still worth waiting for. It waits as long as the work would take again.
     pub(crate) fn awaits_checkpoint(&mut self, now: Time) -> bool {
-        let Some(since) = self.working_since(now).filter(|_| self.is_evicted) else { return false };
+        let Some(since) = self.working_since(now).filter(|_| self.can_collect) else { return false };
         now < *self.collects_until.get_or_insert(now + now.since(since).min(COLLECT_TIMEOUT))
     }
 

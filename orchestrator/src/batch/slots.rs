@@ -279,6 +279,7 @@ pub(super) fn reset_slot(set: &mut ReplicaSet, index: usize) {
     slot.has_reported = false;
     slot.is_ending = false;
     slot.is_leaving = false;
+    slot.can_collect = false;
     slot.is_evicted = false;
     slot.is_suspended = false;
     slot.wait = None;

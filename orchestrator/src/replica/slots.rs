@@ -57,9 +57,9 @@ impl Replica {
         self.result_retries = retries;
     }
 
-    /// Returns the data of a slot whose provider has ended the contract on purpose.
+    /// Returns the data of a slot that has lost its contract, but not the contact with its provider.
     pub(super) fn uncollected_results(&self) -> Option<&ReplicaData> {
-        self.needed_data().filter(|_| self.on().is_none() && self.slot.as_ref().is_some_and(Slot::is_evicted))
+        self.needed_data().filter(|_| self.on().is_none() && self.slot.as_ref().is_some_and(Slot::can_collect))
     }
 
     pub(crate) const fn forget_results(&mut self) {
@@ -87,7 +87,7 @@ impl ReplicaSet {
         self.replicas.get_mut(index)?.slot.as_mut()
     }
 
-    /// Has the provider of an evicted slot delete the results that won't be collected.
+    /// Has the provider of a slot delete the results that won't be collected.
     pub(super) fn discard_results(&mut self, cx: &mut Context<'_>, index: usize) {
         if self.replicas[index].uncollected_results().is_some() {
             self.set_aside(cx, index, self.keep(index, Stop::DeleteData));

@@ -63,10 +63,13 @@ fn slot_waits_for_a_checkpoint_at_a_full_provider_as_long_as_the_work_has_taken(
     let mut batch = running("count: 1");
     batch.pass(3600);
     let ended = batch.harness.now;
-    let end = ToOrchestrator::Ended { request: batch.slots[0], reason: EndReason::Released, text: String::new() };
+    let end = ToOrchestrator::Ended { request: batch.slots[0], reason: EndReason::Forgotten, text: String::new() };
     let mut effects = batch.harness.handle(Input::Manager(end));
-    // Only a slot that has given up its data looks for room on this node.
-    while !effects.iter().any(|it| matches!(it, Effect::Rear(ToRear::LookUp { .. }))) {
+    // An order without a CPU only deletes the data.
+    let deletes =
+        |it: &Effect| matches!(it, Effect::Rear(ToRear::Acquire { selector, .. }) if selector.need().cpu.is_zero());
+    while !effects.iter().any(deletes) {
+        assert!(batch.harness.now.since(ended) < Span::secs(4000));
         let order = effects
             .iter()
             .find_map(|it| if let Effect::Rear(ToRear::Acquire { request, .. }) = it { Some(*request) } else { None });
@@ -76,7 +79,7 @@ fn slot_waits_for_a_checkpoint_at_a_full_provider_as_long_as_the_work_has_taken(
             None => batch.harness.wake(),
         };
     }
-    assert!((Span::secs(3600)..Span::secs(4000)).contains(&batch.harness.now.since(ended)));
+    assert!(batch.harness.now.since(ended) >= Span::secs(3600));
 }
 
 #[test]
