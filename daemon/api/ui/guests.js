@@ -1,7 +1,7 @@
 // The guests of a lent machine, with the button that takes it back.
 
 import { Act } from "./act.js";
-import { Age, Section, Table } from "./parts.js";
+import { Section, Table } from "./parts.js";
 import { call, isScreen } from "./session.js";
 import { amounts, word } from "./values.js";
 import { html } from "./vendor/preact.js";
@@ -29,7 +29,7 @@ export function Guests({ lending: { lent, paused, closed, resumesAt, hours, gues
         closed &&
         html`<p role="status">
           ${paused ? "Lending is paused. " : "This machine is outside its lending hours. "}
-          ${resumesAt && html`Guests can return <${Age} at=${resumesAt} />.`}
+          ${resumesAt && `Guests can return on ${new Date(resumesAt).toLocaleString([], { dateStyle: "full", timeStyle: "short" })}.`}
         </p>`
       }
       ${hours && html`<p class="soft">Lending hours: ${hours}</p>`}

@@ -71,12 +71,12 @@ export function Overview({ node }) {
   return html`
     <${Trouble} node=${node} map=${map} intents=${intents} live=${live} />
     <${Figures} node=${node} />
+    <${Guests} lending=${node.lending} />
     ${!intents.length && steps}
     <div class="halves">
       ${live.length > 0 && html`<${Running} live=${live} />`}
       <${Section} key="map" title="Nodes and partners" actions=${!isScreen() && html`<a href="#/domain">Details</a>`}><${NodeMap} map=${map} domain=${node.domain.name} /><//>
     </div>
-    <${Guests} lending=${node.lending} />
     <${OwnGpus} node=${node} />
     ${intents.length > 0 && steps}`;
 }
