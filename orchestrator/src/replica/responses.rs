@@ -284,8 +284,9 @@ impl Placer {
 
         let least = if replica.is_slot() { SLOT_RETRIES } else { 0 };
         replica.result_retries = if reason == EndReason::Released { least } else { RESULT_RETRIES };
-        let has_results =
-            matches!(reason, EndReason::Released | EndReason::Forgotten) && replica.is_slot() && replica.data.is_some();
+        let has_results = matches!(reason, EndReason::Released | EndReason::Forgotten)
+            && replica.is_slot()
+            && replica.needed_data().is_some();
         if reason != EndReason::Released {
             set.note_lapse(index);
         }
