@@ -1,10 +1,11 @@
-//! The sellers that this node has sent standby orders to, so that a withdrawal can follow them.
+//! The sellers that this node has sent standby orders to, so that repeats and withdrawals can follow them.
 //!
 //! Nothing is stored: a standby order that isn't withdrawn lapses at its provider.
 
 use std::collections::BTreeMap;
 
 use kernel::{FlavourId, Key, NodeId, Time, rebase};
+use manager_messages::NextHop;
 use rear_proto::{
     Code, Order, Party, Refusal,
     extensions::{Extended as _, order::STANDBY},
@@ -30,6 +31,8 @@ struct Route {
     name: OrderName,
     seller: Party,
     flavour: FlavourId,
+    /// At a relay: the buyer's id for the offer, and where that led.
+    relayed: Option<(FlavourId, NextHop)>,
     /// The key of its latest repeat.
     order: Key,
     lapses: Time,
@@ -39,15 +42,31 @@ rebase!(Route: lapses);
 
 impl Standbys {
     /// Turns an order into a repeat of a standby order, and notes where it goes.
-    pub(crate) fn place(&mut self, now: Time, name: OrderName, order: &mut Order, seller: &Party) {
+    pub(crate) fn place(
+        &mut self,
+        now: Time,
+        name: OrderName,
+        order: &mut Order,
+        seller: &Party,
+        relayed: Option<(FlavourId, NextHop)>,
+    ) {
         order.set(STANDBY, &id_at(&name, &seller.node));
         let flavour = order.flavour;
         self.routes
             .retain(|it| it.lapses > now && (it.name, it.seller.node, it.flavour) != (name, seller.node, flavour));
         if self.routes.len() < MAX_ROUTES {
             let lapses = now + STANDBY_TIMEOUT;
-            self.routes.push(Route { name, seller: seller.clone(), flavour, order: order.key, lapses });
+            self.routes.push(Route { name, seller: seller.clone(), flavour, relayed, order: order.key, lapses });
         }
+    }
+
+    /// Returns where this relay sent the previous repeat of a standby order.
+    pub(crate) fn next_hop(&self, now: Time, front: &Order) -> Option<NextHop> {
+        let name = OrderName { buyer: front.buyer, key: front.get(STANDBY)? };
+        let routes = self.routes.iter().filter(|it| it.name == name && it.lapses > now);
+        let (_, next_hop) =
+            routes.filter_map(|it| it.relayed.as_ref()).find(|(flavour, _)| *flavour == front.flavour)?;
+        Some(next_hop.clone())
     }
 
     /// Forgets a standby order, and returns the sellers that may still have it, by its id there.

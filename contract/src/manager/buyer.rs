@@ -60,7 +60,7 @@ impl Manager {
             order.mark(PROBE);
         }
         if let Some(key) = plan.standby {
-            self.standbys.place(now, OrderName { buyer: self.me, key }, &mut order, &plan.seller);
+            self.standbys.place(now, OrderName { buyer: self.me, key }, &mut order, &plan.seller, None);
         }
         let own_order = OwnOrder {
             request: Some(request),

@@ -131,3 +131,15 @@ fn withdrawal_goes_only_to_a_seller_that_has_accepted_for_some_offer() {
         assert_eq!(withdraw(&mut world, C).len(), accepted);
     }
 }
+
+#[test]
+fn only_a_members_accepted_standby_order_outlasts_the_relays_copy_of_the_offer() {
+    for (relay, pause, arrived) in [(SC, Span::secs(30), 2), (SC, STANDBY_TIMEOUT, 1), (SP, Span::secs(30), 1)] {
+        let mut world = chain();
+        stand_by(&mut world, C, 1);
+        world.run(pause);
+        world.has_no_offers = Some(relay);
+        stand_by(&mut world, C, 2);
+        assert_eq!(world.standbys.len(), arrived);
+    }
+}

@@ -115,6 +115,8 @@ pub(super) struct World {
     pub(super) cut: Option<(usize, usize)>,
     /// Whether capacity is free as soon as it is closed.
     pub(super) frees_at_once: bool,
+    /// The node whose fake Discovery has forgotten all offers.
+    pub(super) has_no_offers: Option<usize>,
     /// The notice that the fake REAR grants.
     pub(super) notice: Option<Span>,
     /// The standby orders that it has got. It never has room for them, and accepts those within its pool.
@@ -186,7 +188,11 @@ impl World {
                 {
                     Some(Input::Manager(ToContract::Resolved {
                         allocation,
-                        route: Ok(self.route(node, flavour)),
+                        route: if self.has_no_offers == Some(node) {
+                            Err(Code::NotFound.into())
+                        } else {
+                            Ok(self.route(node, flavour))
+                        },
                         share: None,
                     }))
                 }

@@ -36,6 +36,12 @@ impl Manager {
         if !std::mem::take(&mut pending.resolving) {
             return;
         }
+        // A member may wait in line for longer than this node caches the offer. A partner's access is checked each time.
+        let route = route.or_else(|refusal| {
+            let order = pending.order.claimed().filter(|_| matches!(pending.caller, Caller::Member(_)));
+            let earlier = order.and_then(|order| self.standbys.next_hop(cx.now, order));
+            earlier.map(|next_hop| OrderRoute::Onward(Box::new(next_hop))).ok_or(refusal)
+        });
         let done = match (&pending.early_release, route) {
             (Some((reason, _)), _) => Err(order_closed(&name, *reason)),
             (None, Err(refusal)) => Err(refusal),
@@ -74,7 +80,8 @@ impl Manager {
             relay::add_share(&mut order, share);
         }
         if let Some(key) = front.get(STANDBY) {
-            self.standbys.place(cx.now, OrderName { buyer: name.buyer, key }, &mut order, &next_hop.seller);
+            let relayed = Some((front.flavour, next_hop.clone()));
+            self.standbys.place(cx.now, OrderName { buyer: name.buyer, key }, &mut order, &next_hop.seller, relayed);
         }
         let (key, mode) = (order.key, order.mode);
         let own = OrderName { buyer: self.me, key };
