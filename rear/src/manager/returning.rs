@@ -71,12 +71,14 @@ impl Search {
 
 /// Returns the partition to order; `None` if the provider would refuse it. An order without a need only reaches the data.
 fn partition_for(flavour: &Flavour, need: &Resources) -> Option<Resources> {
-    let is_free = |part: &Resources| flavour.available.holds(&Resources { storage: Quantity::ZERO, ..*part }).is_ok();
+    // An offer shows nothing while it is paused, for example for a full disk, and that may be over by now.
+    let may_be_free = |part: &Resources| {
+        flavour.available.is_zero() || flavour.available.holds(&Resources { storage: Quantity::ZERO, ..*part }).is_ok()
+    };
     if need.is_zero() {
-        // Earlier versions refuse an empty partition, so that is the last resort.
+        // An empty partition can't write, and earlier versions refuse it, so that is the last resort.
         let least = partition::covering(flavour, &Resources { pods: Quantity::units(1), ..*need });
-        return Some(least.ok().filter(is_free).unwrap_or_default());
+        return Some(least.ok().filter(may_be_free).unwrap_or_default());
     }
-    // An offer that pauses for a full disk shows nothing as available.
-    partition::covering(flavour, need).ok().filter(|part| is_free(part) || flavour.available.is_zero())
+    partition::covering(flavour, need).ok().filter(may_be_free)
 }

@@ -143,7 +143,8 @@ fn a_deletion_that_finds_no_room_orders_an_empty_partition() {
     n.handle(Input::Manager(message));
     let mut found = candidate(20);
     found.flavour.base.pods = "8".parse().unwrap();
-    found.flavour.available = found.flavour.base;
+    // The pause that the offer shows may be over.
+    found.flavour.available = Resources::default();
     let first = placed_order(&n.handle(Input::Manager(ToRear::Found { request: request(1), candidates: vec![found] })));
     assert!(!first.partition.is_zero());
     let refusal = rear_proto::Code::QuotaExceeded.into();

@@ -44,7 +44,7 @@ pub enum Error {
     Archive(String),
     #[error("{}", printable(.0))]
     Failed(String),
-    #[error("the provider isn't accepting data right now: it is full, or the loan has ended")]
+    #[error("the provider isn't accepting data right now: it is full, or the loan is paused or has ended")]
     NoStorage,
     #[error("the provider's container engine has failed: try again, or ask the provider to check its log")]
     Engine,
