@@ -95,10 +95,18 @@ impl QueueEntry {
             return;
         }
         let since = self.in_line.as_ref().and_then(|in_line| in_line.since).or(Some(cx.now));
-        let need = need(set, index);
+        let refused = need(set, index);
+        // A change of queue starts a search, so replicas with different needs would keep starting each other's.
+        let lacks = |known: &Key| {
+            (0..set.replicas().len()).any(|it| set[it].needs_place() && !is_exempt(set, it) && need(set, it) == *known)
+        };
+        let known = self.in_line.as_ref().map(|in_line| in_line.need);
+        let need = known.filter(|known| *known != refused && lacks(known)).unwrap_or(refused);
         self.in_line = Some(InLine { need, since });
         cx.line.set(set.id(), Some((rank(set), need)));
-        cx.line.note_refusal(need, refusal);
+        if need == refused {
+            cx.line.note_refusal(need, refusal);
+        }
     }
 
     /// Puts an intent that has not run into the queue after a restart, before its search has ended: its equals must not search, too.

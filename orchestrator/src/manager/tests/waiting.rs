@@ -30,6 +30,26 @@ fn server() -> Intent {
 }
 
 #[test]
+fn lost_replicas_of_different_sizes_pause_between_their_searches() {
+    let mut harness = Harness::new();
+    let mut intent = intent(&[("web", 1), ("db", 1)]);
+    intent.workloads[1].workload.resources.cpu = kernel::Quantity::units(2);
+    intent.workloads.iter_mut().for_each(|it| it.workload.restart = rear_proto::workload::Restart::Always);
+    let placed = harness.submit_intent(intent);
+    for (&request, id) in placed.iter().zip(1..) {
+        harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: Some(AllocationId([id; 16])) }));
+    }
+    for &request in &placed {
+        harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));
+    }
+    let mut searches: Vec<_> = placed.iter().flat_map(|it| looked_up(&harness.handle(ended(*it)))).collect();
+    searches.extend((searches.len()..2).flat_map(|_| looked_up(&harness.wake())));
+    assert_eq!(searches.len(), 2);
+    let next = refuse(&mut harness, &searches);
+    assert!(!next.iter().any(|it| it.starts_with("look up")), "{next:?}");
+}
+
+#[test]
 fn jobs_wait_for_a_day() {
     assert_eq!((intent(&[("batch", 1)]).wait_limit(), server().wait_limit()), (Span::secs(86_400), Span::secs(60)));
 }
