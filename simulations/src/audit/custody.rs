@@ -204,10 +204,11 @@ impl Custody {
     }
 }
 
-/// Returns whether a customer has come back without any capacity. A job does so to delete results that it has failed to collect.
+/// Returns whether a customer has come back without any storage. A job does so to delete results that it has failed to collect.
 fn is_visited(world: &World, node: NodeNo, allocation: AllocationId) -> bool {
-    let Some(rear) = world.managers(node).map(|managers| &managers.rear) else { return false };
-    rear.living().any(|it| it.id == allocation && it.contract.is_some_and(|contract| rear.is_data_only(contract)))
+    let Some(managers) = world.managers(node) else { return false };
+    let contract = managers.rear.living().find(|it| it.id == allocation).and_then(|it| it.contract);
+    contract.and_then(|id| managers.contract.contract(&id)).is_some_and(|it| it.partition.storage.is_zero())
 }
 
 /// Returns whether a slot's volume has a result that its job still needs.

@@ -61,11 +61,12 @@ impl Notices {
         changes
     }
 
-    /// Checks that the grace period of a workload doesn't outlast its notice.
+    /// Checks that the grace period of a running task doesn't outlast its notice.
     pub(super) fn check_output(&self, world: &World, node: NodeNo, output: &Output) -> Checked {
         if let Output::Runtime(RuntimeCommand::Stop { instance, grace, .. }) = output
             && let Some(Some(deadline)) = self.guests.get(&instance.allocation)
             && *grace > world.now().until(deadline.at).plus(SLACK)
+            && world.runs_task(node, instance.allocation)
             && deadline.ahead == world.clock_ahead(node)
         {
             return failed("owner", node, format!("{instance} gets {grace} to stop, which is longer than its notice"));

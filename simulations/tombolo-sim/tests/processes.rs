@@ -118,6 +118,8 @@ async fn auditor_finds_falsified_tables() {
         price: Rate::from(&"0.1EUR/h".parse().unwrap()),
         start: Time(0),
         end: Time(0),
+        ended: None,
+        notice: None,
         state: "Released".into(),
         reason: None,
         backed_by: None,

@@ -32,6 +32,8 @@ fn contract(id: &str, buyer: &str, seller: &str, backed_by: Option<&str>) -> Con
         end: Time::MAX,
         state: "Active".into(),
         reason: None,
+        ended: None,
+        notice: None,
         backed_by: backed_by.map(digest),
         role: "consumer".into(),
     }
