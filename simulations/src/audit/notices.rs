@@ -53,20 +53,21 @@ impl Notices {
             let deadline = before.get(&allocation.id).copied().flatten().or_else(|| {
                 let notice = allocation.guest?.leaving?;
                 changes.noticed.push((allocation, notice.cause, notice.deadline));
-                let at = world.now() + world.clock(node).until(notice.deadline);
-                Some(Deadline { at, ahead: world.clock_ahead(node), is_stored: false })
+                // A clock that was set back a little stands still until it has caught up.
+                let ahead = world.clock_ahead(node);
+                let at = world.now().max(Time(notice.deadline.0.saturating_add_signed(-ahead)));
+                Some(Deadline { at, ahead, is_stored: false })
             });
             self.guests.insert(allocation.id, deadline);
         }
         changes
     }
 
-    /// Checks that the grace period of a running task doesn't outlast its notice.
+    /// Checks that the grace period of a workload doesn't outlast its notice.
     pub(super) fn check_output(&self, world: &World, node: NodeNo, output: &Output) -> Checked {
         if let Output::Runtime(RuntimeCommand::Stop { instance, grace, .. }) = output
             && let Some(Some(deadline)) = self.guests.get(&instance.allocation)
             && *grace > world.now().until(deadline.at).plus(SLACK)
-            && world.runs_task(node, instance.allocation)
             && deadline.ahead == world.clock_ahead(node)
         {
             return failed("owner", node, format!("{instance} gets {grace} to stop, which is longer than its notice"));
