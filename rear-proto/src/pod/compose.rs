@@ -7,7 +7,7 @@ use super::{Container, File, Pod};
 /// The word among the runtimes of offers for nodes that run pods for which [`Pod::needs_compose`] holds.
 pub const COMPOSE: &str = "compose";
 
-/// The first content of a kept volume. A volume that has files stays as it is.
+/// The initial content of a kept volume.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Seed {
