@@ -49,7 +49,7 @@ impl ReplicaSet {
     /// Lets such a replica start afresh, because its provider no longer has the data.
     pub(crate) fn forget_data(&mut self, cx: &mut Context<'_>, index: usize) {
         if self.replicas[index].data_to_leave().is_some() {
-            self.note_fresh_start(cx, index, "its provider no longer has");
+            self.note_fresh_start(cx, index, "its previous containers wrote");
         }
         self.replicas[index].data = None;
     }

@@ -1,6 +1,6 @@
 //! Waits while the volumes of an intent are copied, which can take hours.
 
-use std::{cell::RefCell, time::Duration};
+use std::{cell::RefCell, pin::pin, time::Duration};
 
 use anyhow::{anyhow, bail};
 use daemon::api::schema::Intent;
@@ -12,6 +12,8 @@ use crate::{
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// After this long without a response, the last status is no longer shown. A restart of the daemon is usually quicker.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) async fn follow(client: &mut PatientClient<'_>, id: IntentId, timeout: Option<Span>) -> anyhow::Result<()> {
     let mut fetch = async || -> anyhow::Result<Intent> { read(&client.get(intents::path(&id.to_string())?).await?) };
@@ -22,7 +24,13 @@ pub(crate) async fn follow(client: &mut PatientClient<'_>, id: IntentId, timeout
         while intent.moving {
             status.replace(intent.problem.unwrap_or_default());
             tokio::time::sleep(POLL_INTERVAL).await;
-            intent = fetch().await?;
+            let mut next = pin!(fetch());
+            intent = if let Ok(next) = tokio::time::timeout(STATUS_TIMEOUT, &mut next).await {
+                next?
+            } else {
+                status.replace("waiting for the daemon; if it has stopped, run `tombolo node start`".to_owned());
+                next.await?
+            };
             if let Some(failure) = &intent.move_failure {
                 bail!("{name}: {}", failure.cell());
             }
