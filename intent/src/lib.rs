@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `kind.rs`, `policy.rs` | the kinds of replicas; how each waits, fails over, is updated and ends |
 //! | `defaults.rs`, `check.rs` | all default values; limits and validation |
-//! | `parse.rs`, `yaml.rs` | intent files; reading YAML within limits |
+//! | `parse.rs`, `yaml.rs`, `table.rs` | intent files; reading YAML within limits; reading CSV and TSV |
 //! | `forms.rs`, `selector.rs` | the message that a provider gets; the offers that suit a replica |
 //! | `ports.rs`, `services.rs`, `aliases.rs`, `networks.rs`, `uses.rs` | how workloads reach each other, and services of other nodes |
 //! | `service_names.rs` | finds the workload and the container of a compose file's service |
@@ -42,6 +42,7 @@ pub mod selector;
 mod service_names;
 mod services;
 mod stopping;
+pub mod table;
 mod tasks;
 mod uses;
 mod volumes;

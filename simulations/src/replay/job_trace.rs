@@ -3,11 +3,13 @@
 use std::str::FromStr;
 
 use kernel::Span;
+use orchestrator::intent::table::Table;
 
 use crate::plan::PlanError;
 
 /// The accepted names of each column. Other columns are ignored.
 const COLUMNS: [&[&str]; 4] = [&["submitted"], &["group", "lab"], &["gpus", "cpus"], &["seconds"]];
+const HEADER_REMEDY: &str = "start the file with a line like submitted,group,gpus,seconds";
 /// The largest time in a file, in seconds: enough for Unix timestamps.
 const MAX_SECONDS: f64 = 1e10;
 
@@ -29,18 +31,21 @@ impl FromStr for JobTrace {
     type Err = PlanError;
 
     fn from_str(text: &str) -> Result<Self, PlanError> {
-        let mut lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
-        let header = fields(lines.next().unwrap_or_default().1);
+        let unreadable = || PlanError(format!("cannot read the header: {HEADER_REMEDY}"));
+        let mut table = Table::open(text, ',').ok_or_else(unreadable)?;
         let mut columns = [0; COLUMNS.len()];
         for (column, names) in columns.iter_mut().zip(COLUMNS) {
-            let found = names.iter().find_map(|name| header.iter().position(|it| it.eq_ignore_ascii_case(name)));
+            let found = names.iter().find_map(|name| table.header.iter().position(|it| it.eq_ignore_ascii_case(name)));
             *column = found.ok_or_else(|| {
                 let names = names.join("' or '");
-                PlanError(format!("no column '{names}': start the file with a line like submitted,group,gpus,seconds"))
+                PlanError(format!("no column '{names}': {HEADER_REMEDY}"))
             })?;
         }
-        let read = |(line, text)| job(line, text, columns).map_err(|why| PlanError(format!("line {line}: {why}")));
-        let mut jobs = lines.map(read).collect::<Result<Vec<_>, _>>()?;
+        let mut jobs = Vec::new();
+        while let Some((line, row)) = table.next_row().map_err(PlanError)? {
+            let job = job(line, columns.map(|at| row[at].trim()));
+            jobs.push(job.map_err(|why| PlanError(format!("line {line}: {why}")))?);
+        }
         jobs.sort_by_key(|job| job.submitted);
         let first = jobs.first().ok_or_else(|| PlanError("the file has no jobs".to_owned()))?.submitted;
         jobs.iter_mut().for_each(|job| job.submitted = job.submitted.minus(first));
@@ -48,21 +53,7 @@ impl FromStr for JobTrace {
     }
 }
 
-/// Splits a line at the commas outside of quotes.
-fn fields(line: &str) -> Vec<&str> {
-    let mut is_quoted = false;
-    let is_separator = |c| {
-        is_quoted ^= c == '"';
-        c == ',' && !is_quoted
-    };
-    line.split(is_separator).map(|field| field.trim().trim_matches('"')).collect()
-}
-
-fn job(line: usize, text: &str, columns: [usize; 4]) -> Result<TracedJob, String> {
-    let fields = fields(text);
-    let [Some(submitted), Some(group), Some(size), Some(duration)] = columns.map(|at| fields.get(at).copied()) else {
-        return Err("it has fewer columns than the header".to_owned());
-    };
+fn job(line: usize, [submitted, group, size, duration]: [&str; 4]) -> Result<TracedJob, String> {
     let size = size.parse().ok().filter(|size| *size > 0);
     Ok(TracedJob {
         line,
@@ -92,13 +83,26 @@ mod tests {
     }
 
     #[test]
+    fn files_from_spreadsheets_have_the_same_jobs() {
+        let clean: JobTrace = "submitted,group,gpus,seconds\n0,a,1,7".parse().unwrap();
+        for text in [
+            "submitted;group;gpus;seconds\r\n0;a;1;7\r\n;;;\r\n",
+            "submitted\tgroup\tgpus\tseconds\n0\ta\t1\t7",
+            "submitted,group,gpus,seconds,command\n0,a,1,7,\"make\nmake test\"",
+        ] {
+            assert_eq!(text.parse().as_ref(), Ok(&clean), "{text}");
+        }
+    }
+
+    #[test]
     fn errors_name_the_line_or_the_missing_column() {
         let error = |text: &str| text.parse::<JobTrace>().unwrap_err().0;
-        assert!(error("").starts_with("no column 'submitted'"));
+        assert!(error("").starts_with("cannot read the header"));
         assert!(error("submitted,group,seconds").starts_with("no column 'gpus' or 'cpus'"));
         assert_eq!(error("submitted,group,gpus,seconds"), "the file has no jobs");
-        for line in ["0,a,1", "-1,a,1,1", "0,a,0,1", "0,a,0.5,1", "0,a,1,NaN", "1e99,a,1,1", "0,\"a,1,1"] {
-            assert!(error(&format!("submitted,group,gpus,seconds\n{line}")).starts_with("line 2: "), "{line}");
+        for line in ["0,a,1", "0,a,1,1,200", "-1,a,1,1", "0,a,0,1", "0,a,0.5,1", "0,a,1,NaN", "1e99,a,1,1", "0,\"a,1,1"]
+        {
+            assert!(error(&format!("submitted,group,gpus,seconds\n{line}")).starts_with("line 2"), "{line}");
         }
     }
 }

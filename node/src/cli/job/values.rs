@@ -10,10 +10,11 @@ use std::{
 use anyhow::{Context as _, bail, ensure};
 use daemon::text;
 use globset::Glob;
+use orchestrator::intent::table::Table;
 use rear_proto::tasks::MAX_TASKS;
 use worker::values::{List, Values};
 
-use super::{columns::Table, input::File};
+use super::{columns, input::File};
 
 /// The most bytes of a value, and of a file with values.
 const MAX_VALUE: usize = 4 << 10;
@@ -72,7 +73,7 @@ impl Reader<'_> {
         } else {
             let text = text_of(&path)?;
             if let Some(table) = self.table(source, &text) {
-                return table.read(&self.names, check);
+                return columns::read(table, &self.names, check);
             }
             (None, lines(&text)?)
         };
