@@ -105,7 +105,7 @@ async function calm(page) {
     await page.getByRole("row", { name: `${name} deleted` }).waitFor();
   }
   await go(page, "overview");
-  await page.getByRole("heading", { name: "Everything runs" }).waitFor();
+  await page.getByRole("heading", { name: "Everything is running" }).waitFor();
 }
 
 /** `node` offers nothing yet. */

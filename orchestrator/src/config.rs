@@ -15,8 +15,8 @@ kernel::settings! {
         pub intents: usize,
         /// Number of deleted intents that stay visible, until the next restart.
         pub deleted_shown: usize,
-        /// Delay before a replica is placed again after losing its provider twice in a row. It doubles with each
-        /// further loss. After the first loss, the replica is placed again immediately.
+        /// Delay before looking for a new provider when a replica has lost two in a row. The delay doubles with each
+        /// further loss. There is no delay after the first loss.
         ///
         /// After a first loss, other nodes are usually left.
         pub first_retry: Span,
@@ -27,7 +27,7 @@ kernel::settings! {
         /// How long a replica must run before its retry delay and its count of lost providers are reset.
         pub steady_after: Span,
         /// How many times in a row a replica may lose its provider before its intent fails. This only applies to an
-        /// intent that has never run and has used up its time to wait for capacity.
+        /// intent that has never run, and whose `wait` time has passed.
         ///
         /// Users must learn that the intent can't start.
         pub losses_before_running: u32,

@@ -23,7 +23,7 @@ kernel::settings! {
         ///
         /// A refusal costs one round trip, so a dozen attempts already take longer than a user is willing to wait.
         pub candidates: usize,
-        /// How old a cached offer may be for this node to try it without searching again first.
+        /// Maximum age of a cached offer that this node uses without searching again.
         ///
         /// RESERVE checks again, so an outdated candidate costs a round trip; half of the usual lifetime keeps that
         /// rare.
@@ -35,14 +35,14 @@ kernel::settings! {
         pub tolerance_percent: u64,
         /// Weights for ranking candidates.
         pub ranking: Weights,
-        /// How long the node waits after a restart before it frees previously allocated capacity that nothing has
-        /// claimed again.
+        /// How long capacity that was allocated before a restart stays reserved. It is freed if no workload or contract
+        /// has claimed it by then.
         ///
         /// Contracts and intents claim their allocations right after the start, so this is only a safety margin.
         pub settle: Span,
         /// How long to keep a workload's data after its contract ends, or after one of this node's own intents ends. 0s
-        /// deletes it immediately. If you leave this unset, expired data is kept and marked as overdue as long as its
-        /// application still exists. This exception only covers applications from this domain or on a free loan.
+        /// deletes it immediately. If you leave this unset, data from this domain or on a free loan is only marked as
+        /// overdue after this time, unless its application has been deleted.
         ///
         /// The time in which this node is off doesn't count.
         pub keep_data: Span,
@@ -87,7 +87,7 @@ kernel::settings! {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Weights {
-        /// How closely the capacity that must be bought matches what the workload needs.
+        /// The weight of an offer's fit: the less unneeded capacity has to be bought, the better.
         pub fit: u32,
         /// The weight of an offer's price, compared with the other offers.
         pub price: u32,

@@ -231,7 +231,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Admin, "/v1/partners/{name}/suspend", partners::suspend, "Suspends a partnership")
         .post(Admin, "/v1/partners/{name}/resume", partners::resume, "Resumes a partnership")
         .post(Admin, "/v1/loans", super::loans::lend, "Lends a machine, and creates an invitation for the borrower")
-        .post(Admin, "/v1/loans/terms", super::lending::terms, "Changes this machine's notice or lending hours")
+        .post(Admin, "/v1/loans/terms", super::lending::terms, "Changes the notice period or the lending hours")
         .post(Operate, "/v1/loans/pause", super::lending::pause, "Pauses lending, and gives this machine's guests notice")
         .post(Operate, "/v1/loans/resume", super::lending::resume, "Ends a pause")
         .post(Admin, "/v1/loans/end", super::loans::end, "Ends a loan, and the borrower's contracts")

@@ -126,7 +126,7 @@ export function Act(action) {
   const isAllowed = may(needs);
   return html`
     <button type="button" class=${isDanger ? "danger" : isMain ? "main" : ""} disabled=${!isAllowed} onClick=${() => show(action)}
-      title=${isAllowed ? "" : `This link lacks permission: it needs ${needs}.`}>${label}</button>`;
+      title=${isAllowed ? "" : `You need a login link with the ${needs} scope to do this.`}>${label}</button>`;
 }
 
 /** Waits for the answer of a call that concerns a partner, which may not have confirmed yet. */

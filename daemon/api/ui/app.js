@@ -84,7 +84,7 @@ function App() {
   }, [title, node?.name]);
   return html`
     <header class=${isScreen() ? "top screen" : "top"}>
-      ${!isScreen() && html`<a class="skip" href="#main" onClick=${skip}>To the content</a>`}
+      ${!isScreen() && html`<a class="skip" href="#main" onClick=${skip}>Skip to content</a>`}
       <p class="name"><img src="ui/icon.svg" alt="" width="24" height="24" /> <b>${node?.domain.name}</b> / ${node?.name ?? node?.id.slice(-8)} <span class="soft">${node?.role}</span></p>
       ${
         !isScreen() &&
@@ -113,7 +113,7 @@ const Closed = ({ why }) => html`
   <main class="closed">
     <h1>Tombolo</h1>
     ${why && html`<p><b>${why}</b></p>`}
-    <p>Run <code>tombolo ui</code> on the machine of this node. It opens this page and logs you in.</p>
+    <p>Run <code>tombolo ui</code> on this node's machine. It opens this page and logs you in.</p>
   </main>`;
 
 /** `/` goes to the search, as in many tools. */

@@ -50,7 +50,7 @@ export function Figures({ node }) {
       ${reserved("CPU", "cpu", cores, CPU)}
       ${reserved("Memory", "memory", bytes, MEMORY)}
       ${flavours.some((it) => it.characteristics.gpu) && reserved("GPUs", "gpu", plain)}
-      ${traded("Lent", "provider", "lent", passed ? `passes on ${count(passed, "contract")}` : "to other nodes")}
+      ${traded("Lent", "provider", "lent", passed ? `relays ${count(passed, "contract")}` : "to other nodes")}
       ${traded("Borrowed", "consumer", "borrowed", "from other nodes")}
     </ul>`;
 }

@@ -30,10 +30,10 @@ const Restart = ({ intent, names }) => html`
 
 function Delete({ intent }) {
   const contracts = intent.workloads.filter((workload) => workload.contract).length;
-  const stops = `This stops ${count(intent.workloads.length, "workload")}, with the data${contracts ? `, and ends ${count(contracts, "contract")}` : ""}.`;
+  const stops = `This stops ${count(intent.workloads.length, "workload")}${contracts ? ` and ends ${count(contracts, "contract")}` : ""}. By default, providers keep volumes for a week.`;
   return html`
     <${Act} label="Delete" title=${`Delete ${intent.name}?`} verb="Delete" isDanger
-      text=${hasEnded(intent) ? "All its workloads are stopped. Its log is deleted, too." : stops}
+      text=${hasEnded(intent) ? "Its workloads have already stopped. This also deletes its log." : stops}
       command=${() => `tombolo delete ${intent.id}`}
       run=${async () => {
         await call("DELETE", `/v1/intents/${intent.id}`);

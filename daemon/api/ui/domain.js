@@ -15,7 +15,7 @@ const GPUS = { title: "GPUs", field: "gpus", write: String };
 const PAGE = 1000;
 
 const Remove = ({ node, name }) => html`
-  <${Act} label="Remove" title=${`Remove ${name} from the domain?`} needs="admin" isDanger text="Other nodes then refuse it. Its contracts end."
+  <${Act} label="Remove" title=${`Remove ${name} from the domain?`} needs="admin" isDanger text="Its contracts will end, and other nodes will refuse its requests."
     command=${() => `tombolo domain remove ${node}`} run=${async () => void (await call("DELETE", `/v1/domain/members/${node}`))} />`;
 
 const reserved = ({ offered, free }, { field }) => [["used", offered[field] - free[field]]];
@@ -65,7 +65,7 @@ export function Domain({ node }) {
   return html`
     ${isPartial && html`<p class="soft">These totals only include the offers that this node knows. A supernode's dashboard shows all of them.</p>`}
     <${Sums} domain=${domain} resources=${resources} />
-    <${Section} title=${`Nodes of ${domain.name}`} actions=${node.issuer ? html`<${InviteNode} />` : html`<span class="soft">The node that created the domain invites and removes nodes.</span>`}>
+    <${Section} title=${`Nodes of ${domain.name}`} actions=${node.issuer ? html`<${InviteNode} />` : html`<span class="soft">To invite or remove nodes, use the node that created the domain.</span>`}>
       <${Table} data=${{ ...members, value: rows }} label="Nodes" id=${(it) => it.node} empty=""
         columns=${[
           [

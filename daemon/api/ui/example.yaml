@@ -1,16 +1,16 @@
-# An intent: a workload that runs wherever the pool has room for it. `tombolo submit --wait FILE` runs it, and with `--replace`, it
-# changes the one that runs.
+# An intent describes what you want to run, and Tombolo finds a machine for it. Start it with `tombolo submit --wait FILE`.
+# To update it while it is running, add `--replace`.
 apiVersion: tombolo/v1
 kind: Intent
 metadata: { name: hello }
 spec:
   workloads:
     - name: web
-      # A component that comes with Tombolo. `image: NAME` runs a container instead, and with `tombolo submit`, `wasm` also takes the
-      # path of your own component.
+      # A WebAssembly component that comes with Tombolo. With `tombolo submit`, you can also give the path of your own component.
+      # To run a container, use `image: NAME` instead.
       wasm: example:hello
       resources: { cpu: 100m, memory: 64Mi }
-      # The port of the program. `local: 8080` also chooses the one on this machine.
+      # The port that the program listens on. Add `local: 8080` to choose the port on your machine.
       ports: [{ name: http, port: 80 }]
       env: { GREETING: hello }
       replicas: 1
@@ -18,6 +18,6 @@ spec:
   term: 1h
   # How long to wait for capacity before the first start.
   wait: 1m
-  # Where it may run, and what it may cost in an hour:
+  # Where it may run, and the most that it may cost per hour:
   # where: { location: IT }
   # price: { max: 0.10 }

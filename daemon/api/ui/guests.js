@@ -7,7 +7,7 @@ import { amounts, word } from "./values.js";
 import { html } from "./vendor/preact.js";
 
 const Pause = () => html`
-  <${Act} label="Pause lending" verb="Pause" text="Guests get notice to leave, and no new ones start. Your own workloads keep running."
+  <${Act} label="Pause lending" verb="Pause" text="Borrowers' workloads stop within their notice period, and no new ones start. Your own workloads keep running, as do those that can't be preempted."
     fields=${[{ name: "duration", label: "Duration", hint: "For example 3h. Leave it empty to pause until you resume." }]}
     command=${({ duration }) => `tombolo lend --pause${duration && ` ${word(duration)}`}`}
     run=${async ({ duration }) => void (await call("POST", "/v1/loans/pause", { duration: duration || null }))} />`;
@@ -29,7 +29,7 @@ export function Guests({ lending: { lent, paused, closed, resumesAt, hours, gues
         closed &&
         html`<p role="status">
           ${paused ? "Lending is paused. " : "This machine is outside its lending hours. "}
-          ${resumesAt && `Guests can return on ${new Date(resumesAt).toLocaleString([], { dateStyle: "full", timeStyle: "short" })}.`}
+          ${resumesAt && `Lending resumes on ${new Date(resumesAt).toLocaleString([], { dateStyle: "full", timeStyle: "short" })}.`}
         </p>`
       }
       ${hours && html`<p class="soft">Lending hours: ${hours}</p>`}

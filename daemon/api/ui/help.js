@@ -6,13 +6,14 @@ import { html } from "./vendor/preact.js";
 
 const WORDS = {
   Intent: "An application to run, and the resources that it needs. Tombolo finds machines for it.",
-  Workload: "One program of an intent. Its copies are replicas.",
+  Workload: "One of an intent's programs. Each running copy is called a replica.",
   Node: "A machine on which Tombolo runs.",
-  Domain: "The nodes of one organisation. A supernode represents it.",
+  Domain: "The nodes of one organisation. A supernode is a node that represents the domain to others.",
   Partner: "Another domain, with which this one shares capacity.",
   Zone: "A set of nodes that partners may use.",
-  Offer: "Capacity of a node, with its price.",
-  Contract: "The right to use a part of an offer for some time.",
+  Offer: "Capacity that a node makes available to others, and its price.",
+  Contract: "A signed agreement to use part of an offer for a set time.",
+  Guest: "A workload from another domain that runs on this machine.",
 };
 
 const COMMANDS = [
@@ -38,6 +39,6 @@ export const Help = () => html`
       <p>Pages update automatically. Each dialog shows the equivalent command.</p>
       <p>Press <kbd>/</kbd> to search, and <kbd>Esc</kbd> to close a dialog.</p>
       <p>A bookmark works for 30 days in this browser, or until you log out. <code>tombolo ui</code> logs you in again.</p>
-      <p>The manual is in <code>/usr/share/doc/tombolo</code>, and in the folder <code>docs</code> of the source. Programs use <a href="openapi.json" target="_blank">the same API</a> as this page.</p>
+      <p>The manual is in <code>/usr/share/doc/tombolo</code>, and in the repository's <code>docs</code> folder. Your scripts can use <a href="openapi.json" target="_blank">the same API</a> as this page.</p>
     <//>
   </div>`;

@@ -52,7 +52,8 @@ function Use({ usage: { replicas, history } }) {
       ([, value]) => value != null,
     );
     const limit = sum(replicas, (it) => it[reserved]);
-    const text = now == null ? "no reading now" : `${resource.write(now)} in use, ${resource.write(limit)} reserved`;
+    const text =
+      now == null ? "no current measurement" : `${resource.write(now)} in use, ${resource.write(limit)} reserved`;
     return html`<${Chart} resource=${resource} text=${text} series=${[{ points }]} />`;
   };
   return html`<${Section} title="Use"><div class="halves">${chart(CPU, "reservedMillicores")}${chart(MEMORY, "reservedMemoryBytes")}</div><//>`;
@@ -107,7 +108,7 @@ export function Intent({ id }) {
     <${UsedGpus} intent=${intent} />
     <section class="stack">
       <details>
-        <summary>Change it, and other commands</summary>
+        <summary>Commands for this intent</summary>
         ${["submit --replace FILE", `intents show ${intent.id}`, `explain ${intent.id}`, `logs ${intent.id}`].map((it) => html`<${Copy} text=${`tombolo ${it}`} />`)}
       </details>
       <details>

@@ -46,6 +46,6 @@ export function Intents() {
       }
       <${NewIntent} />`}>
       <${Table} data=${{ ...data, value: rows }} columns=${columns} label="Intents" id=${(it) => it.id} find
-        empty=${html`There are no intents. An intent describes a workload, and runs wherever there is room: <code>tombolo submit --image nginx --port 80</code>`} />
+        empty=${html`There are no intents. An intent describes an application that you want to run. To create one, try <code>tombolo submit --image nginx --port 80</code>`} />
     <//>`;
 }

@@ -15,7 +15,7 @@ function RevisionActions({ it, partners }) {
     ${
       it.presentBytes < it.bytes &&
       html`
-      <${Act} label="Copy" title=${`Copy ${item} to this machine?`} text=${`${bytes(it.bytes - it.presentBytes)} are missing.`} command=${() => `tombolo library fetch ${name}`}
+      <${Act} label="Copy" title=${`Copy ${item} to this machine?`} text=${`${bytes(it.bytes - it.presentBytes)} will be downloaded.`} command=${() => `tombolo library fetch ${name}`}
         run=${async () => {
           const { bytes: all, presentBytes } = await call("POST", "/v1/library/fetch", { item, revision });
           return { isDone: presentBytes === all, text: `${bytes(presentBytes)} of ${bytes(all)} are here.` };
@@ -25,7 +25,7 @@ function RevisionActions({ it, partners }) {
       !it.from &&
       it.state === "Draft" &&
       html`
-      <${Act} label="Release" title=${`Release ${item} ${revision}`} needs="admin" text="A release can't be changed any more."
+      <${Act} label="Release" title=${`Release ${item} ${revision}`} needs="admin" text="You can't change a revision after releasing it."
         fields=${[
           { name: "licence", label: "Licence, such as Apache-2.0", required: true },
           { name: "description", label: "Description" },
@@ -59,18 +59,18 @@ export function Library() {
   const subscriptions = useApi("/v1/library/subscriptions", "library");
   const partners = (useApi("/v1/partners", "partners").value ?? []).map((it) => [it.name, it.name]);
   const subscribe = html`
-    <${Act} label="Subscribe" title="Subscribe to a partner's library" text="The node then asks for new revisions regularly."
+    <${Act} label="Subscribe" title="Subscribe to a partner's library" text="This node will check for new revisions regularly."
       fields=${[
         { name: "partner", label: "Partner", choices: partners },
         { name: "pattern", label: "Items, such as models/*", value: "*", required: true },
         { name: "interval", label: "How often", value: "1h" },
-        { name: "files", label: "Copy the files at once", kind: "check" },
+        { name: "files", label: "Download the files automatically", kind: "check" },
       ]}
       command=${({ partner, pattern, interval, files }) => `tombolo library subscribe ${word(partner)} ${word(pattern)}${options({ every: interval })}${files ? " --files" : ""}`}
       run=${async (values) => void (await call("POST", "/v1/library/subscriptions", { ...values, files: Boolean(values.files) }))} />`;
   return html`
     <${Section} title="Items">
-      <${Table} data=${items} label="Items" id=${(it) => [it.from, it.item, it.revision].join()} empty=${html`The library is empty. This publishes a file or a folder: <${Copy} text="tombolo library publish NAME:REVISION PATH" />`}
+      <${Table} data=${items} label="Items" id=${(it) => [it.from, it.item, it.revision].join()} empty=${html`The library is empty. To publish a file or folder, run: <${Copy} text="tombolo library publish NAME:REVISION PATH" />`}
         columns=${[
           ["Item", (it) => html`${it.item}<br /><small>${it.description}</small>`],
           ["Revision", (it) => it.revision],
@@ -82,7 +82,7 @@ export function Library() {
         ]} />
     <//>
     <${Section} title="Subscriptions" actions=${partners.length > 0 && subscribe}>
-      <${Table} data=${subscriptions} label="Subscriptions" id=${(it) => it.id} empty="There are no subscriptions to libraries of partners."
+      <${Table} data=${subscriptions} label="Subscriptions" id=${(it) => it.id} empty="This node doesn't subscribe to any partner's library."
         columns=${[
           ["Partner", (it) => it.partner],
           ["Items", (it) => html`<code>${it.pattern}</code> <small>${criteria(it)}</small>`],
@@ -91,7 +91,7 @@ export function Library() {
           [
             "",
             (it) => html`
-            <${Act} label="Ask now" command=${() => `tombolo library ask ${it.id}`} run=${async () => void (await call("POST", `/v1/library/subscriptions/${it.id}/run`))} />
+            <${Act} label="Check now" command=${() => `tombolo library ask ${it.id}`} run=${async () => void (await call("POST", `/v1/library/subscriptions/${it.id}/run`))} />
             <${Act} label="End" title="End this subscription?" isDanger command=${() => `tombolo library unsubscribe ${it.id}`} run=${async () => void (await call("DELETE", `/v1/library/subscriptions/${it.id}`))} />`,
           ],
         ]} />

@@ -52,9 +52,9 @@ function Search({ nameOf }) {
       ${
         rows &&
         html`
-        <p class="soft" role="status">${count(found.asked, "node")} asked${found.silent ? `, ${found.silent} without an answer` : ""}. ${found.remarks.join(" ")}</p>
+        <p class="soft" role="status">${count(found.asked, "node")} asked${found.silent ? `, ${found.silent} didn't respond` : ""}. ${found.remarks.join(" ")}</p>
         <${Table} data=${{ value: rows }} columns=${columns} label="Offers" id=${(it) => it.id + it.provider} empty="No other node offers anything." />
-        ${found.candidates.length > 1 && html`<p class="soft">Offers are ranked by waste (unneeded capacity), price, latency and doubt (little experience with its provider).</p>`}`
+        ${found.candidates.length > 1 && html`<p class="soft">Offers are ranked by waste (unneeded capacity), price, latency and doubt (a low rating of the provider).</p>`}`
       }
       <details><summary>Equivalent command</summary><${Copy} text=${`tombolo discover ${selector && `${word(selector)} `}--explain`} /></details>
     <//>`;
@@ -86,7 +86,7 @@ const Withdraw = ({ id }) => html`
     command=${() => `tombolo flavours withdraw ${id}`} run=${async () => void (await call("DELETE", `/v1/flavours/${id}`))} />`;
 
 const Release = ({ contract, other }) => html`
-  <${Act} label="End" title=${`End contract ${contract.id.slice(0, 8)}?`} isDanger text=${`The workloads that run under it stop: ${amounts(contract.partition)}, with ${other}.`}
+  <${Act} label="End" title=${`End contract ${contract.id.slice(0, 8)}?`} isDanger text=${`This contract with ${other} covers ${amounts(contract.partition)}. Ending it stops its workloads.`}
     command=${() => `tombolo release ${contract.id}`} run=${async () => void (await call("POST", "/v1/release", { id: contract.id }))} />`;
 
 export function Market({ node }) {

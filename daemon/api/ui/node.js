@@ -39,7 +39,7 @@ function Checks({ warnings }) {
 function Tokens() {
   const tokens = useApi("/v1/tokens", "tokens");
   const create = html`
-    <${Act} label="New token" needs="admin" verb="Create" text="For another person or program."
+    <${Act} label="New token" needs="admin" verb="Create" text="A token gives another person or program access to this node."
       fields=${[
         { name: "name", label: "Name", required: true },
         {
@@ -47,14 +47,14 @@ function Tokens() {
           label: "Rights",
           choices: [
             ["read", "read: see everything but logs and secrets"],
-            ["operate", "operate: also run workloads and trade"],
+            ["operate", "operate: also run workloads, and buy or offer capacity"],
             ["admin", "admin: everything"],
           ],
         },
         { name: "ttl", label: "Valid for", value: "90d" },
       ]}
       command=${({ name, ...rest }) => `tombolo token create ${word(name)}${options(rest)}`}
-      run=${async (values) => ({ text: "It won't be shown again. Use it as TOMBOLO_TOKEN.", copy: (await call("POST", "/v1/tokens", values)).token })} />`;
+      run=${async (values) => ({ text: "Copy the token now: it won't be shown again. To use it, set TOMBOLO_TOKEN.", copy: (await call("POST", "/v1/tokens", values)).token })} />`;
   return html`
     <${Section} title="Tokens" actions=${create}>
       <${Table} data=${tokens} label="Tokens" id=${(it) => it.name} empty="There are no tokens besides api.token."
@@ -97,8 +97,8 @@ export function ThisNode({ node }) {
     <p class="soft">${node.id}, version ${node.version}</p>
     <${LastHour} />
     ${may("operate") && html`<${Checks} warnings=${node.warnings} />`}
-    <${Section} title="Runs here for others">
-      <${Table} data=${hosted} label="Workloads of others" id=${(it) => it.contract + it.workload} empty="No workload of another node runs here."
+    <${Section} title="Hosted workloads">
+      <${Table} data=${hosted} label="Workloads of others" id=${(it) => it.contract + it.workload} empty="This node isn't running any workloads for other nodes."
         columns=${[
           ["Workload", (it) => it.workload],
           ["State", (it) => html`<${State} name=${it.status} /> <small>${it.reason}</small>`],

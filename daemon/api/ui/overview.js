@@ -38,7 +38,7 @@ function NextSteps({ map, node, intents }) {
   const steps = [
     !intents.length && [
       "Run something",
-      html`The example is a page that says hello. For an image of yours: <code>tombolo submit --image nginx --port 80</code>`,
+      html`The example is a page that says hello. To run a container instead, try <code>tombolo submit --image nginx --port 80</code>`,
       html`<${RunExample} />`,
     ],
     map.nodes.length < 2 &&

@@ -234,9 +234,9 @@ export function Partners({ node }) {
             "State",
             (it) => html`<${State} name=${it.state} />${it.trouble && html`<br /><small>${it.trouble}</small>`}`,
           ],
-          ["May use ours", (it) => yes(it.usedBy)],
+          ["Can use our capacity", (it) => yes(it.usedBy)],
           // Only supernodes hear that from a partner.
-          ...(isSupernode ? [["We may use theirs", (it) => yes(it.uses)]] : []),
+          ...(isSupernode ? [["We can use theirs", (it) => yes(it.uses)]] : []),
           ["", (it) => isSupernode && html`<${PartnerActions} it=${it} />`],
         ]} />
     <//>
@@ -248,7 +248,7 @@ export function Partners({ node }) {
         .filter((it) => !it.revoked)
         .map((it) => [it.node, nameOf(it.node)])
         .sort((one, two) => compare(one[1], two[1]))} />`}>
-        <${Table} data=${zones} label="Zones" id=${(it) => [it.owner, it.zone].join()} empty="There are no zones. Without one, partners see nothing of this domain."
+        <${Table} data=${zones} label="Zones" id=${(it) => [it.owner, it.zone].join()} empty="There are no zones. Create one to share a group of nodes with partners."
           columns=${[
             ["Zone", (it) => html`${it.zone}<br /><small>${it.place ?? it.where}</small>`],
             ["Owner", (it) => (it.owner === "own" ? "this domain" : it.owner)],

@@ -126,7 +126,7 @@ export function Table({ data, columns, id, empty, find = false, label }) {
         </tbody>
       </table>
     </div>
-    ${shown.length > 500 && html`<p class="soft">The first 500 rows. Search to see others.</p>`}`;
+    ${shown.length > 500 && html`<p class="soft">Only the first 500 rows are shown. Search to see others.</p>`}`;
 }
 
 /** A text to copy, such as a command. */

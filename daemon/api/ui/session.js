@@ -166,7 +166,7 @@ async function send(method, path, body, signal) {
     signal,
     body: isText ? body : JSON.stringify(body),
   }).catch((error) => {
-    throw error instanceof TypeError ? new Error("The node doesn't answer. Is its daemon running?") : error;
+    throw error instanceof TypeError ? new Error("The node isn't responding. Is its daemon running?") : error;
   });
   const text = await response.text();
   const value =

@@ -11,12 +11,12 @@ export const STATES = {
   silent: [
     "not responding",
     "M5 5.5a3 3 0 1 1 4.5 2.6c-1 .6-1.5 1-1.5 2M8 13.5v.01",
-    "The machine that runs it doesn't answer.",
+    "The machine that runs it isn't responding.",
   ],
   restarting: [
     "restarting",
     "M13 8a5 5 0 1 1-2-4l2 1.5M13.5 2v4h-4",
-    "It has ended or can't start, and tries again after a pause.",
+    "It exited or couldn't start, and will be restarted after a delay.",
   ],
   waiting: ["waiting for capacity", `${RING}M8 5v3l2 1.5`, "No known machine has the capacity that it needs."],
   starting: ["starting", "M5 3l8 5-8 5z", "It has been placed on a machine, but isn't ready yet."],

@@ -23,7 +23,7 @@ async function submit(text, isCheck) {
   );
   return {
     isDone: !isCheck,
-    text: isCheck ? "This is valid. Its workloads:" : "Submitted, with these remarks:",
+    text: isCheck ? "This is valid, and would run these workloads:" : "Submitted, with these notes:",
     list: isCheck ? [...workloads, ...notes] : notes,
   };
 }

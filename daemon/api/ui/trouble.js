@@ -25,8 +25,8 @@ function useWarnings(node, map) {
       remedy: html`Start the daemon there, or remove the node under <${Link} to="domain">Domain<//>.`,
     },
     waiting.length > 0 && {
-      text: `${waiting.join(", ")}: a request to become a partner`,
-      remedy: html`Decide under <${Link} to="partners">Partners<//>.`,
+      text: `partnership requested by ${waiting.join(", ")}`,
+      remedy: html`Approve or reject requests under <${Link} to="partners">Partners<//>.`,
     },
   ].filter(Boolean);
 }
@@ -46,10 +46,10 @@ const WarningRow = ({ warning: { text, remedy } }) => html`
   </li>`;
 
 function headline(troubled, live, warnings) {
-  if (troubled.length === 1) return `${troubled[0].name} doesn't run`;
+  if (troubled.length === 1) return `${troubled[0].name} isn't running`;
   if (troubled.length) return `${troubled.length} of ${troubled.length + live.length} intents aren't running`;
   if (warnings.length) return count(warnings.length, "warning");
-  return live.length && live.every((it) => it.state === "running") ? "Everything runs" : "No problems";
+  return live.length && live.every((it) => it.state === "running") ? "Everything is running" : "No problems";
 }
 
 /** `live` are the intents that run or start. */

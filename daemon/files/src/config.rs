@@ -32,11 +32,11 @@ kernel::settings! {
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Config {
         /// The role of this node in its domain: "node"; "supernode", which represents the domain towards other domains and
-        /// stores the offers of its nodes; or "catalogue", which stores offers of other domains. It must match the node's
-        /// certificate; only the first node of a domain may become a supernode.
+        /// stores the offers of its nodes; or "catalogue", which stores offers of other domains. The role must match
+        /// the node's certificate, except that you can change a domain's first node to "supernode".
         pub role: Role,
-        /// Whether `tombolo init` made this node a supernode because no role was given. If so, `tombolo node run`
-        /// starts it with a warning instead of refusing to start a supernode.
+        /// Whether `tombolo init` made this node a supernode because no role was given. `tombolo node run` normally
+        /// refuses to start a supernode, but only prints a warning if this is true.
         pub role_is_default: bool,
         /// The name shown for this node within its domain. Defaults to the machine's name. Partners only see it in an
         /// invitation from `tombolo lend`, and only if the domain is named "home".
@@ -137,8 +137,8 @@ kernel::settings! {
     pub struct Library {
         /// Maximum disk space that the library may use.
         pub size: Quantity,
-        /// Percentage of the library's space that is reserved for this node's own files, up to 50. Each customer must
-        /// also leave the same percentage for other customers.
+        /// Percentage of the library's space that is reserved for this node's own files, up to 50. The same percentage
+        /// again is kept out of reach of any single customer, so with 10, one customer can use at most 80%.
         ///
         /// The room is the space that this node's own files leave.
         pub kept_share: u8,

@@ -30,7 +30,7 @@ pub struct Contract {
     pub end: Time,
     /// When the contract actually ended, by this node's clock, in milliseconds since 1970.
     pub ended: Option<Time>,
-    /// The notice with which the seller may end the contract. Without one, the contract is firm.
+    /// How much notice the seller must give before preempting the contract. Without a notice, it can't be preempted.
     pub notice: Option<Span>,
     /// `Signed`, `Active`, `Released`, `Expired` or `Lost`.
     pub state: EnumValue,

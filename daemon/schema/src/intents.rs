@@ -61,7 +61,8 @@ pub struct Intent {
     /// Why the latest move of volumes was abandoned; left out if it wasn't abandoned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub move_failure: Option<String>,
-    /// The domains in which it may run; left out if any will do. A move changes them when it has copied the volumes.
+    /// The domains in which the intent may run; left out if there is no restriction. During a move, this changes once
+    /// the volumes have been copied.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub domains: Vec<String>,
     /// The intent's schedules; left out if it has none, and in the list of intents.

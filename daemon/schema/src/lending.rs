@@ -10,9 +10,10 @@ use super::{Amounts, EnumValue};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LendingStatus {
-    /// Whether the machine has a loan or guests, or its owner has chosen a notice.
+    /// Whether the machine is lent, hosts workloads from other domains (guests), or has a notice period set.
     pub lent: bool,
-    /// The time that new guests on free offers get to leave; `null` if they can't be preempted.
+    /// How long new, non-paying guests get to leave when the owner needs the machine; `null` if they can't be
+    /// preempted.
     pub notice: Option<Span>,
     /// The lending hours with their time zone; `null` if the machine is lent at all times.
     pub hours: Option<String>,
@@ -20,8 +21,8 @@ pub struct LendingStatus {
     pub paused: bool,
     /// Whether the machine refuses new guests, because of a pause or the lending hours.
     pub closed: bool,
-    /// When the machine takes guests again, in milliseconds since 1970; `null` if it does so now, or if the pause has
-    /// no end.
+    /// When lending resumes, in milliseconds since 1970; `null` if the machine already accepts guests, or if the pause
+    /// has no end.
     pub resumes_at: Option<Time>,
     /// The capacity that isn't lent because programs outside Tombolo are using it.
     pub withheld: Amounts,

@@ -90,7 +90,7 @@ impl Placer {
         let copied = component.volume_names.iter().filter(|(key, _)| !declared.values().any(|it| it.name == *key));
         for (_, name) in copied.filter(|(_, name)| set.has_declared_volume(name)) {
             notes.push(format!(
-                "it only sees your own files in '{name}', not those that containers wrote earlier: to see those, let one \
+                "it only sees the submitted files in '{name}', not those that containers wrote earlier: to see those, let one \
                  service mount the folder without ':ro'"
             ));
         }

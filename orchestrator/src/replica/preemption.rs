@@ -40,8 +40,8 @@ impl ReplicaSet {
             ""
         };
         Some(format!(
-            "the lender can take the machine back with {notice} of notice{harm}. For a firm contract, ask them to run \
-             `tombolo lend --notice none`"
+            "the lender can take the machine back with {notice} of notice{harm}. To prevent this in new contracts, \
+             ask them to run `tombolo lend --notice none`"
         ))
     }
 }

@@ -25,9 +25,8 @@ pub(super) fn gather(
     sources: &[(Holding<'_>, Vec<&str>)],
 ) -> Result<Part, Refusal> {
     let refusal = |why: &str| Refusal::new(Code::Malformed, format!("cannot change '{heir}': {why}"));
-    let cannot_copy = |why: &str| {
-        refusal(&format!("its volumes would have to be copied to change which services share them, but {why}"))
-    };
+    let cannot_copy =
+        |why: &str| refusal(&format!("changing which services share its volumes requires copying them, but {why}"));
     let component = new.component(heir).filter(|it| it.replicas == 1);
     let component = component.ok_or_else(|| {
         cannot_copy("that needs exactly one replica. Change the number of replicas in a separate update")

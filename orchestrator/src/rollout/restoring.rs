@@ -21,7 +21,7 @@ pub(crate) fn plan_restore(mut intent: Intent, backup: BackupContents) -> Result
     let BackupContents { number, volumes } = backup;
     let refusal = |why: &str| Refusal::new(Code::Malformed, format!("cannot start from backup {number}: {why}"));
     if intent.job().is_some() {
-        return Err(refusal("a job with tasks can't wait for its volumes"));
+        return Err(refusal("this isn't supported for a job with tasks"));
     }
     let mut shares = BTreeMap::<_, BTreeMap<_, _>>::new();
     for (shown, VolumeOrigin { component, replica, key, name, size, resized_from }) in volumes {

@@ -80,7 +80,7 @@ impl Standbys {
     pub(super) fn sweep(&self, world: &World, node: NodeNo) -> Checked {
         let is_overdue = |at: Time| world.clock(node) > (at + STANDBY_TIMEOUT).max(world.jumped(node)) + SLACK;
         let Some((order, _)) = self.orders.iter().find(|(_, at)| is_overdue(*at)) else { return Ok(()) };
-        failed("standby", node, format!("room is still kept for order {}, which nobody repeats", order.id))
+        failed("standby", node, format!("capacity is still reserved for abandoned order {}", order.id))
     }
 }
 
@@ -94,7 +94,7 @@ impl Offer<'_> {
             return failed(
                 "standby",
                 self.node,
-                format!("guest {} has got room that is kept for another order", guest.id),
+                format!("guest {} got capacity that was reserved for another order", guest.id),
             );
         }
         Ok(())
@@ -106,17 +106,17 @@ impl Offer<'_> {
         // Capacity that was sold but never used may be taken back without a notice.
         let in_use = sum(self.staying.iter().filter(|it| it.status == Status::Active).map(|it| it.resources));
         if let Err(shortage) = self.book.base.saturating_sub(&in_use).holds(&wanted) {
-            return failed("preemption", self.node, format!("too few guests are leaving for the owners: {shortage}"));
+            return failed(
+                "preemption",
+                self.node,
+                format!("too few guests were preempted for the owners: {shortage}"),
+            );
         }
         let taken = sum(self.staying.iter().map(|it| it.resources).chain([wanted]));
         for (guest, ..) in changes.noticed.iter().filter(|(it, cause, _)| self.has(it) && *cause == NoticeCause::Owner)
         {
             if self.book.base.holds(&taken.saturating_add(&guest.resources)).is_ok() {
-                return failed(
-                    "preemption",
-                    self.node,
-                    format!("guest {} must leave, although it would fit", guest.id),
-                );
+                return failed("preemption", self.node, format!("guest {} was preempted unnecessarily", guest.id));
             }
         }
         Ok(())

@@ -127,7 +127,7 @@ impl Scenario {
         if let Some(notice) = &lending.notice {
             within("notice", notice, Span::ZERO, rear::MAX_NOTICE)?;
             ensure(self.domains.iter().any(|it| it.price.least == 0), "notice", || {
-                "only free contracts have a notice: set 'price = 0' for the domains that lend".to_owned()
+                "paying guests can't be preempted: set 'price = 0' for the domains that lend".to_owned()
             })?;
         } else {
             ensure(lending.change_every.is_none(), "change-every", || "requires 'notice'".to_owned())?;

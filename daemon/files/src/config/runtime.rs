@@ -57,10 +57,11 @@ kernel::settings! {
         /// Whether `docker stats` should work for pods on Docker versions before 28. Each pod then starts up to 0.2 s
         /// later.
         pub docker_stats: bool,
-        /// Whether a machine that is lent with a notice holds back the cores, memory and GPUs that programs outside
-        /// Tombolo are using.
+        /// Whether to stop lending the cores, memory and GPUs that programs outside Tombolo are using. This only
+        /// affects borrowers that can be preempted.
         pub count_outside_use: bool,
-        /// Cores that stay available to guests however busy those programs are. Guests use them at a low priority.
+        /// Number of cores that stay available to borrowers, at a low priority, even when programs outside Tombolo are
+        /// using them.
         ///
         /// Without these, a small machine would turn borrowers away after every build or update.
         pub always_lent_cores: u64,
@@ -93,14 +94,14 @@ kernel::settings! {
         ///
         /// Empty if the node's account needs none.
         pub kube_role: String,
-        /// The Service through which other networks reach a node in the cluster. The node announces the addresses of
-        /// its load balancer, or those of its node ports.
+        /// The Kubernetes Service through which other networks reach this node, if it runs in the cluster. The node
+        /// announces the addresses of the Service's load balancer or node ports.
         pub kube_service: String,
         /// Maximum number of Kubernetes Services created for customers. Each pod needs one. Each service name in a
         /// contract also needs one, which uses a cluster IP address.
         pub kube_services: u32,
-        /// Percentage of each machine of the cluster that this node never offers. The rest is offered under the rules
-        /// of the first `[[offer]]` that runs containers, with that offer's price scaled to the size of the machine.
+        /// Percentage of each machine of the cluster that this node never offers. The rest is offered, using the first
+        /// `[[offer]]` that runs containers as a template. That offer's price is scaled to the size of each machine.
         pub keep_percent: u8,
         /// Whether partners may buy the time-sliced GPUs of the cluster. All users of such a card share its memory and
         /// its crashes, so this node otherwise offers them to its own domain only.

@@ -13,14 +13,15 @@ pub(super) fn checks(facts: &EngineFacts, config: &Config) -> [Check; 3] {
 
 fn cpu(facts: &EngineFacts, config: &Config) -> Check {
     let others = if !facts.has_visible_groups {
-        "may only yield to other containers, because this node can't see the machine's control groups"
+        "might only yield the CPU to other containers, because this node can't see the machine's control groups"
     } else if facts.is_rootless {
-        "only yield to this user's desktop and services; SSH sessions and other users need an engine that runs as root"
+        "only yield the CPU to this user's desktop and services; to make them yield to SSH sessions and other users \
+         too, run the engine as root"
     } else {
-        "yield to all other programs, unless the engine has a custom `cgroup-parent`"
+        "yield the CPU to all other programs, unless the engine has a custom `cgroup-parent`"
     };
     let can_change = facts.can_change_weights && config.runtime.oci_runtime.is_empty();
-    let fixed = if can_change { "" } else { "; this runtime can't raise their priority while they start or save" };
+    let fixed = if can_change { "" } else { "; this runtime can't raise their priority while they start or stop" };
     Check::ok("guest-cpu", format!("the containers of guests {others}{fixed}"))
 }
 
@@ -50,7 +51,7 @@ fn outside_use(facts: &EngineFacts, config: &Config) -> Check {
     if !config.runtime.count_outside_use {
         Check::skipped(ID, "runtime.count-outside-use is off")
     } else if facts.has_visible_groups {
-        Check::ok(ID, "a loan with a notice leaves out what other programs are using")
+        Check::ok(ID, "capacity that other programs are using is withheld from guests that can be preempted")
     } else {
         Check::skipped(ID, "a node inside a container can't measure what other programs are using")
     }

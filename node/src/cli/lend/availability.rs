@@ -28,7 +28,7 @@ const OTHERS: [&str; 13] = [
 ];
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Getting this machine back, from all borrowers")]
+#[command(next_help_heading = "Getting this machine back (applies to all borrowers)")]
 pub(super) struct AvailabilityArgs {
     /// Take the machine back, and wait until the borrowers' workloads have left. TIME is a duration such as 3h, or a
     /// time of day such as 18:00 [default: until --resume]
@@ -37,11 +37,12 @@ pub(super) struct AvailabilityArgs {
     /// End a pause
     #[arg(long, conflicts_with = "pause", conflicts_with_all = OTHERS)]
     pub(super) resume: bool,
-    /// The time that new workloads on a free loan get to leave when you need the machine: 0s to 1h, or none to let
-    /// them stay [default: unchanged, initially 2m]
+    /// How long borrowers' workloads get to leave when you need the machine: 0s to 1h, or 'none' to never preempt them.
+    /// Only applies to new workloads on a free loan [default: unchanged, initially 2m]
     #[arg(long, value_name = "SPAN", value_parser = notice, conflicts_with_all = ["node", "stop"])]
     notice: Option<String>,
-    /// Only lend at these local times, such as '19:00-08:00, Sat-Sun', or always [default: unchanged, initially always]
+    /// Only lend at these local times, such as '19:00-08:00, Sat-Sun', or 'always' [default: unchanged, initially
+    /// always]
     #[arg(long, value_name = "HOURS", value_parser = hours, conflicts_with_all = ["node", "stop"])]
     hours: Option<String>,
 }

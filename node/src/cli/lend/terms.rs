@@ -87,7 +87,7 @@ pub(super) fn availability(lending: Option<&LendingStatus>, offers: &[Flavour]) 
     };
     let Some(lending) = lending else { return vec![("returns", returns)] };
     if lending.guests.iter().any(|guest| guest.notice != notice) {
-        returns.push_str("\nworkloads that are already running keep their terms");
+        returns.push_str("\nworkloads that are already running keep their original terms");
     }
     let hours = lending.hours.as_ref().map(|hours| ("hours", hours.cell()));
     let now = [guests::closure(lending), guests::leaving(lending), guests::staying(lending)].into_iter().flatten();

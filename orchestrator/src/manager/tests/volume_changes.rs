@@ -140,7 +140,7 @@ fn volumes_are_not_joined_if_their_provider_cannot_copy_them() {
     update(&mut harness, application(&[(&["db"], &["a"]), (&["web"], &["b"])]));
     place(&mut harness, 2, 6);
     let together = application(&[(&["db", "web"], &["a", "b"])]);
-    assert!(requests_in(&update(&mut harness, together))[0].contains("would have to be copied"));
+    assert!(requests_in(&update(&mut harness, together))[0].contains("requires copying them"));
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn readers_are_told_when_they_lose_sight_of_written_files() {
     }
     update(&mut harness, readers);
     let notes = harness.view().workloads.into_iter().flat_map(|it| it.notes);
-    assert_eq!(notes.filter(|it| it.contains("only sees your own files in './site'")).count(), 2);
+    assert_eq!(notes.filter(|it| it.contains("only sees the submitted files in './site'")).count(), 2);
 }
 
 #[test]
