@@ -380,12 +380,10 @@ impl PodTask {
     async fn remove_pod(&self) {
         let Workload { spec, lifecycle, cluster, key, .. } = &*self.workload;
         let own = self.workload.grace;
-        // A worker may use all of a notice.
-        let longest = if self.workload.spec.pod.has_worker() { Duration::MAX } else { own };
         let (pods, mut order) = (cluster.api::<Pod>(&key.0), lifecycle.stop_order());
         let mut is_late = false;
         loop {
-            let grace = order.borrow_and_update().map_or(own, |ordered| ordered.min(longest));
+            let grace = order.borrow_and_update().map_or(own, |ordered| ordered.min(own));
             // A shutdown orders a stop without grace, which is not meant for the pod.
             if lifecycle.is_closing() {
                 return;
