@@ -2,7 +2,7 @@
 
 use rear_proto::{Code, Refusal, workload::Status};
 
-use super::{evidence::Providers, slots::reset_slot, state::Batch};
+use super::{evidence::Providers, slot::Slot, slots::reset_slot, state::Batch};
 use crate::{
     context::Context,
     intent::Image,
@@ -110,7 +110,7 @@ impl Batch {
         let replica = &mut set[index];
         replica.seek_results(SLOT_RETRIES);
         replica.reset_backoff();
-        replica.slot_mut().into_iter().for_each(|slot| (slot.has_reported, slot.is_unreported) = (true, true));
+        replica.slot_mut().into_iter().for_each(Slot::expect_results);
         placer.start_attempt(cx, set, index);
         self.await_reports(cx);
     }

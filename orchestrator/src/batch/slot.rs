@@ -103,6 +103,17 @@ impl Slot {
         self.can_collect
     }
 
+    pub(crate) const fn only_collects(&self) -> bool {
+        self.only_collects
+    }
+
+    /// Notes that it returns to a worker that may have results.
+    pub(crate) const fn expect_results(&mut self) {
+        self.has_reported = true;
+        self.is_unreported = true;
+        self.can_collect = true;
+    }
+
     pub(crate) fn new(number: u16) -> Self {
         Self { number, ..Self::default() }
     }
@@ -154,7 +165,7 @@ impl Slot {
         self.stored_since = stored;
     }
 
-    pub(super) fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.load() == 0 && self.finished.is_empty()
     }
 

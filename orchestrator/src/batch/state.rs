@@ -251,6 +251,9 @@ impl Batch {
             // A retry returns to the results that could not be collected.
             if has_tasks_left { set.release_slot(cx, *index) } else { set.close_slot(cx, *index) }
         }
+        if !has_tasks_left {
+            set.discard_results();
+        }
         cx.is_dirty = true;
         let failure = slots.first().and_then(|index| Some((set[*index].failure()?, *index)));
         match failure {
@@ -267,6 +270,7 @@ impl Batch {
         self.note_job_end(cx, set, cx.now, Status::Stopped);
         set.stop_replaced(cx, |replaced| replaced.is_slot);
         self.free_lost_slots(cx, set);
+        set.discard_results();
         self.drop_job(cx);
     }
 

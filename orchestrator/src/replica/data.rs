@@ -348,13 +348,13 @@ impl Placer {
     ) -> bool {
         let Some(&data) = set[index].needed_data() else { return false };
         let ReplicaData { place, node, until, .. } = data;
+        let is_behind = set.is_behind_collector(index);
         let replica = &mut set.replicas[index];
         let has_own_data = replica.has_data_to_find();
         if !has_own_data && !replica.policy.runs_once() {
-            let is_full = refusal.code() == Code::Unavailable;
-            if replica.result_retries == 0
-                && !replica.slot_mut().is_some_and(|slot| is_full && slot.awaits_checkpoint(cx.now))
-            {
+            if is_behind {
+                replica.result_retries = RESULT_RETRIES;
+            } else if replica.result_retries == 0 && !replica.insists_on_results(cx.now, refusal) {
                 set.leave_data(cx, index);
                 return false;
             }

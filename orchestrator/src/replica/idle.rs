@@ -93,7 +93,7 @@ impl IdleData {
         self.data.becomes_overdue && (self.keep == Keep::Wanted || self.notice != Notice::Confirmed)
     }
 
-    /// Returns whether it is only the files of containers.
+    /// Returns whether it is only the files of containers, or the results of a slot.
     pub(super) fn is_of_containers(&self) -> bool {
         self.data.volumes == Volumes::None && self.service.is_none()
     }
@@ -131,7 +131,10 @@ impl IdleData {
 
     /// Returns whether a replica that has yet to start would use it.
     pub(super) fn suits(&self, replica: &Replica) -> bool {
-        let can_use = replica.has_volumes() || replica.policy.data.keeps_files() || replica.is_service();
+        let can_use = replica.has_volumes()
+            || replica.policy.data.keeps_files()
+            || replica.is_service()
+            || replica.is_slot() && self.is_of_containers();
         self.is_of(replica) && !self.is_stale && !self.is_given_up() && self.service == service_of(replica) && can_use
     }
 }

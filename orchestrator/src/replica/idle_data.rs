@@ -23,8 +23,10 @@ use crate::{context::Context, view::Phase};
 impl ReplicaSet {
     /// Takes the data from a replica that stops with `keep`, and won't use it for now.
     pub(crate) fn set_aside(&mut self, cx: &mut Context<'_>, index: usize, keep: Keep) {
-        let unwanted_results = self.replicas[index].uncollected_results().filter(|_| keep.deletion().is_some());
-        let Some(&data) = self.replicas[index].data_to_leave().or(unwanted_results) else { return };
+        // The slot of a stopped job holds on to its results, for a retry. Results never become overdue.
+        let results = self.replicas[index].uncollected_results().filter(|_| keep != Keep::Data);
+        let results = results.map(|data| ReplicaData { becomes_overdue: false, ..*data });
+        let Some(data) = self.replicas[index].data_to_leave().copied().or(results) else { return };
         let silent = self.replaced.iter().find(|it| it.by == index && it.left.is_some()).map(|it| it.on);
         let stopping = self.releases.iter().filter(|it| it.replica == index && it.stopping).find_map(|it| it.on);
         let replica = &mut self.replicas[index];

@@ -31,6 +31,7 @@ impl ReplicaSet {
         self.reason = Some("it is being deleted".to_owned().into());
         self.stop_replaced(cx, |_| true);
         (0..self.replicas.len()).for_each(|index| self.stop_and_release(cx, index));
+        self.discard_results();
         self.give_up_idle(cx, Stop::Removal);
         cx.mark_changed();
     }

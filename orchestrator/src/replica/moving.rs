@@ -4,6 +4,7 @@
 //!  it loses its place ──► it searches everywhere, and its data is idle ──┬─ it runs elsewhere ──► the data expires
 //!                                                                        └─ its provider is back first ──► it returns to the data
 //! ```
+//! A slot leaves results that it can't collect in the same way. They stay until its job no longer needs them.
 
 use kernel::Span;
 use manager_messages::{DataPlace, Keep};
@@ -16,7 +17,7 @@ use super::{
     set::ReplicaSet,
     state::{Provider, Replica, ReplicaData, State, Volumes},
 };
-use crate::{context::Context, view::Change};
+use crate::{batch::slot::Slot, context::Context, view::Change};
 
 impl Replica {
     /// Returns its data if it has no volumes, but containers that keep their files.
@@ -41,7 +42,6 @@ impl Replica {
 impl ReplicaSet {
     /// Lets a replica that doesn't depend on its data start anywhere.
     pub(super) fn leave_data(&mut self, cx: &mut Context<'_>, index: usize) {
-        self.discard_results(cx, index);
         self.set_aside(cx, index, Keep::Wanted);
         self.replicas[index].data = None;
     }
@@ -56,7 +56,9 @@ impl ReplicaSet {
 
     /// Lets the data that a replica has left expire, now that it has run elsewhere.
     pub(super) fn note_move(&mut self, cx: &mut Context<'_>, index: usize) {
-        while let Some(at) = self.custody.idle.iter().position(|idle| idle.awaits(&self.replicas[index])) {
+        while !self.replicas[index].is_slot()
+            && let Some(at) = self.custody.idle.iter().position(|idle| idle.awaits(&self.replicas[index]))
+        {
             let keep = self.keep(index, Stop::Removal);
             self.custody.idle[at].lower(keep);
             self.note_fresh_start(cx, index, "remained with its previous provider");
@@ -101,6 +103,7 @@ impl Placer {
         replica.losses = 0;
         replica.result_retries = RESULT_RETRIES;
         replica.course.has_gone_back = true;
+        replica.slot_mut().into_iter().for_each(Slot::expect_results);
         self.start_attempt(cx, set, index);
         true
     }

@@ -3,7 +3,7 @@
 use kernel::{Quantity, Resources, Span, Time};
 use manager_messages::{COLLECTOR_CPU, COLLECTOR_MEMORY};
 use rear_proto::{
-    Refusal,
+    Code, Refusal,
     tasks::Attempt,
     workload::{Status, Workload},
 };
@@ -32,6 +32,21 @@ impl Replica {
         let memory = COLLECTOR_MEMORY.min(need.memory);
         self.workload.resources = Resources { cpu, memory, gpu: Quantity::ZERO, ..need };
         slot.collect_only();
+    }
+
+    pub(super) fn is_collector(&self) -> bool {
+        self.slot.as_ref().is_some_and(Slot::only_collects)
+    }
+
+    /// Returns whether a slot keeps asking for its results after its retries. A task that can't run again is worth waiting for as
+    /// long as the provider keeps data.
+    pub(super) fn insists_on_results(&mut self, now: Time, refusal: &Refusal) -> bool {
+        let Some(slot) = &mut self.slot else { return false };
+        if self.policy.may_repeat() {
+            refusal.code() == Code::Unavailable && slot.awaits_checkpoint(now)
+        } else {
+            !slot.is_idle() && self.data.and_then(|data| data.until).is_some_and(|until| now < until)
+        }
     }
 
     pub(crate) const fn slot_mut(&mut self) -> Option<&mut Slot> {
@@ -87,18 +102,26 @@ impl ReplicaSet {
         self.replicas.get_mut(index)?.slot.as_mut()
     }
 
-    /// Has the provider of a slot delete the results that won't be collected.
-    pub(super) fn discard_results(&mut self, cx: &mut Context<'_>, index: usize) {
-        if self.replicas[index].uncollected_results().is_some() {
-            self.set_aside(cx, index, self.keep(index, Stop::DeleteData));
-        }
+    /// Returns whether the provider with a slot's results is sending those of another slot. It only admits a few at a time.
+    pub(super) fn is_behind_collector(&self, index: usize) -> bool {
+        let node = self.replicas[index].uncollected_results().map(|data| data.node);
+        self.replicas.iter().filter(|it| it.is_collector()).filter_map(Replica::place).any(|it| Some(it.node) == node)
+    }
+
+    /// Has providers delete the results that slots have left behind, once the job has no use for them.
+    pub(crate) fn discard_results(&mut self) {
+        let keep = self.keep(usize::MAX, Stop::DeleteData);
+        let Some((job, _)) = self.intent.job() else { return };
+        let results =
+            self.custody.idle.iter_mut().filter(|it| it.is_of_containers() && it.component == job.workload.name);
+        results.for_each(|it| it.lower(keep));
     }
 
     /// Stops a slot, and releases its place.
     pub(crate) fn close_slot(&mut self, cx: &mut Context<'_>, index: usize) {
         cx.is_dirty |= self.replicas[index].on().is_some() || self.replicas[index].data.is_some();
         // Nothing of it stays at the provider.
-        self.discard_results(cx, index);
+        self.set_aside(cx, index, self.keep(index, Stop::DeleteData));
         self.replicas[index].forget_results();
         self.release_slot(cx, index);
     }

@@ -113,9 +113,7 @@ impl Custody {
         let is_wanted = match owner.kind {
             Kind::Server => !owner.has_deleted_intent,
             Kind::Job => !owner.has_deleted_intent && !self.succeeded.contains(&volume),
-            Kind::Slot if awaits_results(world, owner, volume) && !is_visited(world, node, instance.allocation) => {
-                false
-            }
+            Kind::Slot if awaits_results(world, owner, volume) => false,
             Kind::Slot | Kind::OfCluster => return None,
         };
         // A node's own users read its settings.
@@ -202,13 +200,6 @@ impl Custody {
         }
         Ok(())
     }
-}
-
-/// Returns whether a customer has come back without any storage. A job does so to delete results that it has failed to collect.
-fn is_visited(world: &World, node: NodeNo, allocation: AllocationId) -> bool {
-    let Some(managers) = world.managers(node) else { return false };
-    let contract = managers.rear.living().find(|it| it.id == allocation).and_then(|it| it.contract);
-    contract.and_then(|id| managers.contract.contract(&id)).is_some_and(|it| it.partition.storage.is_zero())
 }
 
 /// Returns whether a slot's volume has a result that its job still needs.

@@ -1,5 +1,6 @@
 //! Jobs with workers: the plans that answer their reports, also when the two cross on the way.
 
+mod collecting;
 mod notices;
 mod providers;
 mod retry;

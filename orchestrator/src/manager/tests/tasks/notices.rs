@@ -9,7 +9,7 @@ fn notice(batch: &mut Batch, slot: usize) {
     batch.handle(Input::Manager(ToOrchestrator::Notice { request, left: Span::secs(120), cause: NoticeCause::Owner }));
 }
 
-fn running(tasks: &str) -> Batch {
+pub(super) fn running(tasks: &str) -> Batch {
     let mut batch = Batch::new(tasks);
     batch.connect(0);
     batch.begin(0, Some(1));
@@ -56,30 +56,6 @@ fn task_that_keeps_saving_checkpoints_survives_any_number_of_losses() {
         batch.report(0, SlotNews::Checkpoint(1));
     }
     assert_eq!(batch.counts(), (0, 0));
-}
-
-#[test]
-fn slot_waits_for_a_checkpoint_at_a_full_provider_as_long_as_the_work_has_taken() {
-    let mut batch = running("count: 1");
-    batch.pass(3600);
-    let ended = batch.harness.now;
-    let end = ToOrchestrator::Ended { request: batch.slots[0], reason: EndReason::Forgotten, text: String::new() };
-    let mut effects = batch.harness.handle(Input::Manager(end));
-    // An order without a CPU only deletes the data.
-    let deletes =
-        |it: &Effect| matches!(it, Effect::Rear(ToRear::Acquire { selector, .. }) if selector.need().cpu.is_zero());
-    while !effects.iter().any(deletes) {
-        assert!(batch.harness.now.since(ended) < Span::secs(4000));
-        let order = effects
-            .iter()
-            .find_map(|it| if let Effect::Rear(ToRear::Acquire { request, .. }) = it { Some(*request) } else { None });
-        let refusal = rear_proto::Code::Unavailable.into();
-        effects = match order {
-            Some(request) => batch.harness.handle(Input::Manager(ToOrchestrator::Failed { request, refusal })),
-            None => batch.harness.wake(),
-        };
-    }
-    assert!(batch.harness.now.since(ended) >= Span::secs(3600));
 }
 
 #[test]
