@@ -112,7 +112,11 @@ impl Provider {
         settings: &config::Runtime,
         maps: &StoredMaps<'_>,
     ) -> anyhow::Result<Self> {
-        let Connected { cluster, template, tested } = connected;
+        let Connected { cluster, mut template, tested } = connected;
+        if settings.liqo {
+            // Liqo's pods aren't workloads of this node, so a notice wouldn't reach them.
+            template.properties.additional.insert(rear::FIRM_PROPERTY.to_owned(), true.to_string());
+        }
         let was_isolated = std::fs::read_to_string(&tested).is_ok_and(|known| known == cluster.cluster());
         let bindings = Box::new(StoredBindings(maps.open(Prefix::LIQO)?));
         let liqo = || runtime::liqo::Provider::with_bindings(&cluster, settings.liqo_namespace.clone(), bindings);

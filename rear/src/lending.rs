@@ -11,6 +11,8 @@ use crate::hours::Hours;
 
 /// The key of the terms in the table `starts`.
 pub const LENDING_KEY: &[u8] = b"lending";
+/// The name of a property that makes the contracts of an offer firm, whatever the notice.
+pub const FIRM_PROPERTY: &str = "firm";
 /// An owner who would wait longer than this can just as well lend without a notice.
 pub const MAX_NOTICE: Span = Span::secs(3600);
 

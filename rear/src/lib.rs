@@ -68,7 +68,7 @@ pub use allocation::{Allocation, Custody, Expiry, Guest, KeptData, Role, Status}
 pub use capacity::{Account, Excess, StandbyOrder, configured_offers};
 pub use config::{Config, Weights};
 pub use hours::{BadHours, Hours};
-pub use lending::{LENDING_KEY, Lending, LendingChange, MAX_NOTICE, Pause};
+pub use lending::{FIRM_PROPERTY, LENDING_KEY, Lending, LendingChange, MAX_NOTICE, Pause};
 pub use manager::Manager;
 pub use manager_messages::{EngineState, Notice, OutsideUse};
 pub use messages::{Effect, Input};

@@ -32,6 +32,7 @@ impl Placer {
         SearchOptions {
             prefers_firm: set.needs_firm_contract(&set[index]),
             stands_by: can_wait && !set.buys_capacity() && !set[index].is_service() && self.queue.may_stand_by(now),
+            only_collects: set[index].is_collector(),
             siblings: siblings.fold(Resources::default(), |sum, it| sum.saturating_add(&it.workload.resources)),
         }
     }

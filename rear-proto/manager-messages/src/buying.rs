@@ -14,6 +14,8 @@ pub struct SearchOptions {
     pub prefers_firm: bool,
     /// Whether to place standby orders if there is no room.
     pub stands_by: bool,
+    /// Whether it is for a worker that only hands over results.
+    pub only_collects: bool,
     /// The need of the other replicas that must start together with this one.
     pub siblings: Resources,
 }

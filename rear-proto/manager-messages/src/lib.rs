@@ -34,7 +34,7 @@ pub use data::{DataPlace, DataTerms, Keep, LeftData, RemoteData};
 pub use discovery::ToDiscovery;
 pub use engine::EngineState;
 pub use federation::ToFederation;
-pub use lending::{COLLECTOR_CPU, COLLECTOR_MEMORY, Notice, OutsideUse};
+pub use lending::{COLLECTOR_CPU, COLLECTOR_MEMORY, Notice, OutsideUse, is_storage_only};
 pub use network::ToNetwork;
 pub use offers::{NextHop, OfferQuery, OrderRoute, PeerOutcome};
 pub use orchestrator::ToOrchestrator;

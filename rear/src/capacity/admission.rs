@@ -4,24 +4,47 @@
 //! owners, collectors:  free − kept for owners
 //! other domains:       free − kept for owners − kept for a borrower − withheld;  nothing while the machine is closed
 //! ```
+//! If nothing is free, a few collectors may run outside the offer. They only buy the storage that their results are assured of.
 
 use kernel::{DomainKey, FlavourId, Key, Quantity, Resource, Resources, Span, planted::Mutation};
-use manager_messages::{COLLECTOR_CPU, COLLECTOR_MEMORY};
+use manager_messages::{COLLECTOR_CPU, COLLECTOR_MEMORY, is_storage_only};
 use rear_proto::{
-    Flavour, Kind,
+    Code, Flavour, Kind, Refusal,
     lending::{Closed, LendingTerms},
     partition,
 };
 
 use super::Capacity;
-use crate::{allocation::Allocation, offer::Offer, preemption::sum};
+use crate::{
+    allocation::{Allocation, Status},
+    lending::FIRM_PROPERTY,
+    offer::Offer,
+    preemption::sum,
+};
+
+/// The most collectors outside an offer. Together, they can take 0.4 cores and 512 MiB from the owner.
+const MAX_EXTRA_COLLECTORS: usize = 4;
 
 impl Capacity {
     /// Returns the notice that an offer has for other domains. Priced offers are firm, and so are all if a preemption would
     /// delete data.
     pub(super) fn notice_of(&self, offered: &Flavour) -> Option<Span> {
         let is_free = || offered.price_of(&offered.base).is_some_and(|rate| rate.amount.0 == 0);
-        self.guests.lending.notice.filter(|_| runs_workloads(offered) && is_free() && self.promise.keeps_data())
+        let can_preempt = runs_workloads(offered) && !offered.properties.additional.contains_key(FIRM_PROPERTY);
+        self.guests.lending.notice.filter(|_| can_preempt && is_free() && self.promise.keeps_data())
+    }
+
+    /// Checks that another collector can run outside an offer. A full cluster would not schedule it.
+    pub(super) fn check_extra_collector(&self, offered: &Flavour) -> Result<(), Refusal> {
+        let running =
+            self.parts_of(&offered.id).filter(|it| it.status != Status::Kept && is_storage_only(&it.resources));
+        if self.notice_of(offered).is_none()
+            || offered.properties.is_from_cluster()
+            || running.count() >= MAX_EXTRA_COLLECTORS
+        {
+            return Err(Refusal::new(Code::Unavailable, "the provider has no room to send the results right now"));
+        }
+        Ok(())
     }
 
     pub(super) fn closure_of(&self, offered: &Flavour) -> Option<Closed> {

@@ -4,7 +4,7 @@ use kernel::{
     AllocationId, ClockCorrection, FlavourId, Quantity, Rebase as _, Resources, Span,
     planted::{self, Bug},
 };
-use manager_messages::{Customer, ToContract};
+use manager_messages::{Customer, ToContract, is_storage_only};
 use rear_proto::{
     Code, Epoch, Flavour, Refusal, Row, Table, Trace, partition,
     price::{Currency, Money, Period, Rate},
@@ -129,7 +129,10 @@ impl Capacity {
         let mut offered = self
             .unpaused(&flavour)
             .ok_or_else(|| Refusal::new(Code::NotFound, format!("flavour {flavour} is not offered here")))?;
-        if matches!(consumer, Consumer::Remote { is_probe, .. } if !is_probe || part.is_zero()) {
+        let is_extra = is_storage_only(part) && kept.is_some_and(|it| it.is_slot);
+        if is_extra {
+            self.check_extra_collector(&offered)?;
+        } else if matches!(consumer, Consumer::Remote { is_probe, .. } if !is_probe || part.is_zero()) {
             partition::check(&offered, part)?;
         }
         let price = price_for(&offered, part, consumer)?;
@@ -137,8 +140,8 @@ impl Capacity {
         // A buyer that returns to its data is assured of the storage.
         let wanted = kept.map_or(*part, |_| Resources { storage: Quantity::ZERO, ..*part });
         let room = self.room_for(&offered, borrower, consumer.standby());
-        let is_collector =
-            room.holds(&wanted).is_err() && kept.is_some_and(|it| admission::is_collector(&offered, part, it));
+        let is_collector = is_extra
+            || room.holds(&wanted).is_err() && kept.is_some_and(|it| admission::is_collector(&offered, part, it));
         if let Some(closed) = self.closure_of(&offered).filter(|_| borrower.is_some() && !is_collector) {
             return Err(Refusal::new(Code::Unavailable, closed.cause.sentence()));
         }

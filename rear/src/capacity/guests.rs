@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{AllocationId, ClockCorrection, FlavourId, Rebase as _, Span, Time, planted::Mutation};
-use manager_messages::{Notice, OutsideUse, ToVfabric};
+use manager_messages::{Notice, OutsideUse, ToVfabric, is_storage_only};
 use rear_proto::{
     Refusal, Row, Table,
     lending::{Closed, NoticeCause},
@@ -185,6 +185,8 @@ impl Capacity {
             Some(NoticeCause::Pause)
         } else if self.guests.last_call(guest.notice).is_some_and(|at| at <= now) {
             Some(NoticeCause::Hours)
+        } else if is_storage_only(&allocation.resources) {
+            Some(NoticeCause::Owner)
         } else {
             allocation.devices.iter().any(|gpu| self.is_used_outside(gpu)).then_some(NoticeCause::OutsideUse)
         };

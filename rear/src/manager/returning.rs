@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kernel::{Quantity, Resources};
 use rear_proto::{
     Code, Flavour, Refusal,
+    lending::LendingTerms,
     local::Candidate,
     partition,
     price::{Money, Rate},
@@ -62,11 +63,25 @@ impl Search {
     fn fit(&self, flavour: &Flavour) -> Option<Match> {
         let whole = match self.probe {
             Some(_) => partition::covering(flavour, &self.need()).ok()?,
+            None if self.options.only_collects
+                && !self.storage.is_zero()
+                && is_full_lender(flavour, &self.selector.need()) =>
+            {
+                Resources { storage: self.storage, ..Resources::default() }
+            }
             None => partition_for(flavour, &self.need())?,
         };
         let partition = self.probe.map_or(whole, |probe| whole.saturating_sub(&probe.present));
         Some(Match { price: flavour.price_of(&whole)?, partition })
     }
+}
+
+/// Returns whether an offer has no room for a collector, but would run one anyway.
+fn is_full_lender(flavour: &Flavour, need: &Resources) -> bool {
+    let is_free = |part| flavour.available.holds(&Resources { storage: Quantity::ZERO, ..part }).is_ok();
+    LendingTerms::read(&flavour.properties).notice.is_some()
+        && !flavour.properties.is_from_cluster()
+        && !partition::covering(flavour, need).is_ok_and(is_free)
 }
 
 /// Returns the partition to order; `None` if the provider would refuse it. An order without a need only reaches the data.

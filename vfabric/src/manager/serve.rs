@@ -2,8 +2,8 @@
 //!
 //! The sender is not trusted. Each request is checked and limited, and may arrive twice or in any order.
 
-use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Ticket, Time};
-use manager_messages::{DataTerms, FoundContract, Keep, ToContract};
+use kernel::{AllocationId, ContractId, NodeId, Quantity, Resources, Span, Ticket, Time};
+use manager_messages::{COLLECTOR_CPU, COLLECTOR_MEMORY, DataTerms, FoundContract, Keep, ToContract, is_storage_only};
 use rear_proto::{
     Code, Epoch, Extensions, Refusal, Trace,
     data::{DataOptions, Deletion},
@@ -221,7 +221,8 @@ impl Manager {
         let kept = self.data_beside(allocation, &workload.name);
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return Ok(()) };
         let AllocationUser::Tenant(tenant) = &hosted_allocation.user else { return Ok(()) };
-        let (partition, abroad, name) = (tenant.partition, tenant.abroad, workload.name.clone());
+        let Tenant { mut partition, abroad, .. } = **tenant;
+        let name = workload.name.clone();
         if partition.is_zero() {
             return Err(Refusal::new(
                 Code::TooLarge,
@@ -262,6 +263,10 @@ impl Manager {
         if is_new && (self.notices.contains_key(&allocation) || hosted_allocation.is_yielding) {
             let refusal = Refusal::new(Code::Unavailable, "the provider needs this capacity for another workload");
             return Err(refusal.retry_after(grace.divided(10)));
+        }
+        if is_storage_only(&partition) && workload.image.has_worker() && self.dormant.contains_key(&instance) {
+            partition =
+                Resources { cpu: COLLECTOR_CPU, memory: COLLECTOR_MEMORY, pods: Quantity::units(1), ..partition };
         }
         let free = partition.saturating_sub(&kept);
         check::fits(&workload, hosted_allocation.others(&name), &free, most).map_err(|refusal| {

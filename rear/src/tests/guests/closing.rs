@@ -51,7 +51,10 @@ fn holds_and_vacated_guests_end_before_the_deadline() {
 
 #[test]
 fn contracts_are_firm_with_a_price_or_without_notice_or_kept_data() {
+    let mut marked = config();
+    marked.offers[0].properties.additional.insert(crate::FIRM_PROPERTY.to_owned(), true.to_string());
     for config in [
+        marked,
         Config { offers: vec![offer("edge")], ..config() },
         Config { lending: Lending::default(), ..config() },
         Config { keep_data: Span::ZERO, ..config() },
@@ -97,4 +100,24 @@ fn pause_admits_visits_and_collectors_but_no_work() {
     assert_eq!(n.tell(ToRear::Slot { allocation: allocation(1) }), "Yield(1,true)");
     assert_eq!(n.manager.guests().count(), 0);
     assert_eq!([n.pass(1798), n.pass(1)], ["", "Notice(1,Pause)"]);
+}
+
+#[test]
+fn full_machine_admits_a_few_collectors_for_a_limited_time() {
+    let storage = kernel::Quantity::bytes(1 << 20);
+    let mut config = config();
+    config.offers[0].base.storage = kernel::Quantity::bytes(1 << 30);
+    let mut n = Node::new(config);
+    for number in 1..=5 {
+        n.start_slot(number, MIRA, Resources { storage, ..cores("1") });
+        n.leave(number, Some(LeftData { bytes: 1, is_wanted: false }));
+    }
+    n.start_server(6, OWNER, cores("4"));
+    let part = Resources { storage, ..Resources::default() };
+    assert_eq!(n.order_as(7, MIRA, part), "Denied(BelowMinimum)");
+    (1..=4).for_each(|number| n.start_slot(number, MIRA, part));
+    assert_eq!(n.order_as(5, MIRA, part), DENIED);
+    (1..=4).for_each(|number| n.leave(number, None));
+    n.start_slot(5, MIRA, part);
+    assert_eq!([n.pass(1798), n.pass(1)], ["", "Notice(5,Owner)"]);
 }
