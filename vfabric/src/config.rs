@@ -14,6 +14,8 @@ const LONGEST_GRACE: Span = Span::secs(600);
 const USUAL_GRACE: Span = Span::secs(10);
 /// The grace period of a pod that states none, as in Kubernetes.
 const POD_GRACE: Span = Span::secs(30);
+/// The grace period under a shorter notice. The machine is then still free within five seconds of the deadline.
+const SHORTEST_GUEST_GRACE: Span = Span::secs(3);
 
 kernel::settings! {
     /// Settings for the Virtual Fabric Manager, which manages virtual nodes, workloads, and the sessions between
@@ -98,7 +100,7 @@ impl Config {
 
     /// Returns the longest grace period under a contract. A stop can't be cut short, so it must not outlast a later notice.
     pub(crate) fn longest_grace(&self, notice_period: Option<Span>) -> Span {
-        notice_period.map_or(self.grace, |period| period.max(USUAL_GRACE).min(self.grace))
+        notice_period.map_or(self.grace, |period| period.max(SHORTEST_GUEST_GRACE).min(self.grace))
     }
 
     /// Returns the grace period of a workload, before its provider's limit applies.

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::messages::Instance;
 
-/// A workload that has ended, or that has data, or that may run only once and was started.
+/// A workload that has ended, has data, may run only once and was started, or is a guest's pod.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WorkloadRecord {
     /// The started workload. A Deploy with the same content is answered with `end`.

@@ -1,7 +1,7 @@
 //! Guests that have been given notice, or that yield to another borrower.
 
-use kernel::{Key, Span};
-use manager_messages::{FoundContract, Notice, ToVfabric};
+use kernel::{Key, Quantity, Resources, Span};
+use manager_messages::{COLLECTOR_CPU, FoundContract, Notice, ToVfabric};
 use rear_proto::{
     fabric::{FabricRequest, FabricResponse},
     lending::NoticeCause,
@@ -134,4 +134,54 @@ fn deadline_applies_to_a_container_from_before_a_restart() {
     let notice = notice(&test);
     assert_eq!(test.restart().on(notice, &[]).advance(Span::secs(10)), ["stop web in 30s"]);
     assert_eq!(test.effects_of(gone("web")).last().unwrap(), "vacated");
+}
+
+#[test]
+fn pod_without_data_from_before_a_restart_is_stopped_before_its_capacity_is_free() {
+    let pod = || Workload { image: Image::Oci("web".to_owned()), ..workload("web") };
+    let mut test = hosting(pod());
+    let notice = notice(&test);
+    assert_eq!(test.restart().on(notice, &[]).advance(Span::secs(30)), ["stop web in 10s"]);
+    assert_eq!(test.effects_of(gone("web")).last().unwrap(), "vacated");
+    hosting(pod()).restart().on(clear(), &["stop web in 10s"]);
+}
+
+#[test]
+fn stop_of_a_worker_cannot_outlast_a_later_notice() {
+    hosting(worker()).on(Input::Vacate { allocation: ALLOCATION, notice: None }, &["stop web in 40s"]);
+}
+
+#[test]
+fn job_gets_half_of_a_short_notice_to_finish() {
+    for (restart, expected) in [(Restart::Never, "send Status web Failed"), (Restart::OnFailure, "stop web in 5s")] {
+        let mut test = hosting(Workload { restart, ..workload("web") });
+        let notice = Notice { given: test.now, deadline: test.now + Span::secs(10), cause: NoticeCause::Pause };
+        test.effects_of(Input::Vacate { allocation: ALLOCATION, notice: Some(notice) });
+        test.responds("Status", FabricResponse::Done, &[]).quiet_for(Span::secs(4));
+        assert!(test.advance(Span::secs(1))[0].starts_with(expected));
+    }
+}
+
+#[test]
+fn contract_for_storage_runs_nothing_but_a_collector() {
+    let mut test = hosting(worker());
+    let partition = Resources { storage: Quantity::bytes(1 << 20), ..Resources::default() };
+    test.restart().effects_of_request(FabricRequest::ResourceRequest { contract: CONTRACT });
+    let found = test.looked_up(Some(FoundContract { partition, ..signed() }));
+    test.effects_of(found);
+    let trace = rear_proto::Trace::None;
+    test.effects_of(Input::Manager(ToVfabric::Activated {
+        allocation: ALLOCATION,
+        kept_for: PERIOD,
+        becomes_overdue: false,
+        trace,
+    }));
+    let mut starts = |workload, cpu| {
+        let deploy = FabricRequest::Deploy(Workload { resources: Resources { cpu, ..partition }, ..workload });
+        test.effects_of_request(deploy).iter().any(|effect| effect.starts_with("start"))
+    };
+    assert!(!starts(worker(), Quantity::units(1)));
+    assert!(!starts(workload("web"), COLLECTOR_CPU));
+    assert!(!starts(Workload { name: "other".to_owned(), ..worker() }, COLLECTOR_CPU));
+    assert!(starts(worker(), COLLECTOR_CPU));
 }

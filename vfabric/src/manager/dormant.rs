@@ -15,7 +15,7 @@ use manager_messages::{Keep, LeftData, ToRear};
 use rear_proto::{
     Row, Table,
     data::{DataReport, Lifetimes},
-    workload::{Restart, Status, Workload},
+    workload::{CONTAINERS, Restart, Status, Workload},
 };
 
 use super::Manager;
@@ -76,8 +76,11 @@ impl Dormant {
     }
 
     /// Returns whether its containers may have outlived the previous run of this node.
-    pub(super) const fn may_run(&self) -> bool {
-        !self.is_down && !self.record.is_stopped && self.record.data.is_some()
+    pub(super) fn may_run(&self) -> bool {
+        let WorkloadRecord { workload, end, lines, data, is_stopped, .. } = &self.record;
+        let is_live_pod =
+            || end.is_none() && lines.is_empty() && Workload::from(workload.clone()).image.runtime() == CONTAINERS;
+        !self.is_down && !is_stopped && (data.is_some() || is_live_pod())
     }
 
     /// Returns the workload, to have it stopped.
@@ -107,7 +110,9 @@ impl Manager {
         let Some(dormant) = self.dormant.remove(instance) else { return false };
         let before = dormant.record.keep();
         let drops_containers = dormant.record.lifetimes == Lifetimes::Docker && keep == Keep::Data && before > keep;
-        if dormant.record.data.is_some() && (keep.deletion().is_some() || drops_containers || !dormant.is_down) {
+        if dormant.may_run()
+            || dormant.record.data.is_some() && (keep.deletion().is_some() || drops_containers || !dormant.is_down)
+        {
             let user = || HostedAllocation::new(AllocationUser::Own);
             let hosted_allocation = self.hosted_allocations.entry(instance.allocation).or_insert_with(user);
             hosted_allocation.workloads.insert(instance.workload.clone(), dormant.hosted());

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use kernel::{AllocationId, RequestId, Resources, Span};
-use manager_messages::{Keep, ToOrchestrator};
+use manager_messages::{Keep, ToOrchestrator, is_storage_only};
 use rear_proto::{
     Code, Row, Table, Trace,
     data::{DataOptions, PodOptions},
@@ -42,7 +42,7 @@ impl Manager {
     // -- at the node that runs it -----------------------------------------------------------------------
 
     /// Tells the runtime to start an instance. One that may run only once is stored first, so that a restart does not
-    /// repeat it; one with data, so that this node still knows of the data after a restart.
+    /// repeat it; one with data and a guest's pod, so that this node still knows of them after a restart.
     pub(crate) fn start_instance(
         &mut self,
         cx: &mut Context<'_>,
@@ -55,7 +55,11 @@ impl Manager {
         let before = self.dormant.remove(&instance).map(|it| HostedData::restored(&it.record)).unwrap_or_default();
         let allocation = instance.allocation;
         let room = self.hosted_allocations.get(&allocation).map_or(0, |it| it.room);
-        let is_guest = self.hosted_allocations.get(&allocation).is_some_and(|it| it.notice_period().is_some());
+        // At a guest's priority, a collector would starve on a full machine.
+        let is_guest = self
+            .hosted_allocations
+            .get(&allocation)
+            .is_some_and(|it| it.notice_period().is_some() && !it.partition().is_some_and(|it| is_storage_only(&it)));
         let Some(hosted) = self.hosted(&instance) else { return };
         hosted.data = HostedData { options, status: DataStatus::default(), ..before };
         let (workload, mut options) = (hosted.workload.clone(), Box::<PodOptions>::default());
@@ -66,7 +70,11 @@ impl Manager {
         if !workload.image.has_worker() {
             options.volumes.clone_from(&hosted.data.volumes);
         }
-        if hosted.runs_once() || hosted.may_have_data() || was_stored {
+        if hosted.runs_once()
+            || hosted.may_have_data()
+            || was_stored
+            || is_guest && workload.image.runtime() == CONTAINERS
+        {
             self.store_instance(cx, &instance);
         }
         cx.emit(Effect::Runtime(RuntimeCommand::Start { instance, workload, within, abroad, options }));

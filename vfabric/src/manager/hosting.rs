@@ -109,8 +109,6 @@ impl Manager {
             let keep = hosted.keep;
             let grace = match self.notices.get(&instance.allocation).map(|notice| cx.now.until(notice.deadline)) {
                 Some(left) if hosted.hold.is_some() && keep.deletion().is_none() => left,
-                // Without a hold, its task counts on the usual grace period.
-                None if hosted.workload.image.has_worker() => hosted.grace(&self.config),
                 left => hosted.grace(&self.config).min(left.unwrap_or(longest)),
             };
             cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance: instance.clone(), grace, keep }));

@@ -7,6 +7,7 @@
 //!  worker    ├─ task may finish ─┼──────── task saves ────────┼─ results travel ─┤
 //!  others    ├─ keep running ───────────────────────────────────┼─ grace period ─┤
 //! ```
+//! A workload that would lose all its work keeps running for at least half of the notice, even if that shortens its grace period.
 
 use kernel::{AllocationId, ContractId, Span, Time, planted::Mutation};
 use manager_messages::{Keep, Notice, ToOrchestrator};
@@ -14,7 +15,7 @@ use rear_proto::{
     data::Deletion,
     lending::NoticeCause,
     local::Placement,
-    workload::{Cause, Reason, Status, Workload},
+    workload::{Cause, Reason, Restart, Status, Workload},
 };
 
 use super::{Manager, dormant};
@@ -147,7 +148,9 @@ impl HostedWorkload {
         } else if self.workload.image.has_worker() {
             period.divided(4)
         } else if self.fails_if_stopped() {
-            period.minus(self.grace(config)).minus(CLEANUP_GRACE)
+            period.minus(self.grace(config)).minus(CLEANUP_GRACE).max(period.divided(2))
+        } else if self.workload.restart != Restart::Always && !self.may_have_data() {
+            period.minus(self.grace(config)).max(period.divided(2))
         } else {
             period.minus(self.grace(config))
         };
