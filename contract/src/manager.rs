@@ -98,6 +98,8 @@ pub struct Manager {
     retention: Retention,
     /// Counts recent promises per buyer: the ledger has a record of each one.
     promises: RateLimit<NodeId>,
+    /// Counts recent standby orders per buyer.
+    standby_rates: RateLimit<NodeId>,
     lapses: Lapses,
     standbys: Standbys,
     /// The sales that are unused after their firm time, with their allocations.
@@ -136,6 +138,7 @@ impl Manager {
             keys: Keys::default(),
             retention: Retention::default(),
             promises: RateLimit::new(HOUR),
+            standby_rates: RateLimit::new(HOUR.divided(60)),
             lapses: Lapses::default(),
             standbys: Standbys::default(),
             past_firm_time: BTreeMap::new(),

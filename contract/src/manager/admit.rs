@@ -7,6 +7,7 @@ use kernel::{
 use rear_proto::{
     Code, Endorsement, Order, Refusal, Response,
     contract::EndorsementError,
+    extensions::{Extended as _, order::STANDBY},
     local::Caller,
     membership::Role,
     message::{EndReason, Reserve},
@@ -137,9 +138,33 @@ impl Manager {
 
     /// Counts another promise to a buyer, unless the buyer has used up its hourly limit.
     pub(crate) fn count_promise(&mut self, now: Time, buyer: &NodeId, caller: &Caller) -> Result<(), Refusal> {
-        let Config { orders_per_hour, orders_per_hour_per_partner, .. } = self.config;
-        let most = if orders_for_others(caller) { orders_per_hour_per_partner } else { orders_per_hour };
+        let most = self.hourly_limit(caller);
         self.promises.check(now, buyer, 1, most).map_err(|after| Config::too_many_orders(most, after))
+    }
+
+    /// Counts a new order. A standby order is repeated every few seconds and stores nothing, so a buyer may send its hourly
+    /// limit of those each minute.
+    pub(crate) fn count_order(&mut self, now: Time, order: &Order, caller: &Caller) -> Result<(), Refusal> {
+        if !order.has(STANDBY) {
+            return self.count_promise(now, &order.buyer, caller);
+        }
+        let most = self.hourly_limit(caller);
+        self.promises.check(now, &order.buyer, 0, most).map_err(|after| Config::too_many_orders(most, after))?;
+        self.standby_rates.check(now, &order.buyer, 1, most).map_err(|after| {
+            Refusal::new(Code::Overloaded, format!("too many standby orders: the limit is {most} per minute"))
+                .retry_after(after)
+        })
+    }
+
+    /// Counts the promise for a standby order that has got its room. Other orders were counted when they arrived.
+    pub(crate) fn count_served(&mut self, now: Time, order: &Order) {
+        if order.has(STANDBY) {
+            let _ = self.promises.check(now, &order.buyer, 1, u32::MAX);
+        }
+    }
+
+    const fn hourly_limit(&self, caller: &Caller) -> u32 {
+        if orders_for_others(caller) { self.config.orders_per_hour_per_partner } else { self.config.orders_per_hour }
     }
 
     /// Handles a RESERVE for a known sale: returns the response, or lets the caller wait for the pending one.

@@ -22,6 +22,7 @@ impl Manager {
         self.renewing.rebase(set);
         self.pending_requests.rebase(set);
         self.promises.rebase(set);
+        self.standby_rates.rebase(set);
         self.lapses.rebase(set);
         self.standbys.rebase(set);
         self.tasks.rebase(set);

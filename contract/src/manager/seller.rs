@@ -68,7 +68,7 @@ impl Manager {
         if !is_for_others {
             self.lapses.check(now, from, order.flavour)?;
         }
-        self.count_promise(now, &from, &caller)?;
+        self.count_order(now, order, &caller)?;
         let (allocation, flavour, partition) = (node(&name), order.flavour, order.partition);
         let returns = order.returns() || self.data_names.find(order).is_some();
         let deadline = reserve.deadline.min(MAX_DEADLINE);
@@ -179,6 +179,7 @@ impl Manager {
         }
         let answer = match order.mode {
             Mode::Direct => {
+                self.count_served(cx.now, &order);
                 let draft = ContractDraft { signed, order, held: None, abroad };
                 self.sign_contract(cx, name, draft, price, notice, trace)
             }
@@ -239,9 +240,10 @@ impl Manager {
         reserved: Reserved,
         abroad: bool,
     ) -> Response {
-        if let Some(flavour) = reserved.order.claimed().map(|order| order.flavour) {
+        if let Some(order) = reserved.order.claimed() {
+            self.count_served(cx.now, order);
             let firm_until = reserved.firm_for().map(|firm| cx.now + firm);
-            self.note_unused(cx, name, flavour, firm_until);
+            self.note_unused(cx, name, order.flavour, firm_until);
         }
         let hold = HoldRecord {
             lapses: cx.now + reserved.purchase_within,

@@ -143,3 +143,23 @@ fn only_a_members_accepted_standby_order_outlasts_the_relays_copy_of_the_offer()
         assert_eq!(world.standbys.len(), arrived);
     }
 }
+
+#[test]
+fn standby_order_counts_towards_the_hourly_limit_only_when_it_is_served() {
+    for node in [SC, SP, P4] {
+        let mut world = chain();
+        world.set_config(
+            node,
+            crate::Config { orders_per_hour: 1, orders_per_hour_per_partner: 1, ..Default::default() },
+        );
+        for key in 0..=MAX_STANDBYS as u8 {
+            stand_by(&mut world, C, key);
+            stand_by(&mut world, C, 50 + key);
+            assert_eq!(world.refusals(50 + key), [Code::Overloaded], "repeats have a limit of their own");
+            assert_eq!(world.live(C).len(), usize::from(key) / MAX_STANDBYS);
+            world.run(Span::secs(60));
+        }
+        stand_by(&mut world, C, 99);
+        assert_eq!(world.refusals(99), [Code::Overloaded]);
+    }
+}

@@ -127,6 +127,9 @@ pub(super) fn id(number: usize) -> NodeId {
     signer(number as u8 + 1).id()
 }
 
+/// A provider has made room after this many standby orders.
+pub(super) const MAX_STANDBYS: usize = 8;
+
 impl World {
     /// Two nodes in one domain.
     pub(super) fn new(config: Config) -> Self {
@@ -174,7 +177,7 @@ impl World {
                     None
                 }
                 Effect::Rear(ToRear::Reserve { allocation, standby: Some(standby), domain, partition, .. })
-                    if cores(POOL).cpu >= partition.cpu =>
+                    if cores(POOL).cpu >= partition.cpu && self.standbys.len() < MAX_STANDBYS =>
                 {
                     self.standbys.push((standby, domain));
                     let refusal = Refusal::from(Code::Unavailable).retry_after(Span::secs(2));

@@ -72,6 +72,7 @@ impl Manager {
         let Some(credentials) = self.credentials.clone() else { return Err(Code::Unavailable.into()) };
         if held.is_none() {
             check_age(now, &order)?;
+            self.count_served(now, &order);
         }
         let price = relay::price(back.price, margin, &order.ceiling)?;
         let nest = NestedTime::new(now.since(since), self.config.nesting_margin, &[back.term, back.activate_within]);
