@@ -72,7 +72,8 @@ fn run(
     if spec.audit {
         world.add_observer(Box::new(Auditor::new(scenario, world.plan().nodes.len())));
     }
-    let occupancy = Rc::new(RefCell::new(Occupancy::default()));
+    let start = world.begun() + spec.warm_up;
+    let occupancy = Rc::new(RefCell::new(Occupancy::after(start)));
     world.add_observer(Box::new(Rc::clone(&occupancy)));
     while world.age() < scenario.length && world.violations().is_empty() {
         let step = world.age().plus(STEP).min(scenario.length);
@@ -83,7 +84,7 @@ fn run(
         }
     }
     let occupied = occupancy.borrow().core_seconds(world.now());
-    Ok(RunFigures::new(&world, users.figures(&world), occupied, spec.warm_up))
+    Ok(RunFigures::new(&world, users.figures(&world), users.useful_core_seconds(&world, start), occupied, spec.warm_up))
 }
 
 /// Returns a load without intents, for which the plan gives all machines what workers need.

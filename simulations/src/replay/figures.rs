@@ -32,7 +32,7 @@ pub struct RunFigures {
     pub trace_hash: String,
     /// The failed checks. The first of them ends the run.
     pub violations: Vec<Violation>,
-    /// The share of the capacity that has advanced the trace's jobs, from 0 to 1.
+    /// The share of the capacity after the warm-up that has advanced the trace's jobs, from 0 to 1.
     pub useful: f64,
     /// The share that they have occupied beyond that, mostly for work that was lost.
     pub wasted: f64,
@@ -74,6 +74,8 @@ pub struct JobFigures {
     pub submitted: Span,
     /// The time until its first start.
     pub wait: Span,
+    /// The reason that its node gave, if it had not started after two minutes.
+    pub wait_reason: Option<String>,
     /// The time that it has lost, by waiting or by repeating work.
     pub delay: Span,
     /// The part of its duration that it has completed.
@@ -89,13 +91,12 @@ pub struct JobFigures {
 }
 
 impl RunFigures {
-    /// Sums up a run in which the jobs have `occupied` this many core-seconds.
-    pub(super) fn new(world: &World, jobs: Vec<JobFigures>, occupied: f64, warm_up: Span) -> Self {
+    /// Sums up a run in which the jobs have `occupied` this many core-seconds after the warm-up, some of them `useful`.
+    pub(super) fn new(world: &World, jobs: Vec<JobFigures>, useful: f64, occupied: f64, warm_up: Span) -> Self {
         // Jobs can use only whole cores.
         let offers = world.plan().nodes.iter().flat_map(|node| &node.offers);
         let cores = offers.map(|offer| offer.base.cpu.to_millis() / 1000).sum();
-        let capacity = core_seconds(Quantity::units(cores), world.age()).max(1.0);
-        let useful: f64 = jobs.iter().map(|job| core_seconds(Quantity::units(job.size), job.work)).sum();
+        let capacity = core_seconds(Quantity::units(cores), world.age().minus(warm_up)).max(1.0);
         let counted = || jobs.iter().filter(|job| job.submitted >= warm_up);
         let mut delays = BTreeMap::<_, Vec<_>>::new();
         counted().for_each(|job| delays.entry(job.group.clone()).or_default().push(job.delay));

@@ -19,9 +19,15 @@ pub(super) struct Occupancy {
     running: BTreeMap<(NodeNo, Instance), (Quantity, Time)>,
     /// The core-seconds of the workers that are gone.
     past: f64,
+    /// The end of the warm-up, before which nothing counts.
+    start: Time,
 }
 
 impl Occupancy {
+    pub(super) fn after(start: Time) -> Self {
+        Self { start, ..Self::default() }
+    }
+
     pub(super) fn core_seconds(&self, now: Time) -> f64 {
         self.past + self.running.values().map(|(cores, since)| core_seconds(*cores, now.since(*since))).sum::<f64>()
     }
@@ -40,7 +46,8 @@ impl Observer for Rc<RefCell<Occupancy>> {
             WorldEvent::Left { node, output: Output::Runtime(RuntimeCommand::Start { instance, workload, .. }) }
                 if workload.name.starts_with(NAME_PREFIX) =>
             {
-                self.borrow_mut().running.insert((*node, instance.clone()), (workload.resources.cpu, now));
+                let since = now.max(self.borrow().start);
+                self.borrow_mut().running.insert((*node, instance.clone()), (workload.resources.cpu, since));
             }
             WorldEvent::Coming { node, event: Event::Runtime(RuntimeEvent::Gone { instance, .. }) } => {
                 self.borrow_mut().end(now, |(at, it)| at == node && it == instance);

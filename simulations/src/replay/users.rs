@@ -1,14 +1,14 @@
 //! The users of a replay. Each group submits its jobs to its first ordinary node, and deletes them when they have ended.
 
 use agent::Command;
-use kernel::{IntentId, Quantity, Resources, Rng, Span};
+use kernel::{IntentId, Quantity, Resources, Rng, Span, Time};
 use orchestrator::{
     Phase,
     intent::{Intent, MAX_WAIT},
 };
 use rear_proto::membership::Role;
 
-use super::{JobFigures, JobTrace};
+use super::{JobFigures, JobTrace, figures::core_seconds};
 use crate::{
     plan::{Arrival, NodeNo, Plan, PlanError},
     scenario::{MAX_INTENTS, Placement, Program, Range, ReplaySpec, TaskLoad},
@@ -21,6 +21,8 @@ pub(super) const NAME_PREFIX: &str = "replayed-";
 const MEMORY: Quantity = Quantity::bytes(16 << 20);
 /// The term of contracts: long, because renewals only slow a replay down.
 const TERM: Span = Span::secs(86_400);
+/// A user asks why a job is waiting once the usual notice has passed.
+const PATIENCE: Span = Span::secs(120);
 
 #[derive(Debug)]
 pub(super) struct Users {
@@ -43,6 +45,7 @@ struct Job {
     resume: Option<Span>,
     /// Whether only guests kept it from its group's machines when it was submitted.
     met_guests: bool,
+    wait_reason: Option<String>,
     has_failed: bool,
 }
 
@@ -72,6 +75,7 @@ impl Users {
                     duration: traced.duration.divided(speed).max(Span::millis(1)),
                     resume: ((rng.below(1000) as f64) < spec.checkpoints * 1000.0).then_some(spec.resume),
                     met_guests: false,
+                    wait_reason: None,
                     has_failed: false,
                 });
             }
@@ -122,6 +126,10 @@ impl Users {
         place(job)
     }
 
+    pub(super) fn useful_core_seconds(&self, world: &World, start: Time) -> f64 {
+        self.jobs.iter().map(|job| core_seconds(Quantity::units(job.size), world.useful_time(&job.id, start))).sum()
+    }
+
     pub(super) fn figures(&self, world: &World) -> Vec<JobFigures> {
         let figures = |job: &Job| {
             let work = world.work(&job.id)?;
@@ -133,6 +141,7 @@ impl Users {
                 size: job.size,
                 submitted: job.at,
                 wait: work.started.unwrap_or(world.now()).since(submitted),
+                wait_reason: job.wait_reason.clone(),
                 delay: work.succeeded.unwrap_or(world.now()).since(submitted).minus(done),
                 work: done,
                 restarts: work.restarts(),
@@ -152,6 +161,10 @@ impl Job {
         let phase = managers.orchestrator.phase(&self.id);
         let has_ended = matches!(phase, Some(Phase::Succeeded | Phase::Failed));
         self.has_failed = phase == Some(Phase::Failed);
+        let is_late = world.age() >= self.at.plus(PATIENCE) && self.wait_reason.is_none();
+        if is_late && world.work(&self.id).is_some_and(|work| work.started.is_none()) {
+            self.wait_reason = managers.orchestrator.standing(&self.id).and_then(|standing| standing.problem);
+        }
         if has_ended {
             world.send_command(self.node, Command::Delete(self.id));
         } else if phase.is_none() {

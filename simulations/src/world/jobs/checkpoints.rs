@@ -24,6 +24,8 @@ struct Run {
     /// The work in the checkpoint from which it continues, and the time at which it has loaded that.
     from: (Span, Time),
     exited: Option<Time>,
+    /// Whether its result or its checkpoint has been stored.
+    is_kept: bool,
 }
 
 impl Work {
@@ -36,7 +38,7 @@ impl Work {
     pub(super) fn begin(&mut self, run: u64, now: Time, duration: Span) -> Span {
         let loading = self.resume.filter(|_| self.saved > Span::ZERO).unwrap_or_default();
         self.started.get_or_insert(now);
-        self.runs.insert(run, Run { from: (self.saved, now + loading), exited: None });
+        self.runs.insert(run, Run { from: (self.saved, now + loading), exited: None, is_kept: false });
         duration.minus(self.saved).plus(loading)
     }
 
@@ -46,7 +48,9 @@ impl Work {
 
     /// Notes that the job's node has stored the end of a run.
     pub(super) fn store(&mut self, run: u64, news: &SlotNews, now: Time) {
-        if matches!(news, SlotNews::Ended(_)) {
+        let has_ended = matches!(news, SlotNews::Ended(_));
+        self.runs.entry(run).and_modify(|run| run.is_kept = has_ended || self.resume.is_some());
+        if has_ended {
             self.succeeded.get_or_insert(now);
         } else if self.resume.is_some() {
             self.saved = self.saved.max(self.done_by(run, now));
@@ -54,7 +58,7 @@ impl Work {
     }
 
     fn done_by(&self, run: u64, now: Time) -> Span {
-        let Some(&Run { from: (saved, loaded), exited }) = self.runs.get(&run) else { return Span::ZERO };
+        let Some(&Run { from: (saved, loaded), exited, .. }) = self.runs.get(&run) else { return Span::ZERO };
         saved.plus(exited.unwrap_or(now).since(loaded))
     }
 }
@@ -67,6 +71,13 @@ impl World {
 
     pub(crate) fn work(&self, job: &IntentId) -> Option<&Work> {
         self.jobs.work.get(job)
+    }
+
+    /// Returns the time after `start` in which a job has done work that it has not lost.
+    pub(crate) fn useful_time(&self, job: &IntentId, start: Time) -> Span {
+        let runs = self.work(job).into_iter().flat_map(|work| &work.runs);
+        let useful = runs.filter(|(number, run)| run.is_kept || self.jobs.current_runs().any(|it| it == **number));
+        useful.map(|(_, run)| run.exited.unwrap_or(self.now).since(run.from.1.max(start))).fold(Span::ZERO, Span::plus)
     }
 
     /// Returns the work that an unfinished job has done and not lost.
