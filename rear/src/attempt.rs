@@ -65,6 +65,10 @@ impl Attempt {
         self.price.amount.0 > 0
     }
 
+    pub(crate) const fn is_free_at_home(&self) -> bool {
+        matches!(self.source, Source::Member(_)) && !self.is_priced()
+    }
+
     /// Returns the same order for the next of the other sellers.
     pub(crate) fn detour(mut self) -> Option<Self> {
         let seller = self.detours.pop_front()?;

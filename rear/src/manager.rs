@@ -27,7 +27,7 @@ use kernel::{
     Wake,
     planted::{self, Bug},
 };
-use manager_messages::{PeerOutcome, RemoteData, Share, ToRear};
+use manager_messages::{PeerOutcome, RemoteData, Share, Site, ToRear};
 use rear_proto::{
     Flavour, RecordError, Selector, Table,
     flavour::Domain,
@@ -92,6 +92,8 @@ pub struct Manager {
     pub(crate) standing_by: BTreeMap<Key, standing_by::Accepted>,
     /// The offers that have declined such orders, by their origins.
     pub(crate) declined: BTreeMap<FlavourId, standing_by::Declined>,
+    /// Whether a search has ever found an offer of another node of this domain.
+    pub(crate) knows_own_offers: bool,
     /// The notices in the contracts of virtual nodes.
     pub(crate) bought_notices: BTreeMap<AllocationId, kernel::Span>,
     /// Recently removed nodes, oldest first; candidates of them that were found earlier are not ordered.
@@ -128,6 +130,7 @@ impl Manager {
             settles_at: None,
             standing_by: BTreeMap::new(),
             declined: BTreeMap::new(),
+            knows_own_offers: false,
             bought_notices: BTreeMap::new(),
             removed: VecDeque::new(),
             avoided: BTreeMap::new(),
@@ -276,7 +279,11 @@ impl Manager {
     fn handle_message(&mut self, cx: &mut Context<'_>, message: ToRear) {
         match message {
             ToRear::LookUp { request, selector, data, options, origin, trace } => {
-                let found = self.look_up(cx, request, &selector, data, origin, trace);
+                let found = if options.avoids(Site::Local) {
+                    Ok(None)
+                } else {
+                    self.look_up(cx, request, &selector, data, origin, trace)
+                };
                 let preempts = options.stands_by && !matches!(found, Ok(Some(_)));
                 match preempts.then(|| self.preempt_here(cx, &selector, data, options, origin)).flatten() {
                     Some(retry_after) => Self::report_preemption(cx, request, retry_after),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use kernel::{FlavourId, Span, Time};
-use manager_messages::Outlook;
+use manager_messages::{Outlook, Site};
 use rear_proto::{Code, Flavour, Refusal, lending::LendingTerms};
 
 use crate::attempt::Attempt;
@@ -52,6 +52,8 @@ pub(crate) struct StandbyRound {
     pub(crate) accepted: Vec<Target>,
     /// Describes the closed lender that reopens first, or the full one that has the data.
     pub(crate) closure: Option<String>,
+    /// The time until that closed lender reopens.
+    pub(crate) reopens_in: Option<Span>,
     asked: Option<Target>,
     retry_after: Option<Span>,
 }
@@ -66,6 +68,13 @@ impl Target {
             notice,
             is_confirmed: false,
             youngest,
+        }
+    }
+
+    pub(crate) const fn site(&self) -> Site {
+        match self.machine {
+            Machine::This => Site::Local,
+            Machine::Other(_) => Site::Remote(self.origin),
         }
     }
 }
@@ -116,9 +125,11 @@ impl StandbyRound {
         *self = Self { scope: Scope::All, ..Self::default() };
     }
 
-    /// Returns whether an accepted order makes an ordinary one pointless.
+    /// Returns whether an accepted order makes an ordinary one pointless. Once guests are leaving, their room is better than
+    /// any that is paid for or borrowed.
     pub(crate) fn supersedes(&self, attempt: &Attempt) -> bool {
-        self.is_accepted(attempt.capacity.1) || attempt.is_priced() && self.preemption().is_some()
+        self.is_accepted(attempt.capacity.1)
+            || (attempt.is_priced() || attempt.has_notice) && self.preemption().is_some()
     }
 
     /// Returns what the replica waits for, with a refusal that says more than the ordinary one.
@@ -128,7 +139,10 @@ impl StandbyRound {
             let notice = target.notice.map_or_else(String::new, |notice| format!(" (their notice is {notice})"));
             (Outlook::Preempting, format!("borrowers are leaving {machine} to make room{notice}"))
         } else if self.accepted.is_empty() {
-            (Outlook::Closed, self.closure.clone().filter(|_| ordinary.code() == Code::Unavailable)?)
+            (
+                Outlook::Closed { left: self.reopens_in },
+                self.closure.clone().filter(|_| ordinary.code() == Code::Unavailable)?,
+            )
         } else {
             let lenders: BTreeSet<_> = self.accepted.iter().filter_map(|it| it.lender.as_deref()).collect();
             let lenders = Vec::from_iter(lenders).join(", ");

@@ -79,6 +79,11 @@ impl Manager {
         self.line.positions()
     }
 
+    /// Returns whether a provider is making room for an intent.
+    pub fn stands_by(&self, id: &IntentId) -> bool {
+        self.intents.get(id).is_some_and(|state| state.set.replicas().iter().any(|it| it.stands_by()))
+    }
+
     /// Returns the counts of an intent's tasks; cheaper than [`intent`](Self::intent).
     pub fn tasks(&self, id: &IntentId) -> Option<TasksView> {
         self.intents.get(id)?.tasks()

@@ -4,13 +4,14 @@
 //! |---|---|
 //! | has a higher priority than a job | its slots, one after the other |
 //! | has no place, and the priority of a job with several slots | one of them, so that a short test doesn't wait for a long batch |
-//! | has found no place for ten minutes | all places that later jobs have at one provider; the intents behind it wait |
+//! | has found no place for ten minutes | all places that later jobs have on one machine, which the intents behind it avoid |
 //!
 //! No task is interrupted for it, and it holds no contract meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{IntentId, NodeId, Resources, Span, Time};
+use kernel::{IntentId, Resources, Span, Time};
+use manager_messages::Site;
 
 use super::Manager;
 use crate::{
@@ -44,10 +45,10 @@ fn also_runs(runtime: &str, other: &str) -> bool {
 impl Manager {
     /// Ends a turn that is over, and lets the intents search that have become the first with their need.
     pub(super) fn move_line(&mut self, cx: &mut kernel::Context<'_, Effect>) {
-        if let Some(Turn { rank, placed: before, until, holds_line, .. }) = self.line.turn {
+        if let Some(Turn { rank, placed: before, until, site, .. }) = self.line.turn {
             let has_place = self.intents.get(&rank.intent).is_some_and(|state| placed(&state.set) > before);
             if has_place || !self.line.is_head(rank.intent) || cx.now >= until {
-                self.end_turn(cx, !has_place && holds_line);
+                self.end_turn(cx, !has_place && site.is_some());
             }
         }
         loop {
@@ -98,13 +99,14 @@ impl Manager {
         if !state.placer.queue.may_take_turn(cx.now) {
             return;
         }
-        let lent = self.slot_for(state).map(|donors| (donors, false));
-        let Some((donors, holds_line)) = lent.or_else(|| Some((self.provider_for(state, cx.now)?, true))) else {
+        let lent = self.slot_for(state).map(|donors| (donors, None));
+        let cleared = || self.site_for(state, cx.now).map(|site| (self.donors_at(state, site), Some(site)));
+        let Some((donors, site)) = lent.or_else(cleared) else {
             return;
         };
         let (rank, placed, until) = (rank(&state.set), placed(&state.set), cx.now + TURN);
         let named: BTreeSet<_> = donors.keys().copied().collect();
-        self.line.turn = Some(Turn { rank, placed, donors: named, holds_line, until, misses: 0 });
+        self.line.turn = Some(Turn { rank, placed, donors: named, site, until, misses: 0 });
         for (donor, slots) in donors {
             self.with(cx, donor, |state, cx| {
                 if let Some(batch) = &mut state.batch {
@@ -138,26 +140,29 @@ impl Manager {
         slots.max().map(|(_, id, slot)| Donors::from([(id, vec![slot])]))
     }
 
-    /// Finds the provider at which later jobs take the most capacity, if that is at least half of an intent's need.
-    fn provider_for(&self, state: &IntentState, now: Time) -> Option<Donors> {
+    /// Finds the machine on which later jobs take the most capacity, if that is at least half of an intent's need.
+    fn site_for(&self, state: &IntentState, now: Time) -> Option<Site> {
         if state.placer.queue.searched_for(now) < PATIENCE || rank(&state.set).claim == Claim::MoreSlots {
             return None;
         }
         let (runtime, need, _) = lacking(&state.set)?;
-        let mut taken = BTreeMap::<NodeId, Resources>::new();
+        let mut taken = BTreeMap::<Site, Resources>::new();
         let places = self.behind(state).flat_map(|(_, other)| passing_places(&other.set));
-        for (node, _, size) in places.filter(|(_, of, _)| also_runs(of, runtime)) {
-            let sum = taken.entry(node).or_default();
+        for (site, _, size) in places.filter(|(_, of, _)| also_runs(of, runtime)) {
+            let Some(site) = site else { continue };
+            let sum = taken.entry(site).or_default();
             *sum = sum.saturating_add(&size);
         }
         let need = Resources { storage: Default::default(), ..need };
         let suitable = taken.into_iter().filter(|(_, sum)| sum.saturating_add(sum).holds(&need).is_ok());
-        let (provider, _) = suitable.max_by_key(|(_, sum)| (sum.cpu, sum.memory))?;
-        let there =
-            self.behind(state).filter(|(_, other)| passing_places(&other.set).any(|(node, ..)| node == provider));
+        suitable.max_by_key(|(_, sum)| (sum.cpu, sum.memory)).map(|(site, _)| site)
+    }
+
+    fn donors_at(&self, state: &IntentState, site: Site) -> Donors {
+        let there = self.behind(state).filter(|(_, other)| passing_places(&other.set).any(|(at, ..)| at == Some(site)));
         let slots = |job: &IntentState| {
-            working_slots(&job.set).filter(|(_, node)| *node == provider).map(|(slot, _)| slot).collect()
+            working_slots(&job.set).map(|(slot, _)| slot).filter(|slot| job.set[*slot].site() == Some(site)).collect()
         };
-        Some(there.map(|(id, other)| (id, slots(other))).collect())
+        there.map(|(id, other)| (id, slots(other))).collect()
     }
 }

@@ -2,7 +2,8 @@
 
 use std::cmp::Reverse;
 
-use kernel::{Key, NodeId, Resources};
+use kernel::{Key, Resources, Span};
+use manager_messages::Site;
 
 use crate::{
     queue::line::{Claim, Rank},
@@ -48,6 +49,11 @@ pub(super) fn is_exempt(set: &ReplicaSet, index: usize) -> bool {
         || set[index].is_preempting()
 }
 
+/// Returns whether a replica skips the queue: something that has run gets a new place at once, and a single try can't wait.
+pub(super) fn is_urgent(set: &ReplicaSet, index: usize) -> bool {
+    set.has_run() && !set[index].is_slot() || set.intent().wait == Some(Span::ZERO)
+}
+
 /// Returns the runtime and the resources of the largest replica that needs a place, and the resources of all of them.
 pub(crate) fn lacking(set: &ReplicaSet) -> Option<(&'static str, Resources, Resources)> {
     let lacking = || set.replicas().iter().filter(|replica| replica.needs_place()).map(|replica| replica.workload());
@@ -61,8 +67,8 @@ pub(crate) fn placed(set: &ReplicaSet) -> usize {
     set.replicas().iter().filter(|replica| replica.on().is_some()).count()
 }
 
-/// Returns the places that it will give up by itself, those of slots and jobs: each with its provider, runtime and resources.
-pub(crate) fn passing_places(set: &ReplicaSet) -> impl Iterator<Item = (NodeId, &'static str, Resources)> {
-    let passing = set.replicas().iter().filter(|it| it.policy().ends_by_itself());
-    passing.filter_map(|it| Some((it.place()?.node, it.workload().image.runtime(), it.workload().resources)))
+/// Returns the places that it will give up by itself, those of slots and jobs: each with its machine, runtime and resources.
+pub(crate) fn passing_places(set: &ReplicaSet) -> impl Iterator<Item = (Option<Site>, &'static str, Resources)> {
+    let passing = set.replicas().iter().filter(|it| it.policy().ends_by_itself() && it.place().is_some());
+    passing.map(|it| (it.site(), it.workload().image.runtime(), it.workload().resources))
 }

@@ -1,9 +1,10 @@
 //! An intent in the [queue](super::line): when it searches, and when it gives up.
 
 use kernel::{Key, Span, Time};
+use manager_messages::Reservation;
 use rear_proto::{Code, Refusal, lending::STANDBY_TIMEOUT};
 
-use super::demand::{is_exempt, need, rank};
+use super::demand::{is_exempt, is_urgent, need, rank};
 use crate::{
     config::Config,
     context::{Context, TimerKind},
@@ -24,6 +25,9 @@ const REQUEUED_WAIT: Span = Span::secs(7 * 86_400);
 
 /// How long an accepted standby order can extend the default wait: the longest notice, and time to start.
 const LONGEST_STANDBY: Span = Span::secs(3900);
+
+/// How long a closed lender can extend the default wait: lending hours repeat every week.
+const LONGEST_CLOSURE: Span = Span::secs(7 * 86_400);
 
 /// How long an intent leaves guests alone after it has preempted some in vain.
 const STANDBY_RETRY_PAUSE: Span = Span::secs(600);
@@ -47,8 +51,10 @@ pub(crate) struct QueueEntry {
     next_turn: Time,
     /// Before this time, it places no standby orders.
     next_standby: Time,
-    /// The wait that its standby orders need.
+    /// The wait that its standby orders or a closed lender need.
     extended_wait: Span,
+    /// The time from its arrival until that lender reopens.
+    closed_for: Span,
 
     /// How often there was no capacity.
     refusals: u32,
@@ -66,18 +72,15 @@ kernel::rebase!(QueueEntry: in_line, next_turn, next_standby, soonest, requeued)
 impl QueueEntry {
     /// Joins the queue if an intent ahead needs the same as a replica, and returns the reason for the wait.
     pub(crate) fn join_behind(&mut self, cx: &mut Context<'_>, set: &ReplicaSet, index: usize) -> Option<Refusal> {
-        let is_slot = set[index].is_slot();
-        // Something that has run gets a new place at once, a single try can't wait, and replicas search together.
-        let is_urgent = set.has_run() && !is_slot || set.intent().wait == Some(Span::ZERO);
+        // Replicas search together.
         let has_begun = !set.was_placed() && set.replicas().iter().any(Replica::may_get_capacity);
-        if cx.line.is_empty() || is_exempt(set, index) || is_urgent || has_begun {
+        if cx.line.is_empty() || is_exempt(set, index) || is_urgent(set, index) || has_begun {
             return None;
         }
         let known = self.in_line.as_ref().map(|in_line| in_line.need).filter(|_| !set.was_placed());
         let rank = rank(set);
         let need = known.unwrap_or_else(|| need(set, index));
-        let end_of_wait = if set.has_run() { Time::MAX } else { self.end_of_wait(set) };
-        let refusal = cx.line.holds(rank, need, end_of_wait)?.cloned();
+        let refusal = cx.line.holds(rank, need)?.cloned();
         if self.in_line.is_none() && rank.claim == Claim::FirstPlace {
             // The refusal may be out of date.
             cx.line.nudge(need);
@@ -86,7 +89,16 @@ impl QueueEntry {
         if !set.has_run() {
             self.set_wait_timer(cx, set);
         }
-        refusal.or_else(|| Some(Refusal::new(Code::Unavailable, "an earlier intent is ahead of it in the queue")))
+        refusal.or_else(|| Some(behind_earlier_intent()))
+    }
+
+    /// Returns the machine that a replica must leave to an intent whose turn it is. Guests never hold up a new intent, but a
+    /// backlog that preempted them would take all the room that the turn frees.
+    pub(crate) fn reservation(&self, cx: &Context<'_>, set: &ReplicaSet, index: usize) -> Option<Reservation> {
+        let end_of_wait = if set.has_run() { Time::MAX } else { self.end_of_wait(set) };
+        let site = cx.line.reserved_site(rank(set), end_of_wait)?;
+        let may_preempt = !self.is_in_line() && !set.has_run();
+        (!is_exempt(set, index) && !is_urgent(set, index)).then_some(Reservation { site, may_preempt })
     }
 
     /// Puts the intent into the queue, since a replica has found no place.
@@ -105,6 +117,8 @@ impl QueueEntry {
         self.in_line = Some(InLine { need, since });
         cx.line.set(set.id(), Some((rank(set), need)));
         if need == refused {
+            // Only this intent is next in line at a lender, and not those behind it.
+            let refusal = if set[index].stands_by() { behind_earlier_intent() } else { refusal.clone() };
             cx.line.note_refusal(need, refusal);
         }
     }
@@ -175,8 +189,18 @@ impl QueueEntry {
     /// Keeps the default wait from ending while a provider makes room.
     pub(crate) fn extend_wait(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
         if set.intent().wait.is_none() && !set.has_run() {
-            self.extended_wait = cx.now.since(set.arrived()).plus(STANDBY_TIMEOUT).min(LONGEST_STANDBY).rounded();
+            let longest = self.closed_for.plus(LONGEST_STANDBY);
+            self.extended_wait = cx.now.since(set.arrived()).max(self.closed_for).plus(STANDBY_TIMEOUT).min(longest);
             self.set_wait_timer(cx, set);
+        }
+    }
+
+    /// Keeps the default wait from ending before a lender reopens. A schedule starts another run instead.
+    pub(crate) fn await_lender(&mut self, cx: &mut Context<'_>, set: &ReplicaSet, left: Span) {
+        let closed_for = cx.now.since(set.arrived()).plus(left);
+        if closed_for <= LONGEST_CLOSURE && set.intent().run.is_none() {
+            self.closed_for = closed_for;
+            self.extend_wait(cx, set);
         }
     }
 
@@ -294,6 +318,10 @@ impl QueueEntry {
     pub(crate) fn postpone_turn(&mut self, until: Time) {
         self.next_turn = until;
     }
+}
+
+pub(crate) fn behind_earlier_intent() -> Refusal {
+    Refusal::new(Code::Unavailable, "an earlier intent is ahead of it in the queue")
 }
 
 /// Returns the longest pause between two searches before the intent has run.

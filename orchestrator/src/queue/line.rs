@@ -12,6 +12,7 @@ use kernel::{
     ClockCorrection, IntentId, Key, Rebase, Span, Time,
     planted::{self, Bug},
 };
+use manager_messages::Site;
 use rear_proto::Refusal;
 
 use crate::{intent::Priority, view::Position};
@@ -40,7 +41,7 @@ pub(crate) enum Claim {
     MoreSlots,
 }
 
-/// The time in which jobs give up slots for one intent, and open no others.
+/// The time in which jobs give up slots for one intent.
 #[derive(Debug)]
 pub(crate) struct Turn {
     pub(crate) rank: Rank,
@@ -48,8 +49,8 @@ pub(crate) struct Turn {
     pub(crate) placed: usize,
     /// The intents that give up places.
     pub(crate) donors: BTreeSet<IntentId>,
-    /// Whether all intents behind it wait, too.
-    pub(crate) holds_line: bool,
+    /// The machine that they and all intents behind it must avoid. Without one, the donors open no slots at all.
+    pub(crate) site: Option<Site>,
     pub(crate) until: Time,
     /// Its refusals since the donors have given up their places.
     pub(crate) misses: u32,
@@ -87,18 +88,22 @@ impl Rebase for Line {
 }
 
 impl Line {
-    /// Returns the refusal for which an intent must wait without a search, if it must. A turn holds no intent that would fail
-    /// meanwhile, at `end_of_wait`.
-    pub(crate) fn holds(&self, rank: Rank, need: Key, end_of_wait: Time) -> Option<Option<&Refusal>> {
+    /// Returns the refusal for which an intent must wait without a search, if it must.
+    pub(crate) fn holds(&self, rank: Rank, need: Key) -> Option<Option<&Refusal>> {
         let queue = self.queues.get(&need);
         let first = queue.and_then(|queue| queue.ranks.iter().find(|other| other.intent != rank.intent));
         let is_behind = first.is_some_and(|first| *first < rank);
         let gives_way = self.turn.as_ref().is_some_and(|turn| {
-            let is_passing = turn.holds_line && turn.rank < rank && turn.until < end_of_wait;
-            turn.rank.intent != rank.intent && (turn.donors.contains(&rank.intent) || is_passing)
+            turn.site.is_none() && turn.rank.intent != rank.intent && turn.donors.contains(&rank.intent)
         });
         let is_held = is_behind && !planted::is(Bug::JumpLine) || gives_way;
         is_held.then(|| queue.and_then(|queue| queue.refusal.as_ref()))
+    }
+
+    /// Returns the machine that an intent must leave to another one, unless it would fail meanwhile, at `end_of_wait`.
+    pub(crate) fn reserved_site(&self, rank: Rank, end_of_wait: Time) -> Option<Site> {
+        let turn = self.turn.as_ref().filter(|turn| turn.rank.intent != rank.intent)?;
+        turn.site.filter(|_| turn.donors.contains(&rank.intent) || turn.rank < rank && turn.until < end_of_wait)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -132,8 +137,8 @@ impl Line {
     }
 
     /// Notes the reason for which a need has found no place.
-    pub(crate) fn note_refusal(&mut self, need: Key, refusal: &Refusal) {
-        self.queues.entry(need).or_default().refusal = Some(refusal.clone());
+    pub(crate) fn note_refusal(&mut self, need: Key, refusal: Refusal) {
+        self.queues.entry(need).or_default().refusal = Some(refusal);
     }
 
     /// Notes that an intent of the queue has got a place.

@@ -6,7 +6,7 @@ use kernel::{
     RequestId, Span, Time,
     planted::{self, Bug},
 };
-use manager_messages::{DataPlace, Keep, SearchOptions, ToRear, ToVfabric};
+use manager_messages::{DataPlace, Keep, SearchOptions, Site, ToRear, ToVfabric};
 use rear_proto::{Action, Mode, Refusal, local::Placement, price::Rate, workload::Status};
 
 use super::{
@@ -33,6 +33,15 @@ impl Replica {
     /// Returns whether it needs a place anywhere, and has none.
     pub(crate) fn needs_place(&self) -> bool {
         self.on().is_none() && self.exit.is_none() && !self.is_closed_slot() && self.needed_data().is_none()
+    }
+
+    /// Returns the machine of its place, if that is known. The seller may be a supernode that stands for many machines.
+    pub(crate) fn site(&self) -> Option<Site> {
+        match (self.place()?.on, self.data.map(|data| data.place)) {
+            (Placement::Local(_), _) => Some(Site::Local),
+            (Placement::Remote(_), Some(DataPlace::Remote(data))) => Some(Site::Remote(data.origin)),
+            (Placement::Remote(_), Some(DataPlace::Local(_)) | None) => None,
+        }
     }
 
     /// Returns whether it waits for the intents ahead, without a search of its own.
@@ -298,7 +307,7 @@ impl Placer {
             return set.wait(cx, index, cx.config.longest_retry);
         }
         let buys_capacity = set.buys_capacity();
-        let options = self.search_options(set, index, cx.now);
+        let options = self.search_options(cx, set, index);
         let is_pinned = set.local_build(index).is_some();
         let data = set[index].needed_data().map(|data| data.place);
         let replica = &mut set.replicas[index];

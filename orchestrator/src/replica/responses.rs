@@ -196,7 +196,10 @@ impl Placer {
                         let place = here(cx.me, Placement::Local(allocation));
                         self.place(cx, set, index, request, place, true);
                     }
-                    None => set.request_remote(cx, index, request, self.search_options(set, index, cx.now)),
+                    None => {
+                        let options = self.search_options(cx, set, index);
+                        set.request_remote(cx, index, request, options);
+                    }
                 }
             }
             (State::Reclaiming { on: Placement::Local(_), .. }, Some(allocation)) => {

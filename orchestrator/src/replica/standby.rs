@@ -2,14 +2,14 @@
 
 use kernel::{Resources, Span, Time};
 use manager_messages::{Outlook, SearchOptions, ToRear};
-use rear_proto::Refusal;
+use rear_proto::{Code, Refusal};
 
 use super::{
     placer::Placer,
     set::ReplicaSet,
     state::{Replica, State},
 };
-use crate::{context::Context, messages::Effect};
+use crate::{context::Context, messages::Effect, queue::entry::behind_earlier_intent};
 
 impl ReplicaSet {
     /// Returns whether a notice would stop a replica for a long time or permanently.
@@ -19,7 +19,7 @@ impl ReplicaSet {
 }
 
 impl Placer {
-    pub(super) fn search_options(&self, set: &ReplicaSet, index: usize, now: Time) -> SearchOptions {
+    pub(super) fn search_options(&self, cx: &Context<'_>, set: &ReplicaSet, index: usize) -> SearchOptions {
         let starts_with = |it: &&Replica| {
             !set.was_placed
                 && it.origin != set[index].origin
@@ -31,9 +31,10 @@ impl Placer {
         let can_wait = set.has_run || set.intent.wait != Some(Span::ZERO);
         SearchOptions {
             prefers_firm: set.needs_firm_contract(&set[index]),
-            stands_by: can_wait && !set.buys_capacity() && !set[index].is_service() && self.queue.may_stand_by(now),
             only_collects: set[index].is_collector(),
+            stands_by: can_wait && !set.buys_capacity() && !set[index].is_service() && self.queue.may_stand_by(cx.now),
             siblings: siblings.fold(Resources::default(), |sum, it| sum.saturating_add(&it.workload.resources)),
+            reservation: self.queue.reservation(cx, set, index),
         }
     }
 
@@ -48,15 +49,21 @@ impl Placer {
         let request = set[index].request();
         set[index].course.outlook.take_if(|(of, _)| Some(*of) != request);
         let repeat = refusal.retry_after.filter(|_| set[index].stands_by());
+        let may_pass = refusal.retry_after.is_some() || matches!(refusal.code(), Code::Timeout | Code::Overloaded);
+        if let Some(Outlook::Closed { left: Some(left) }) = set[index].outlook() {
+            self.queue.await_lender(cx, set, left);
+        }
         if repeat.is_some() {
             self.standing_by.insert(set[index].origin);
             self.queue.extend_wait(cx, set);
-        } else if refusal.retry_after.is_none() && !set.was_placed && set.replicas.iter().any(Replica::is_preempting) {
+        } else if !may_pass && !set.was_placed && set.replicas.iter().any(Replica::is_preempting) {
             // The others can't start without this one, so their guests have left in vain.
             set.replicas.iter_mut().for_each(|it| it.course.outlook = None);
             self.queue.postpone_standby(cx.now);
         }
-        self.refused(cx, set, index, refusal);
+        let is_unexplained = refusal.code() == Code::Unavailable && !may_pass && set[index].outlook().is_none();
+        let behind = self.queue.reservation(cx, set, index).filter(|_| is_unexplained).map(|_| behind_earlier_intent());
+        self.refused(cx, set, index, behind.as_ref().unwrap_or(refusal));
         let Some(pause) = repeat else { return };
         for index in if set.was_placed { index..index + 1 } else { 0..set.replicas.len() } {
             if matches!(set[index].state, State::Waiting { until } if until > cx.now + pause && until != Time::MAX) {

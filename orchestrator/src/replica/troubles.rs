@@ -60,7 +60,7 @@ impl Placer {
         }
         let text = self.sentence(set, replica, &trouble);
         let change = if matches!(trouble, Trouble::Lost(_)) { Change::Lost(text) } else { Change::Waiting(text) };
-        if replica.course.outlook.is_some_and(|(_, outlook)| outlook == Outlook::Closed) {
+        if replica.course.outlook.is_some_and(|(_, outlook)| matches!(outlook, Outlook::Closed { .. })) {
             // The text counts the minutes down, which would displace all other events.
             set.events.drop_wait(&set.replicas[index].workload.name);
         }

@@ -140,6 +140,7 @@ impl Placer {
             why.text = self.sentence(set, slot, trouble);
         }
         let limit = self.queue.wait_limit(set);
+        let limit = if limit == set.intent.wait_limit() { limit } else { limit.rounded() };
         if limit > Span::ZERO {
             why.text = format!("{}; gave up after {limit}", why.text);
         }

@@ -18,6 +18,33 @@ pub struct SearchOptions {
     pub only_collects: bool,
     /// The need of the other replicas that must start together with this one.
     pub siblings: Resources,
+    /// A machine that is being cleared for an intent ahead of this one.
+    pub reservation: Option<Reservation>,
+}
+
+/// A machine whose free capacity a search must not take.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Reservation {
+    /// The machine.
+    pub site: Site,
+    /// Whether the search may still preempt guests there, if no other machine has any.
+    pub may_preempt: bool,
+}
+
+/// A machine, as far as a buyer can tell machines apart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Site {
+    /// This node.
+    Local,
+    /// The offer with this origin.
+    Remote(FlavourId),
+}
+
+impl SearchOptions {
+    /// Returns whether a machine is reserved for another intent.
+    pub fn avoids(&self, site: Site) -> bool {
+        self.reservation.is_some_and(|it| it.site == site)
+    }
 }
 
 /// What a request that found no room can expect.
@@ -28,7 +55,10 @@ pub enum Outlook {
     /// A lender has accepted its standby order.
     NextInLine,
     /// The lender has paused, or is outside its lending hours.
-    Closed,
+    Closed {
+        /// The time until it lends again, if it has said.
+        left: Option<Span>,
+    },
 }
 
 /// An order to place.

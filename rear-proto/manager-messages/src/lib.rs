@@ -28,7 +28,7 @@ mod partners;
 mod rear;
 mod vfabric;
 
-pub use buying::{BoughtContract, FoundContract, OrderPlan, Outlook, SearchOptions};
+pub use buying::{BoughtContract, FoundContract, OrderPlan, Outlook, Reservation, SearchOptions, Site};
 pub use contract::ToContract;
 pub use data::{DataPlace, DataTerms, Keep, LeftData, RemoteData};
 pub use discovery::ToDiscovery;

@@ -6,7 +6,7 @@ use kernel::{
     AllocationId, FlavourId, Key, NodeId, Quantity, RequestId, Resources, Span, Time,
     planted::{self, Bug},
 };
-use manager_messages::{OfferQuery, OrderPlan, ToContract, ToDiscovery, ToOrchestrator};
+use manager_messages::{OfferQuery, OrderPlan, Site, ToContract, ToDiscovery, ToOrchestrator};
 use rear_proto::{
     Code, Refusal, Selector, Trace,
     flavour::{Flavour, Partitionable, Party},
@@ -194,6 +194,7 @@ impl Manager {
         if let Some(search) = self.requests.get_mut(&id).and_then(|request| request.search.as_mut()) {
             search.note_offers(&candidates);
         }
+        self.knows_own_offers |= candidates.iter().any(|it| self.capacity.is_of_domain(&it.flavour));
         let finding = |request: &&Request| request.stage == Stage::Finding;
         let Some(request) = self.requests.get(&id).filter(finding) else { return };
         let (Some(search), origin) = (request.search.as_ref(), request.origin) else { return };
@@ -201,7 +202,7 @@ impl Manager {
             return self.found_full(cx, id, candidates);
         }
         let (candidates, mut detours) = self.split_detours(candidates);
-        let attempts: Vec<_> = self
+        let mut attempts: Vec<_> = self
             .ranked(search, candidates)
             .into_iter()
             .map(|(candidate, fit)| {
@@ -210,7 +211,15 @@ impl Manager {
                 Attempt { detours, ..Attempt::new(candidate, is_of_domain, fit.partition, fit.price) }
             })
             .filter(|attempt| !origin.is_some_and(|origin| self.avoids(&origin, attempt.seller.node, attempt.flavour)))
+            .filter(|attempt| !search.options.avoids(Site::Remote(attempt.capacity.1)))
             .collect();
+        // A guest can lose its work, so free room in the own domain comes first, including any that isn't cached.
+        if search.data.is_none() && attempts.iter().any(|it| it.has_notice) {
+            attempts.sort_by_key(|it| !it.is_free_at_home());
+            if self.knows_own_offers && search.rounds == 0 && self.config.rounds > 0 {
+                attempts.retain(Attempt::is_free_at_home);
+            }
+        }
         let Some(search) = self.requests.get_mut(&id).and_then(|request| request.search.as_mut()) else { return };
         for attempt in attempts.into_iter().filter(|attempt| !self.removed.contains(&attempt.seller.node)) {
             let price = attempt.price;

@@ -4,11 +4,12 @@ use kernel::{AllocationId, Key, RequestId};
 use manager_messages::{Keep, ToContract, ToOrchestrator};
 use rear_proto::{Code, Refusal, Trace, message::EndReason};
 
-use super::Manager;
+use super::{Manager, standing_by::Accepted};
 use crate::{
     allocation::{Allocation, Role, Status},
     messages::{CommandResponse, Context, Effect},
     request::{Request, Stage},
+    setbacks::Source,
 };
 
 impl Manager {
@@ -88,6 +89,10 @@ impl Manager {
             && let Some(request) = self.requests.get_mut(&id)
         {
             request.ending.remove(&key);
+            if matches!(request.source, Some(Source::Member(_))) {
+                // Otherwise, a guest would take the freed room first.
+                self.standing_by.values_mut().for_each(Accepted::search_again);
+            }
             if request.stage == Stage::Over {
                 self.end_request(cx, id);
             }

@@ -10,7 +10,7 @@
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use kernel::{AllocationId, Key, NodeId, RequestId, Resources, Span, Time};
-use manager_messages::{OfferQuery, Outlook, SearchOptions, ToContract, ToOrchestrator};
+use manager_messages::{OfferQuery, Outlook, SearchOptions, Site, ToContract, ToOrchestrator};
 use rear_proto::{Code, Flavour, Refusal, Selector, lending::LendingTerms, limits::MAX_LIST, local::Candidate};
 
 use super::Manager;
@@ -37,8 +37,8 @@ pub(crate) struct Accepted {
     selector: Selector,
     has_data: bool,
     targets: Vec<Target>,
-    /// When the replica last queried other nodes.
-    searched: Time,
+    /// When the replica last queried other nodes; `None` if their responses are out of date.
+    searched: Option<Time>,
 }
 
 /// The latest standby order that an offer has declined.
@@ -51,6 +51,12 @@ pub(crate) struct Declined {
 kernel::rebase!(Accepted: searched);
 kernel::rebase!(Declined: at);
 
+impl Accepted {
+    pub(super) const fn search_again(&mut self) {
+        self.searched = None;
+    }
+}
+
 impl Manager {
     /// Returns the id of a replica's standby orders. It survives a restart, and so does the replica's turn.
     pub(super) fn standby_id(me: NodeId, origin: Key) -> Key {
@@ -62,8 +68,11 @@ impl Manager {
         let is_same = |it: &&Accepted| it.selector == search.selector && it.has_data == search.data.is_some();
         match self.standing_by.get(&origin).filter(is_same).filter(|_| search.options.stands_by) {
             Some(accepted) => {
-                search.standby.queue.extend(accepted.targets.iter().cloned());
-                search.standby.is_recent = cx.now.since(accepted.searched) < SEARCH_INTERVAL;
+                search
+                    .standby
+                    .queue
+                    .extend(accepted.targets.iter().filter(|it| !search.options.avoids(it.site())).cloned());
+                search.standby.is_recent = accepted.searched.is_some_and(|at| cx.now.since(at) < SEARCH_INTERVAL);
             }
             None => self.end_standby(cx, origin),
         }
@@ -98,7 +107,7 @@ impl Manager {
                 selector: selector.clone(),
                 has_data: search.data.is_some(),
                 targets: Vec::new(),
-                searched: cx.now,
+                searched: Some(cx.now),
             };
             self.standing_by.entry(origin).or_insert(none);
             match machine {
@@ -142,6 +151,7 @@ impl Manager {
             candidates.into_iter().partition(|it| self.capacity.is_of_domain(&it.flavour));
         let closures = lent.iter().filter_map(|it| Some((terms(&it.flavour).closed?, &it.flavour.domain.name)));
         let closure = closures.min_by_key(|(closed, _)| closed.until.unwrap_or(Time::MAX));
+        let reopens_in = closure.and_then(|(closed, _)| closed.until).map(|until| cx.now.until(until));
         let closure = closure.map(|(closed, lender)| closed.sentence(lender, cx.now)).or_else(|| {
             let offer = &lent.first().filter(|_| search.data.is_some() && search.silent == 0)?.flavour;
             let is_taken = terms(offer).notice.is_some() && offer.available.holds(&search.selector.need()).is_err();
@@ -154,28 +164,33 @@ impl Manager {
             let pause = DECLINED_RETRY_PAUSE.times(lenders.len() as u64).min(LONGEST_DECLINED_PAUSE);
             let need = search.selector.need();
             let is_current = |it: &Declined| cx.now.since(it.at) < pause && need.holds(&it.need).is_ok();
-            lenders.retain(|it| !self.declined.get(&it.origin).is_some_and(is_current));
+            lenders.retain(|it| {
+                !search.options.avoids(it.site()) && !self.declined.get(&it.origin).is_some_and(is_current)
+            });
             targets.extend(lenders);
         }
         let Some(search) = self.requests.get_mut(&id).and_then(|request| request.search.as_mut()) else { return };
         search.standby.awaits_offers = false;
         search.standby.closure = closure;
+        search.standby.reopens_in = reopens_in;
         search.standby.queue.extend(targets.into_iter().take(MAX_ASKED));
         self.try_next(cx, id);
     }
 
     /// Returns the machines of this domain whose guests could make room, best first.
-    fn own_machines(&self, search: &Search, others: Vec<Candidate>) -> Vec<Target> {
+    fn own_machines(&self, search: &Search, mut others: Vec<Candidate>) -> Vec<Target> {
         let may_be_here = search.data.is_none();
         let suits = |it: &Flavour| may_be_here && Self::fits_locally(&search.selector, it.without_guests());
-        let here: Vec<_> = self.capacity.flavours().filter(suits).collect();
+        let mut here: Vec<_> = self.capacity.flavours().filter(suits).collect();
+        here.retain(|it| may_preempt(&search.selector, search.options, Site::Local, it));
+        others.retain(|it| may_preempt(&search.selector, search.options, Site::Remote(it.flavour.origin), &it.flavour));
         let all = here.iter().chain(others.iter().map(|it| &it.flavour));
         if search.data.is_none() && !self.has_room_for_all(&search.selector, search.options, all) {
             return Vec::new();
         }
         let local = here.iter().filter(|it| has_guests(it)).map(|it| Target::new(it, true, Machine::This));
         let mut machines: Vec<_> = local.chain(self.targets(search, others)).collect();
-        machines.sort_by_key(|it| Reverse(it.youngest));
+        machines.sort_by_key(|it| (search.options.avoids(it.site()), Reverse(it.youngest)));
         machines
     }
 
@@ -226,7 +241,7 @@ impl Manager {
         match request.origin.and_then(|origin| self.standing_by.get_mut(&origin)) {
             Some(accepted) if !targets.is_empty() => {
                 accepted.targets = targets;
-                accepted.searched = if search.rounds > 0 { cx.now } else { accepted.searched };
+                accepted.searched = if search.rounds > 0 { Some(cx.now) } else { accepted.searched };
             }
             Some(_) | None => self.end_standby_of(cx, id),
         }
@@ -243,13 +258,19 @@ impl Manager {
         origin: Key,
     ) -> Option<Span> {
         let here: Vec<_> = self.capacity.flavours().collect();
-        if data.is_none() && !self.has_room_for_all(selector, options, here.iter()) {
+        let is_reserved = !here.iter().all(|it| may_preempt(selector, options, Site::Local, it));
+        if is_reserved || data.is_none() && !self.has_room_for_all(selector, options, here.iter()) {
             return None;
         }
         let retry_after = self.stand_by_locally(cx, selector, data, origin)?;
         self.standing_by.insert(
             origin,
-            Accepted { selector: selector.clone(), has_data: data.is_some(), targets: Vec::new(), searched: cx.now },
+            Accepted {
+                selector: selector.clone(),
+                has_data: data.is_some(),
+                targets: Vec::new(),
+                searched: Some(cx.now),
+            },
         );
         Some(retry_after)
     }
@@ -261,6 +282,12 @@ impl Manager {
         cx.emit(Effect::Orchestrator(ToOrchestrator::Outlook { request, outlook: Outlook::Preempting }));
         cx.emit(Effect::Orchestrator(ToOrchestrator::Failed { request, refusal }));
     }
+}
+
+/// Returns whether a reservation permits a standby order, which would take any free room at once.
+fn may_preempt(selector: &Selector, options: SearchOptions, site: Site, offer: &Flavour) -> bool {
+    let reservation = options.reservation.filter(|it| it.site == site);
+    reservation.is_none_or(|it| it.may_preempt && offer.available.holds(&selector.need()).is_err())
 }
 
 fn terms(offer: &Flavour) -> LendingTerms {

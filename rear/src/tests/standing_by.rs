@@ -1,6 +1,6 @@
 //! The buyer's standby orders, and its choice between firm offers and those with a notice.
 
-use manager_messages::{RemoteData, SearchOptions};
+use manager_messages::{RemoteData, Reservation, SearchOptions, Site};
 use rear_proto::{
     Code,
     lending::{Closed, LendingTerms, NoticeCause},
@@ -155,6 +155,7 @@ fn a_closed_lender_gets_no_order_and_explains_the_wait() {
     let (asked, out) = search(&mut Node::new(Config::default()), standby(), &[offer], |_| true);
     assert!(asked.is_empty());
     assert_eq!(refusal_text(&out), "lab5 has paused lending for another 1h");
+    assert!(describe(&out).contains(&format!("{:?}", Some(Span::secs(3600)))));
 }
 
 #[test]
@@ -176,11 +177,50 @@ fn a_replica_with_data_stands_by_at_its_lender_and_learns_why_it_waits() {
 fn a_workload_that_prefers_a_firm_contract_does_not_pay_for_one() {
     let with_notice = Candidate { flavour: lent(5).flavour.without_guests(), ..lent(5) };
     let mut firm = candidate(6);
+    firm.flavour.domain = lent(6).flavour.domain;
     firm.flavour.price.amount = Money(0);
     firm.flavour.properties.latency_ms = Some(100);
     for (prefers_firm, expected) in [(false, [5, 6, 7]), (true, [6, 5, 7])] {
         let options = SearchOptions { prefers_firm, ..SearchOptions::default() };
         let offers = [with_notice.clone(), firm.clone(), candidate(7)];
         assert_eq!(search(&mut Node::new(Config::default()), options, &offers, |_| false).0, expected);
+    }
+}
+
+fn vacant(offer: Candidate) -> Candidate {
+    let mut flavour = offer.flavour.without_guests();
+    let mut terms = LendingTerms::default();
+    terms.notice = Some(Span::secs(120));
+    terms.write(&mut flavour.properties);
+    Candidate { flavour, ..offer }
+}
+
+#[test]
+fn an_owner_looks_for_room_at_home_before_it_borrows() {
+    let mut n = Node::new(Config::default());
+    let mut distant = vacant(own(6));
+    distant.flavour.properties.latency_ms = Some(100);
+    assert_eq!(search(&mut n, SearchOptions::default(), &[vacant(lent(5)), distant], |_| false).0, [6, 5]);
+    begin(&mut n, standby());
+    let cached = ToRear::Found { request: request(1), candidates: vec![vacant(lent(5))] };
+    check(&n.handle(Input::Manager(cached)), "SelectorBuilt Discover-0");
+}
+
+#[test]
+fn an_owner_does_not_borrow_once_guests_are_leaving_for_it() {
+    let mut n = Node::new(Config::default());
+    search(&mut n, standby(), &[own(5)], |_| true);
+    n.advance(Span::secs(30));
+    assert_eq!(search(&mut n, standby(), &[vacant(lent(6))], |_| true).0, [5]);
+}
+
+#[test]
+fn a_search_takes_no_free_room_on_a_reserved_machine_and_preempts_there_last() {
+    let site = Site::Remote(own(6).flavour.origin);
+    for (reserved, may_preempt, expected) in
+        [(own(6), true, &[5, 6][..]), (own(6), false, &[5]), (vacant(own(6)), true, &[5]), (lent(6), true, &[5])]
+    {
+        let options = SearchOptions { reservation: Some(Reservation { site, may_preempt }), ..standby() };
+        assert_eq!(search(&mut Node::new(Config::default()), options, &[own(5), reserved], |_| false).0, expected);
     }
 }

@@ -1,6 +1,6 @@
 //! Replicas that wait for guests to leave, and replicas that get notice themselves.
 
-use manager_messages::{Keep, Outlook};
+use manager_messages::{Keep, Outlook, Reservation, Site};
 use rear_proto::{lending::NoticeCause, workload::Restart};
 
 use super::{data::*, *};
@@ -18,7 +18,7 @@ fn refuse(harness: &mut Harness, request: u64, outlook: Option<Outlook>) -> Vec<
     let mut refusal = no_capacity();
     if let Some(outlook) = outlook {
         send(harness, ToOrchestrator::Outlook { request, outlook });
-        refusal.retry_after = (outlook != Outlook::Closed).then_some(REPEAT);
+        refusal.retry_after = (!matches!(outlook, Outlook::Closed { .. })).then_some(REPEAT);
     }
     requests_in(&send(harness, ToOrchestrator::Failed { request, refusal }))
 }
@@ -87,7 +87,7 @@ fn a_server_under_notice_serves_until_its_replacement_runs() {
     assert_eq!(give_notice(&mut harness), ["look up 2"]);
     assert!(give_notice(&mut harness).is_empty());
     for request in 2..8 {
-        assert!(refuse(&mut harness, request, Some(Outlook::Closed)).is_empty());
+        assert!(refuse(&mut harness, request, Some(Outlook::Closed { left: None })).is_empty());
         while requests_in(&harness.wake()).is_empty() {}
     }
     place(&mut harness, 8, 6);
@@ -104,7 +104,76 @@ fn a_database_uses_its_notice_and_then_waits_for_its_data() {
     assert_eq!(keeps(&out), [Keep::Wanted]);
     assert_eq!(asked(&out), Some((RequestId(2), 5)));
     assert!(harness.view().reason.unwrap().ends_with(NoticeCause::Pause.sentence()));
-    refuse(&mut harness, 2, Some(Outlook::Closed));
+    refuse(&mut harness, 2, Some(Outlook::Closed { left: None }));
     assert!(!harness.view().reason.unwrap().contains("--delete-data"));
     assert_eq!(harness.manager.intents[&ID].placer.lost_replicas(), 0);
+}
+
+#[test]
+fn a_timeout_does_not_keep_an_intent_from_preempting() {
+    let mut harness = Harness::new();
+    harness.submit_intent(server(2));
+    refuse(&mut harness, 1, Some(Outlook::Preempting));
+    send(&mut harness, ToOrchestrator::Failed { request: RequestId(2), refusal: Code::Timeout.into() });
+    assert!(harness.manager.intents[&ID].placer.queue.may_stand_by(harness.now));
+}
+
+#[test]
+fn the_default_wait_lasts_until_a_lender_reopens_if_that_is_within_a_week() {
+    for (wait, left, expected) in
+        [(None, Some(7200), 7290), (None, None, 60), (None, Some(700_000), 60), (Some(5), Some(7200), 5)]
+    {
+        let mut harness = Harness::new();
+        harness.submit_intent(Intent { wait: wait.map(Span::secs), ..server(1) });
+        refuse(&mut harness, 1, Some(Outlook::Closed { left: left.map(Span::secs) }));
+        assert_eq!(harness.view().standing.deadline, Some(harness.now + Span::secs(expected)));
+    }
+}
+
+#[test]
+fn only_the_first_intent_of_a_queue_is_next_in_line() {
+    let mut harness = Harness::new();
+    harness.submit_intent(server(1));
+    refuse(&mut harness, 1, Some(Outlook::NextInLine));
+    let id = IntentId([8; 16]);
+    harness.handle(Input::Submit {
+        ticket: Ticket(2),
+        id,
+        intent: Intent { name: "second".into(), ..server(1) },
+        contract: None,
+    });
+    assert!(harness.manager.stands_by(&ID) && !harness.manager.stands_by(&id));
+    assert!(harness.manager.intent(&id).unwrap().reason.unwrap().ends_with("ahead of it in the queue"));
+}
+
+fn submit_job(harness: &mut Harness, number: u8, cores: u64) -> Vec<Effect> {
+    let mut intent = Intent { name: format!("job-{number}"), ..server(1) };
+    intent.workloads[0].workload.restart = Restart::OnFailure;
+    intent.workloads[0].workload.resources.cpu = kernel::Quantity::units(cores);
+    harness.handle(Input::Submit { ticket: Ticket(2), id: IntentId([number; 16]), intent, contract: None })
+}
+
+#[test]
+fn a_turn_reserves_one_machine_where_only_new_intents_preempt() {
+    let last_reservation = |out: Vec<Effect>| {
+        out.iter()
+            .filter_map(
+                |it| if let Effect::Rear(ToRear::LookUp { options, .. }) = it { options.reservation } else { None },
+            )
+            .next_back()
+    };
+    let mut harness = Harness::new();
+    submit_job(&mut harness, 1, 2);
+    refuse(&mut harness, 1, None);
+    submit_job(&mut harness, 2, 1);
+    place(&mut harness, 2, 6);
+    status(&mut harness, 2, Status::Running);
+    harness.now = harness.now + Span::secs(600);
+    harness.wake();
+    refuse(&mut harness, 3, None);
+    let site = Site::Remote(kernel::FlavourId([6; 16]));
+    assert_eq!(last_reservation(submit_job(&mut harness, 3, 1)), Some(Reservation { site, may_preempt: true }));
+    refuse(&mut harness, 4, None);
+    harness.now = harness.now + Span::secs(30);
+    assert_eq!(last_reservation(harness.wake()), Some(Reservation { site, may_preempt: false }));
 }
