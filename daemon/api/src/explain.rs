@@ -81,7 +81,11 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
         let explained = workload(state, selector, local_build, tie, replicas, nodes, &view).await?;
         workloads.push(ExplainedWorkload { paths, ..explained });
     }
-    let position = state.0.agent.read(move |managers, _| managers.orchestrator.positions().remove(&id)).await?;
+    // Once a lender is making room, this node's own queue no longer decides when the intent starts.
+    let position = move |managers: &Managers, _| {
+        managers.orchestrator.positions().remove(&id).filter(|_| !managers.orchestrator.stands_by(&id))
+    };
+    let position = state.0.agent.read(position).await?;
     let lacks_offer = view.tasks.is_some() && view.refusal() == Some(Code::Unavailable);
     Ok(axum::Json(Explanation {
         id,

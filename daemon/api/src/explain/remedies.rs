@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use kernel::{Quantity, Resource, Resources};
+use kernel::{NodeId, Quantity, Resource, Resources};
 use orchestrator::{
     intent::{ALL_PORTS, UDP},
     survey,
@@ -92,7 +92,9 @@ pub(super) fn again() -> String {
 
 /// Returns the remedies for a replica that can't use other providers.
 pub(super) fn tied(tie: Tie) -> Vec<String> {
-    let wait = |node, what| {
+    let wait = |node: NodeId, what| {
+        // Clients replace this form of an id with the node's name.
+        let node = node.short();
         format!(
             "wait for node {node}, which has its {what}: it must be online and offer you enough capacity. Its operator can end \
              a pause with `tombolo lend --resume`, or a drain with `tombolo node drain --end`"
