@@ -5,6 +5,7 @@ pub(crate) mod instances;
 mod providers;
 mod retry;
 pub(crate) mod rows;
+mod shortages;
 pub(crate) mod slot;
 mod slots;
 pub(crate) mod state;

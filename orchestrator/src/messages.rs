@@ -243,6 +243,8 @@ pub enum SlotNews {
     Ended(TaskEnd),
     /// An attempt was interrupted, and its output, files and checkpoint are on this node's disk.
     Interrupted(Attempt),
+    /// Like `Interrupted`, but because the provider's machine ran out of memory.
+    MemoryShortage(Attempt),
     /// Its provider is stopping it, so it will never start the rest of its plan.
     Leaving,
     /// The state of its transfers.

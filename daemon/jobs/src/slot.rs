@@ -207,7 +207,7 @@ impl SlotSession {
         }
         let news = if outcome.details.is_interrupted {
             outcome.end.failure = Some(Cause::Lost);
-            SlotNews::Interrupted(attempt)
+            if outcome.details.is_shortage { SlotNews::MemoryShortage(attempt) } else { SlotNews::Interrupted(attempt) }
         } else {
             SlotNews::Ended(outcome.end)
         };

@@ -69,6 +69,8 @@ pub(crate) struct Slot {
     pub(super) has_searched: bool,
     /// The attempts that its worker has interrupted. Such a worker begins no further task.
     pub(super) interrupted: BTreeSet<Attempt>,
+    /// Whether its provider's machine has run out of memory.
+    pub(super) lacks_memory: bool,
     /// Whether its pod or component was told to end, because the job is stopping.
     pub(super) is_ending: bool,
     /// Whether its provider has ended the contract on purpose.

@@ -285,5 +285,6 @@ pub(super) fn reset_slot(set: &mut ReplicaSet, index: usize) {
     slot.wait = None;
     slot.waited = Span::ZERO;
     slot.interrupted.clear();
+    slot.lacks_memory = false;
     replica.reopen(workload);
 }

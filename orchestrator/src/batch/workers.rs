@@ -141,11 +141,18 @@ impl Batch {
             return;
         }
         let index = set.slots_with(|slot| slot.served == Some(request)).first().copied();
-        if matches!(news, SlotNews::Ended(_) | SlotNews::Interrupted(_) | SlotNews::Transfer(Transfer::Advances)) {
+        if matches!(
+            news,
+            SlotNews::Ended(_)
+                | SlotNews::Interrupted(_)
+                | SlotNews::MemoryShortage(_)
+                | SlotNews::Transfer(Transfer::Advances)
+        ) {
             index.and_then(|index| set.slot(index)).into_iter().for_each(|slot| slot.waited = Span::ZERO);
         }
         match (news, index) {
             (SlotNews::Interrupted(attempt), Some(index)) => self.worker_interrupted(cx, set, index, attempt),
+            (SlotNews::MemoryShortage(attempt), Some(index)) => self.memory_ran_out(cx, set, index, attempt),
             (SlotNews::Leaving, Some(index)) => {
                 self.slot_noticed(cx, set, index);
                 // Only now is it certain that these haven't begun.
@@ -312,7 +319,9 @@ fn names(progress: &Progress, task: u32) -> bool {
 /// Closes the slots whose provider has stopped their worker. A worker exits as soon as its results are confirmed.
 fn close_interrupted(cx: &mut Context<'_>, set: &mut ReplicaSet) {
     let has_left = |slot: &Slot| slot.connection.is_none() || slot.waited >= SETTLING;
-    for index in set.slots_with(|slot| !slot.interrupted.is_empty() && slot.is_idle() && has_left(slot)) {
+    for index in set.slots_with(|slot| {
+        !slot.interrupted.is_empty() && slot.is_idle() && has_left(slot) && !slot.waits_out_shortage()
+    }) {
         set.close_slot(cx, index);
     }
 }

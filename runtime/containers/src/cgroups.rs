@@ -72,8 +72,7 @@ impl Group {
 
     /// Returns its processor time in nanoseconds.
     pub(super) fn cpu_time(&self) -> Option<u64> {
-        let unified = || Some(number(&self.cpu.join("cpu.stat"), "usage_usec ")?.saturating_mul(1000));
-        number(&self.cpu.join("cpuacct.usage"), "").or_else(unified)
+        cpu_time(&self.cpu)
     }
 
     /// Returns its bytes, without these parts of `memory.stat`.
@@ -89,6 +88,16 @@ impl Group {
                 .filter_map(|part| read("memory.stat", &format!("{prefix}{part} ")))
                 .fold(all, u64::saturating_sub),
         )
+    }
+
+    /// Returns how many of its processes were killed for lack of memory.
+    pub(super) fn memory_kills(&self) -> Option<u64> {
+        ["memory.events", "memory.oom_control"].iter().find_map(|file| number(&self.memory.join(file), "oom_kill "))
+    }
+
+    /// Returns the groups whose memory limits apply to it as well.
+    pub(super) fn memory_ancestors(&self) -> Vec<PathBuf> {
+        self.memory.ancestors().skip(1).take_while(|it| *it != Path::new(ROOT)).map(Path::to_owned).collect()
     }
 
     /// Returns the ids of its processes. The runtime crun puts them into a subgroup.
@@ -137,11 +146,17 @@ pub(super) fn usage(id: &str) -> Option<ContainerUsage> {
     read(Path::new(ROOT), id)
 }
 
-/// Returns a function that counts the processes of a container that were killed for lack of memory.
-pub(super) fn kill_counter(id: &str) -> Option<impl Fn() -> Option<u64> + use<>> {
-    let (hierarchy, file) = if are_unified() { ("", "memory.events") } else { ("memory", "memory.oom_control") };
-    let file = find(&Path::new(ROOT).join(hierarchy), id)?.join(file);
-    Some(move || number(&file, "oom_kill "))
+/// Returns the processor time of Docker's services in nanoseconds, by their names.
+pub(super) fn engine_cpu_times() -> impl Iterator<Item = (&'static str, u64)> {
+    let services = Path::new(ROOT).join(if are_unified() { "" } else { "cpuacct" }).join("system.slice");
+    ["docker.service", "containerd.service"]
+        .into_iter()
+        .filter_map(move |name| Some((name, cpu_time(&services.join(name))?)))
+}
+
+fn cpu_time(group: &Path) -> Option<u64> {
+    let unified = || Some(number(&group.join("cpu.stat"), "usage_usec ")?.saturating_mul(1000));
+    number(&group.join("cpuacct.usage"), "").or_else(unified)
 }
 
 fn is_root(root: &Path) -> bool {

@@ -82,6 +82,7 @@ mod parts;
 mod planning;
 mod platforms;
 mod pod_folder;
+mod pressure;
 mod priority;
 mod probes;
 mod processors;

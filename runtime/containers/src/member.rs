@@ -1,6 +1,6 @@
 //! One container of a pod in the engine: its creation and its start.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use bollard::errors::Error;
 use driver::lifecycle::Ended;
@@ -34,6 +34,8 @@ pub(super) struct Member {
     pub(super) is_adopted: AtomicBool,
     /// Whether the engine has created it for its next start.
     pub(super) is_created: AtomicBool,
+    /// How often it has ended because the machine ran out of memory.
+    pub(super) shortages: AtomicU32,
     /// Whether its owner has asked for a restart since its last start.
     pub(super) wants_restart: watch::Sender<bool>,
 }

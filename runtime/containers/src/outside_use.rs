@@ -53,7 +53,7 @@ pub struct OutsideReading {
 #[derive(Debug, Clone, Default)]
 struct Sample {
     totals: Totals,
-    /// The processor time of each container, by its id.
+    /// The processor time of each container by its id, and of the engine's services.
     cpu_times: BTreeMap<String, Duration>,
     /// The bytes of all containers.
     memory: u64,
@@ -106,6 +106,10 @@ impl OutsideMeter {
         let mut known = std::mem::take(&mut self.groups);
         let read = move || {
             let mut sample = Sample { totals: Totals::read()?, ..Sample::default() };
+            // Storing a guest's log can take more time than the guest itself.
+            sample
+                .cpu_times
+                .extend(cgroups::engine_cpu_times().map(|(name, time)| (name.to_owned(), Duration::from_nanos(time))));
             let mut groups = BTreeMap::new();
             for id in running.into_iter().filter_map(|container| container.id) {
                 let group = known.remove(&id).or_else(|| Group::of(&id))?;

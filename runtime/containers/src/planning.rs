@@ -119,6 +119,7 @@ impl Planner<'_> {
                 },
                 is_adopted: AtomicBool::new(is_there),
                 is_created: AtomicBool::new(false),
+                shortages: 0.into(),
                 wants_restart: watch::Sender::new(false),
                 limits: limits(spec, container),
                 name,

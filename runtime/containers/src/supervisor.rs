@@ -7,9 +7,8 @@ use std::time::Duration;
 use bollard::errors::Error;
 use driver::clock::now;
 use driver::lifecycle::{Backoff, Ended, Restarts};
-use driver::spec::{Limits, Restart};
+use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
-use kernel::Quantity;
 use rear_proto::pod::{Container, Mount, PreStop, SeedSource};
 use tokio_util::sync::CancellationToken;
 
@@ -18,6 +17,7 @@ use super::engine::{Exit, time};
 use super::errors::lost;
 use super::interruptions;
 use super::member::{Member, Purpose};
+use super::memory_kills::KillWatch;
 use super::pod_folder;
 use super::priority::Priority;
 use super::probes::Probed;
@@ -121,7 +121,7 @@ impl Supervisor<'_> {
     }
 
     async fn run_once(&self, started: &CancellationToken, purpose: Purpose) -> Ended {
-        let Member { name, limits, .. } = &**self.member;
+        let name = &self.member.name;
         let engine = &self.workload.engine;
         let is_adopted = self.member.is_adopted.load(Ordering::Relaxed);
         let is_unseen = is_adopted && !engine.runs(name).await;
@@ -139,23 +139,25 @@ impl Supervisor<'_> {
         let running = async {
             let mut exit = std::pin::pin!(self.workload.wait(name, started_at.as_deref()));
             let priority = Priority::default();
+            let mut kills = KillWatch::new(self.workload, self.member);
             let probed = tokio::select! {
                 exit = &mut exit => Ok(exit),
                 reason = self.probe(started, &priority) => Err(reason),
                 () = self.member.until_restart() => Err("its owner has restarted it".to_owned()),
                 Some(never) = priority.follow(self.workload, self.member) => match never {},
-                Some(never) = self.workload.watch_memory(self.member) => match never {},
+                Some(never) = kills.follow() => match never {},
             };
-            if matches!(probed, Ok(Ok(Exit::Ended { out_of_memory: true, .. }))) {
-                self.workload.report_memory_kill(self.member);
-            }
+            let kill = match probed {
+                Ok(Ok(Exit::Ended { code, out_of_memory, .. })) => kills.at_exit(code, out_of_memory),
+                Ok(Ok(Exit::Restarted) | Err(_)) | Err(_) => None,
+            };
             let result = match probed {
                 Ok(Ok(Exit::Ended { at, .. }))
                     if self.workload.was_stopped(name, time(started_at.as_deref()).zip(at), is_unseen).await =>
                 {
                     Ended::Failure(interruptions::stopped())
                 }
-                Ok(exit) => ended_by(exit, *limits),
+                Ok(exit) => kill.map_or_else(|| ended_by(exit), |kill| Ended::Failure(kills.reason(kill))),
                 Err(reason) => {
                     stop(self.workload, &self.member.container, self.workload.grace).await;
                     let _ = exit.await;
@@ -271,14 +273,9 @@ pub(super) async fn stop(workload: &Workload, container: &Container, grace: Dura
 }
 
 /// Returns how a container has ended.
-fn ended_by(exit: Result<Exit, Error>, limits: Limits) -> Ended {
+fn ended_by(exit: Result<Exit, Error>) -> Ended {
     match exit {
-        // A child may have run out of memory, and the program have gone on.
         Ok(Exit::Ended { code: 0, .. }) => Ended::Success,
-        Ok(Exit::Ended { out_of_memory: true, .. }) => {
-            let text = format!("out of memory: its limit is {}", Quantity::bytes(limits.memory_bytes));
-            Ended::Failure(Reason::new(Cause::OutOfMemory, text))
-        }
         Ok(Exit::Ended { code, .. }) => {
             let exited = Cause::Exited(i32::try_from(code).unwrap_or(i32::MAX));
             Ended::Failure(Reason::new(exited, format!("exited with code {code}")))

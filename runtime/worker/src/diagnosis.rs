@@ -9,8 +9,8 @@ use std::{
 use kernel::Quantity;
 use rustix::process::Signal;
 
-/// The files in which Linux counts the processes of this container that it has killed for lack of memory.
-const MEMORY_EVENTS: [&str; 2] = ["/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory/memory.oom_control"];
+pub(crate) const SHORTAGE: &str =
+    "the provider's machine ran out of memory and killed a task that was within its own limit";
 const MEMORY_LIMITS: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
 const MEMORY_STATS: [&str; 2] = ["/sys/fs/cgroup/memory.stat", "/sys/fs/cgroup/memory/memory.stat"];
 /// The most bytes of a script's first line that Linux reads.
@@ -18,10 +18,6 @@ const FIRST_LINE: u64 = 256;
 
 fn read_any(files: [&str; 2]) -> String {
     files.iter().find_map(|file| fs::read_to_string(file).ok()).unwrap_or_default()
-}
-
-pub(crate) fn memory_kills() -> u64 {
-    read_any(MEMORY_EVENTS).lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok()).unwrap_or(0)
 }
 
 /// Returns the bytes that this container uses, without the page cache, which Linux frees before it kills anything.

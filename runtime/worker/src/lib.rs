@@ -16,6 +16,7 @@
 //! | `pause.rs`, `sqlite.rs` | pausing a task while its checkpoint is copied; databases that can be copied while they are open |
 //! | `ipc.rs` | the System V objects that a task leaves behind |
 //! | `salvage.rs` | the result of a task that was killed along with its worker |
+//! | `memory_kills.rs` | whether a task or its machine has run out of memory |
 //! | `sudo.rs` | cleaning up after a task that has acted as another user |
 //! | `signals.rs` | how the provider ends a task |
 //! | `result.rs`, `parcel.rs` | what a result contains; how it is stored without copying its files |
@@ -34,6 +35,7 @@ mod family;
 mod folder;
 mod ipc;
 mod journal;
+mod memory_kills;
 pub mod messages;
 mod originals;
 mod parcel;

@@ -12,7 +12,7 @@ use rear_proto::tasks::{Brief, Plan, Progress, TaskEnd};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// The version of these messages; those without one have 0. From 1 on, tasks are independent, and can be interrupted.
-/// Version 2 adds [`Report::Leaving`].
+/// Version 2 adds [`Report::Leaving`] and [`Details::is_shortage`].
 pub const VERSION: u32 = 2;
 /// The most bytes of a message.
 pub const MAX_MESSAGE: u32 = 1 << 20;
@@ -126,6 +126,9 @@ pub struct Details {
     /// Whether it was stopped by its customer or its provider. Its failure is then `Lost`, and the attempt may run again.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_interrupted: bool,
+    /// Whether it was killed because the provider's machine ran out of memory.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_shortage: bool,
     /// The checkpoint that a stopped task has left, with its id. The worker removes it along with the result.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checkpoint: Option<(u64, Packed)>,

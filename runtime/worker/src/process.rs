@@ -31,8 +31,9 @@ use crate::{
     archive::STREAMS,
     clock,
     command::Invocation,
-    diagnosis::{self, memory_kills},
+    diagnosis,
     family::{Family, KILL_TIMEOUT, Member, OpenFiles, Others, names},
+    memory_kills::{Kill, KillWatch},
     pause::Pause,
 };
 
@@ -84,6 +85,8 @@ pub(crate) struct Process<'a> {
 pub(crate) struct Ended {
     /// `Lost` after an interruption.
     pub(crate) failure: Option<Cause>,
+    /// Whether it was interrupted because the machine ran out of memory.
+    pub(crate) is_shortage: bool,
     /// Its processes, if it has started.
     pub(crate) family: Option<Family>,
     /// Whether some of them couldn't be killed.
@@ -114,8 +117,7 @@ impl Cut {
 struct Watched<'a> {
     family: &'a Family,
     pause: &'a Pause,
-    /// How many processes Linux had killed for lack of memory before its start.
-    kills: u64,
+    kills: KillWatch<'static>,
     began: Instant,
     /// Whether its first process has exited.
     has_exited: &'a AtomicBool,
@@ -162,7 +164,7 @@ impl Process<'_> {
         self.folder.map(|folder| command.current_dir(folder));
         reap_orphans();
         let others = self.owns_daemons.then(Others::now).flatten();
-        let kills = memory_kills();
+        let kills = KillWatch::new(Path::new("/sys/fs/cgroup"));
         let stdin = self.stdin.map(File::open).transpose()?.map_or_else(Stdio::null, Stdio::from);
         let spawned = command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0).spawn();
         let mut child = match spawned {
@@ -183,8 +185,8 @@ impl Process<'_> {
         Ok(Ended { family: Some(family), ..ended })
     }
 
-    /// Waits for a started program. Before it, Linux had killed so many processes for lack of memory.
-    fn supervise(&self, family: &Family, pipes: [Option<File>; 2], kills: u64) -> io::Result<Ended> {
+    /// Waits for a started program.
+    fn supervise(&self, family: &Family, pipes: [Option<File>; 2], kills: KillWatch<'static>) -> io::Result<Ended> {
         let (has_exited, has_ended, stop) = (&AtomicBool::new(false), &AtomicBool::new(false), &OnceLock::new());
         let began = clock::now();
         let mut cut = OpenFiles::default();
@@ -222,7 +224,12 @@ impl Process<'_> {
             note(self.output, &format!("cannot kill processes that the task left running ({})", names(&survivors)))?;
         }
         let fate = if has_survivors { "couldn't be killed" } else { "were killed" };
-        let lacked_memory = memory_kills() > kills;
+        let kill = watched.kills.check(clock::now(), watched.peak_memory);
+        let is_shortage = kill == Some(Kill::Shortage);
+        let lacked_memory = kill == Some(Kill::OwnLimit);
+        if is_shortage {
+            note(self.output, diagnosis::SHORTAGE)?;
+        }
         if lacked_memory {
             note(self.output, &diagnosis::out_of_memory(diagnosis::memory_limit()))?;
         }
@@ -230,20 +237,23 @@ impl Process<'_> {
             Some(stop) => Some(stop.cause),
             // A machine that shuts down signals the program along with the worker.
             None if matches!(halt, Some(Halt::Interrupt(_))) => Some(Cause::Lost),
+            None if is_shortage => Some(Cause::Lost),
             None if lacked_memory => Some(Cause::OutOfMemory),
             None => self.judge(status, if has_survivors { &[] } else { &cut_off })?,
         };
         watched.cut.add_killed(cut);
-        let is_orderly = !lacked_memory && !has_survivors && stop.get().is_some();
+        let is_orderly = kill.is_none() && !has_survivors && stop.get().is_some();
         let peak_memory = lacked_memory.then(diagnosis::memory_limit).flatten().or(watched.peak_memory);
         Ok(Ended {
             failure,
+            is_shortage: is_shortage && failure == Some(Cause::Lost),
             family: None,
             has_survivors,
             peak_memory,
             cut: is_orderly.then_some(watched.cut),
             notes: Vec::from_iter(
-                (!cut_off.is_empty()).then(|| format!("leftover processes {fate}, so results may be incomplete")),
+                (!cut_off.is_empty() && !is_shortage)
+                    .then(|| format!("leftover processes {fate}, so results may be incomplete")),
             ),
         })
     }
@@ -303,11 +313,13 @@ impl Process<'_> {
             if clock::now() >= next_measurement {
                 watched.peak_memory = watched.peak_memory.max(diagnosis::memory_used());
                 // The task can no longer succeed, and might wait for the killed process for ever.
-                if next_measurement > began
-                    && !watched.has_exited.load(Ordering::Relaxed)
-                    && memory_kills() > watched.kills
-                {
-                    watched.stop(Cause::OutOfMemory, STOP_GRACE.to_std());
+                if next_measurement > began && !watched.has_exited.load(Ordering::Relaxed) {
+                    match watched.kills.check(clock::now(), watched.peak_memory) {
+                        Some(Kill::OwnLimit) => watched.stop(Cause::OutOfMemory, STOP_GRACE.to_std()),
+                        // The machine needs the memory now, and a damaged task must not save a checkpoint.
+                        Some(Kill::Shortage) => watched.stop(Cause::Lost, Duration::ZERO),
+                        None => {}
+                    }
                 }
                 next_measurement = clock::now() + MEMORY_INTERVAL;
             }

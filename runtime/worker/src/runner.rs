@@ -12,6 +12,7 @@ use crate::{
     baseline::Baseline,
     checkpoints, clock,
     command::{Invocation, Task},
+    diagnosis,
     family::Family,
     folder::{self, Folder},
     messages::{self, Details, Outcome, heartbeat},
@@ -119,9 +120,13 @@ impl Runner<'_> {
         let is_prepared = matches!(prepared, Ok(None));
         let (started, began) = (clock::time(), clock::now());
         let task = Task { number: attempt.task, values: self.values.of(attempt.task) };
-        let ran = prepared
-            .and_then(|failure| failure.map_or_else(|| self.run_task(&task, attempt.number), |it| Ok(failed(it))));
-        let ended = ran.or_else(|error| note(&output, &error.to_string()).map(|()| failed(cause_of(&error))))?;
+        let ran = prepared.and_then(|failure| failure.map_or_else(|| self.run_task(&task, attempt.number), Ok));
+        let mut ended = ran.or_else(|error| note(&output, &error.to_string()).map(|()| failed(cause_of(&error))))?;
+        // An older customer would give up on the task at once, or never.
+        if ended.is_shortage && shared.state.lock().customer_version < 2 {
+            ended.failure = Some(Cause::OutOfMemory);
+        }
+        ended.notes.extend(ended.is_shortage.then(|| diagnosis::SHORTAGE.to_owned()));
         let end = TaskEnd { attempt, failure: ended.failure, duration: Span::from_std(clock::now() - began) };
         let folder = self.folder.as_ref().filter(|_| is_prepared);
         let written = folder.map(|folder| folder.collect(self.baseline.is_some())).unwrap_or_default();
@@ -152,8 +157,8 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Creates the state in which a task starts. Returns the cause if the setup fails.
-    fn prepare(&mut self) -> io::Result<Option<Cause>> {
+    /// Creates the state in which a task starts. Returns how the setup ended if it fails.
+    fn prepare(&mut self) -> io::Result<Option<Ended>> {
         let output = self.shared.path("output");
         self.survivors.as_ref().map_or(Ok(()), Family::ensure_gone)?;
         self.survivors = None;
@@ -170,14 +175,15 @@ impl Runner<'_> {
         if let Some(setup) = self.brief.setup.as_ref().filter(|_| !self.is_set_up) {
             self.folder.iter_mut().for_each(|folder| Arc::make_mut(folder).forget_setup());
             let words = ["sh", "-c", setup].map(str::to_owned).into();
-            let Ended { failure, family, .. } = self.start(Invocation { words, variables: Vec::new() }, true)?;
+            let Ended { failure, family, is_shortage, .. } =
+                self.start(Invocation { words, variables: Vec::new() }, true)?;
             self.baseline.as_mut().map_or(Ok(()), |it| it.note_setup(family, failure.is_none()))?;
             if failure.is_some() {
                 return note(
                     &output,
                     if failure == Some(Cause::Lost) { "the setup was interrupted" } else { "the setup failed" },
                 )
-                .map(|()| failure);
+                .map(|()| Some(Ended { failure, is_shortage, ..Ended::default() }));
             }
         }
         self.is_set_up = true;
@@ -272,6 +278,7 @@ impl Runner<'_> {
         Details {
             version: Some(messages::VERSION),
             is_interrupted: ended.failure == Some(Cause::Lost),
+            is_shortage: ended.is_shortage,
             checkpoint,
             peak_memory: ended.peak_memory,
             notes: skipped.into_iter().chain(ended.notes.iter().cloned()).chain(warning).collect(),

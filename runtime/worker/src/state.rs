@@ -28,6 +28,8 @@ use crate::{
 const DEFAULT_LEASE: Span = Span::secs(60);
 /// Waiting results of up to this many bytes are not to blame when a task exceeds the disk limit.
 const NEGLIGIBLE: u64 = 1 << 20;
+/// The pause after the machine has run out of memory. A connected customer closes the slot before it ends.
+const SHORTAGE_PAUSE: Duration = Duration::from_secs(60);
 
 pub(crate) struct Shared {
     pub(crate) settings: Settings,
@@ -81,7 +83,9 @@ pub(crate) struct State {
     input_bytes: u64,
     /// Whether tasks need so much storage that each waits until the results before it are gone.
     is_tight: bool,
-    /// How many of them the present connection has got.
+    /// When the machine last ran out of memory.
+    shortage_at: Option<Instant>,
+    /// How many results the present connection has got.
     pub(crate) reported: usize,
     /// How many archives the customer is fetching.
     pub(crate) transfers: usize,
@@ -131,6 +135,7 @@ impl Shared {
             connection: 0,
             alone_since: Some(clock::now()),
             is_tight: false,
+            shortage_at: None,
             is_leaving: false,
             must_report_leaving: false,
             grace: STOP_GRACE,
@@ -240,6 +245,9 @@ impl State {
         if self.is_leaving || self.holds > 0 || self.bytes > if self.is_tight { NEGLIGIBLE } else { half } {
             return None;
         }
+        if self.shortage_at.is_some_and(|at| clock::now() - at < SHORTAGE_PAUSE) {
+            return None;
+        }
         // A customer that closes the slot disconnects a moment before.
         let is_away = self.alone_for() >= heartbeat(self.lease());
         loop {
@@ -253,6 +261,7 @@ impl State {
 
     fn add(&mut self, outcome: Outcome) -> io::Result<()> {
         self.journal.add(&outcome)?;
+        self.shortage_at = outcome.details.is_shortage.then(clock::now);
         self.done.extend(ended(&outcome));
         self.bytes += size(&outcome);
         self.results.push_back(outcome);

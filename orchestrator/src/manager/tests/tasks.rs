@@ -185,6 +185,24 @@ fn task_fails_once_if_its_whole_container_runs_out_of_memory() {
 }
 
 #[test]
+fn task_on_a_machine_without_memory_resumes_after_a_pause_until_it_stops_making_progress() {
+    let mut batch = Batch::new("count: 1");
+    for slot in 0..12 {
+        batch.connect(slot);
+        assert_eq!((batch.counts(), batch.plan(slot)), ((0, 0), &[1][..]));
+        batch.begin(slot, Some(1));
+        if slot < 8 {
+            batch.report(slot, SlotNews::Checkpoint(1));
+        }
+        (0..2).for_each(|_| batch.report(slot, SlotNews::MemoryShortage(Attempt::first(1))));
+        batch.pass(25);
+        assert_eq!(batch.slots.len(), slot + 1);
+        batch.pass(10);
+    }
+    assert_eq!(batch.counts(), (0, 1));
+}
+
+#[test]
 fn repeated_and_late_results_count_once() {
     let mut batch = Batch::new("count: 9, atOnce: 2");
     (0..2).for_each(|slot| batch.connect(slot));

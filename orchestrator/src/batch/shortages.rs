@@ -1,0 +1,43 @@
+//! Tasks that were killed because their provider's machine ran out of memory.
+
+use kernel::Span;
+use rear_proto::{
+    tasks::{Attempt, TaskEnd},
+    workload::Cause,
+};
+
+use super::{slot::Slot, state::Batch};
+use crate::{context::Context, replica::set::ReplicaSet};
+
+/// How long their slot stays idle. By then, a lender has stopped offering the memory that it lacks.
+const RETRY_PAUSE: Span = Span::secs(30);
+
+impl Batch {
+    /// Handles this as an interruption, but gives up on a task that never gets any further.
+    pub(super) fn memory_ran_out(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        attempt: Attempt,
+    ) {
+        let Some(slot) = set.slot(index) else { return };
+        slot.lacks_memory = true;
+        let may_be_cause = !slot.is_leaving && !slot.interrupted.contains(&attempt) && !self.is_stopping();
+        self.worker_interrupted(cx, set, index, attempt);
+        let is_open = self.table.is_wanted(attempt) && self.table.holder(attempt.task).is_none();
+        if may_be_cause && is_open && self.table.lose(attempt.task) {
+            self.count_end(cx, set, TaskEnd { attempt, failure: Some(Cause::Lost), duration: Span::ZERO }, None);
+        }
+        if let Some(request) = set[index].request() {
+            set.avoid_offer(cx, index, request);
+        }
+    }
+}
+
+impl Slot {
+    /// Returns whether it keeps its capacity for now, so that the next slot doesn't run into the same shortage.
+    pub(super) fn waits_out_shortage(&self) -> bool {
+        self.lacks_memory && !self.is_leaving && self.waited < RETRY_PAUSE
+    }
+}
