@@ -254,7 +254,7 @@ impl Batch {
 impl Replica {
     /// Returns the task that it runs.
     pub(super) fn running_task(&self) -> Option<RunningTask> {
-        let slot = self.slot()?;
+        let slot = self.slot().filter(|slot| !slot.only_collects)?;
         // Also between two tasks, and while a result is on its way.
         let next = || slot.queue.front().filter(|_| slot.connection.is_some()).or(slot.finished.first()).copied();
         Some(RunningTask {

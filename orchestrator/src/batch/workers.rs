@@ -201,8 +201,9 @@ impl Batch {
         slot.has_reported = true;
         let running = slot.running;
         let finished = slot.finished.clone();
+        let may_have_begun = slot.queue.front().copied().filter(|_| self.runs_once && slot.only_collects);
         // A worker that has restarted no longer has them.
-        for task in running.into_iter().chain(finished).filter(|task| !names(progress, *task)) {
+        for task in running.into_iter().chain(finished).chain(may_have_begun).filter(|task| !names(progress, *task)) {
             self.lose_task(cx, set, index, task);
         }
         self.follow(cx, set, index, progress);
@@ -281,7 +282,10 @@ impl Batch {
         if matches!(reason.cause, Some(Cause::DiskLimit | Cause::OutOfMemory)) {
             self.end_running(cx, set, index, reason.cause, Vec::new());
         }
-        set[index].forget_results();
+        // Its provider doesn't restart a worker with `restart: never`, but a collector can still fetch its result.
+        if !self.runs_once || reason.cause != Some(Cause::Lost) {
+            set[index].forget_results();
+        }
         placer.replace(cx, set, index, reason.to_string());
     }
 }

@@ -306,6 +306,10 @@ impl Placer {
             cx.changed = true;
             return set.wait(cx, index, cx.config.longest_retry);
         }
+        // A new worker can't tell whether its predecessor had begun a task, so it must not run any.
+        if !set[index].policy.may_repeat() && set[index].needed_data().is_some() {
+            set[index].only_collect();
+        }
         let buys_capacity = set.buys_capacity();
         let options = self.search_options(cx, set, index);
         let is_pinned = set.local_build(index).is_some();
@@ -387,7 +391,8 @@ impl Placer {
             set.slot(index).into_iter().for_each(Slot::note_placement);
         }
         // The provider may still have another version, or the result of the run that has left the data.
-        if !fresh && set[index].is_changing || set[index].data.is_some_and(|data| data.is_claimed) {
+        let differs = if fresh { set[index].is_collector() } else { set[index].is_changing };
+        if differs || set[index].data.is_some_and(|data| data.is_claimed) {
             set.redeploy(cx, index);
         }
         self.advance(cx, set);

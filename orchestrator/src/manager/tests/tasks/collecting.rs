@@ -74,3 +74,22 @@ fn slot_returns_to_its_results_if_their_provider_has_room_first() {
     batch.report(2, SlotNews::Connected { connection: 1, progress });
     assert!(batch.plan(2).is_empty());
 }
+
+#[test]
+fn collector_replaces_a_lost_worker_and_never_repeats_a_task_that_must_not_run_twice() {
+    for (finished, failed) in [(vec![Attempt::first(1)], 0), (Vec::new(), 1)] {
+        let mut batch = Batch::with("count: 1", |_, it| it.workloads[0].workload.restart = Restart::Never);
+        batch.connect(0);
+        let request = batch.slots[0];
+        let status = Status::Failed { reason: rear_proto::workload::Reason::new(Cause::Lost, "its node restarted") };
+        batch.handle(Input::Manager(ToOrchestrator::Status { request, status }));
+        batch.handle(Input::Manager(ToOrchestrator::LastLines { request, lines: Vec::new() }));
+        assert_eq!(batch.kept(), [Keep::Data; 2]);
+        let request = batch.slots[1];
+        batch.handle(Input::Manager(ToOrchestrator::Undeployed { request, is_confirmed: true }));
+        batch.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));
+        batch.report(1, SlotNews::Connected { connection: 1, progress: Progress { running: None, finished } });
+        assert_eq!(batch.counts(), (0, failed));
+        assert!(batch.harness.view().tasks.unwrap().running.is_empty());
+    }
+}
