@@ -14,8 +14,8 @@ const LONGEST_GRACE: Span = Span::secs(600);
 const USUAL_GRACE: Span = Span::secs(10);
 /// The grace period of a pod that states none, as in Kubernetes.
 const POD_GRACE: Span = Span::secs(30);
-/// The grace period under a shorter notice. The machine is then still free within five seconds of the deadline.
-const SHORTEST_GUEST_GRACE: Span = Span::secs(3);
+/// A guest's grace period if less than this is left of its notice. The machine is still free within five seconds of the deadline.
+pub(crate) const SHORTEST_GUEST_GRACE: Span = Span::secs(3);
 
 kernel::settings! {
     /// Settings for the Virtual Fabric Manager, which manages virtual nodes, workloads, and the sessions between

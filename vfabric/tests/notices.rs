@@ -185,3 +185,18 @@ fn contract_for_storage_runs_nothing_but_a_collector() {
     assert!(!starts(Workload { name: "other".to_owned(), ..worker() }, COLLECTOR_CPU));
     assert!(starts(worker(), COLLECTOR_CPU));
 }
+
+#[test]
+fn drain_cuts_a_notice_down_to_the_grace_period() {
+    let mut test = under_notice(workload("web"));
+    test.on(Input::Vacate { allocation: ALLOCATION, notice: None }, &["stop web in 10s"]);
+    let repeated = notice(&test);
+    assert_eq!(test.on(repeated, &[]).advance(Span::secs(10)), ["vacated"]);
+}
+
+#[test]
+fn guest_gets_a_moment_to_save_if_this_node_has_missed_the_deadline() {
+    let mut test = under_notice(workload("web"));
+    test.now = test.now + PERIOD.times(2);
+    test.on(clear(), &["stop web in 3s"]);
+}

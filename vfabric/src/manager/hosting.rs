@@ -15,7 +15,7 @@ use rear_proto::{
 
 use super::{Manager, dormant::Dormant, ended, stopping::report_last_use};
 use crate::{
-    config::Config,
+    config::{Config, SHORTEST_GUEST_GRACE},
     data_status::DataStatus,
     hosted_allocation::{AllocationUser, ClearingState, HostedWorkload},
     hosted_data::HostedData,
@@ -107,7 +107,8 @@ impl Manager {
         if hosted.stopping.is_none() {
             hosted.stopping = Some(Vec::new());
             let keep = hosted.keep;
-            let grace = match self.notices.get(&instance.allocation).map(|notice| cx.now.until(notice.deadline)) {
+            let notice = self.notices.get(&instance.allocation);
+            let grace = match notice.map(|it| cx.now.until(it.deadline).max(SHORTEST_GUEST_GRACE)) {
                 Some(left) if hosted.hold.is_some() && keep.deletion().is_none() => left,
                 left => hosted.grace(&self.config).min(left.unwrap_or(longest)),
             };

@@ -34,7 +34,11 @@ const PREEMPTED: &str = "its provider needed the machine back, and 'restart: nev
 impl Manager {
     /// Begins to vacate an allocation. A repetition doesn't extend its time.
     pub(super) fn vacate(&mut self, cx: &mut Context<'_>, id: AllocationId, notice: Option<Notice>) {
-        let is_news = notice.is_some_and(|notice| self.notices.insert(id, notice).is_none());
+        let is_news = notice.is_some() && !self.notices.contains_key(&id);
+        match notice {
+            Some(notice) => self.notices.extend(is_news.then_some((id, notice))),
+            None => self.shorten_notice(cx.now, id),
+        }
         let workers = self.workloads_on(id).filter(|(_, it)| it.is_running_worker());
         let grace = workers.map(|(_, it)| it.grace(&self.config)).max().unwrap_or(CLEANUP_GRACE);
         self.timers.set_earlier(Timer::Vacate(id), self.notices.get(&id).map_or(cx.now + grace, |it| it.deadline));
@@ -45,6 +49,15 @@ impl Manager {
             }
         }
         self.continue_vacating(cx, id);
+    }
+
+    /// Leaves guests that have been given notice no more time than they would get without it.
+    fn shorten_notice(&mut self, now: Time, id: AllocationId) {
+        let grace = self.workloads_on(id).map(|(_, it)| it.grace(&self.config)).max();
+        let deadline = now + grace.unwrap_or_else(|| self.config.usual_grace());
+        if let Some(notice) = self.notices.get_mut(&id) {
+            notice.deadline = notice.deadline.min(deadline);
+        }
     }
 
     fn workloads_on(&self, allocation: AllocationId) -> impl Iterator<Item = (Instance, &HostedWorkload)> {
