@@ -475,6 +475,7 @@ impl Driver for Containers {
             serve_args: self.config.serve_args.clone(),
             network: Arc::clone(&self.config.network),
             library: Arc::clone(&self.library),
+            connections: None.into(),
             current: Arc::clone(&self.current),
             backoff: Backoff {
                 first: self.config.backoff,

@@ -14,7 +14,9 @@ use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all, select_all};
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::board::{Board, State, status};
 use super::current::CurrentRuns;
@@ -43,6 +45,8 @@ pub(super) struct PodTask {
     pub(super) library: Arc<dyn Library>,
     pub(super) backoff: Backoff,
     pub(super) current: Arc<CurrentRuns>,
+    /// Carries the pod's outgoing connections. It outlives a run, because programs need them to shut down cleanly.
+    pub(super) connections: Mutex<Option<AbortOnDropHandle<()>>>,
 }
 
 impl PodTask {
@@ -86,6 +90,7 @@ impl PodTask {
             pod_folder::forget_start(folder).await;
             self.stop().await;
         }
+        self.connections.lock().take();
         self.workload.keep_written_files().await;
         // If the namespace is gone, the size from its start must not pass for the final one.
         self.workload.kept_bytes.send_replace(None);
@@ -154,6 +159,7 @@ impl PodTask {
                 Ok(status) => return status,
                 Err(ended) => ended,
             };
+            self.connections.lock().take();
             if let Err(status) = self.back_off(&mut restarts, ended).await {
                 return status;
             }
@@ -196,7 +202,7 @@ impl PodTask {
             ))
         })?;
         let namespace = self.workload.namespace();
-        let loss = |text| Err(Ended::Failure(Reason::new(Cause::Lost, text)));
+        *self.connections.lock() = Some(AbortOnDropHandle::new(tokio::spawn(names.follow())));
         let excess = tokio::select! {
             excess = self.workload.until_excess() => excess,
             status = self.run_containers(members, &volumes) => {
@@ -211,7 +217,6 @@ impl PodTask {
                 return if data.resumes(spec.restart) { Err(Ended::Failure(reason)) } else { Ok(Status::Failed { reason }) };
             }
             () = self.follow_lifetimes() => unreachable!("it follows them for ever"),
-            () = names.follow() => return loss("the names of other workloads ended"),
         };
         if excess == Excess::Floor {
             tracing::warn!(id = spec.id, "stopping a pod to make room on the disk of the container engine");
