@@ -252,7 +252,7 @@ impl Process<'_> {
             peak_memory,
             cut: is_orderly.then_some(watched.cut),
             notes: Vec::from_iter(
-                (!cut_off.is_empty() && !is_shortage)
+                (!cut_off.is_empty() && failure != Some(Cause::Lost))
                     .then(|| format!("leftover processes {fate}, so results may be incomplete")),
             ),
         })
