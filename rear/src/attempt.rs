@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use kernel::{DomainKey, FlavourId, NodeId, Resources, Time};
 use rear_proto::{Epoch, flavour::Party, lending::LendingTerms, local::Candidate, price::Rate};
 
-use crate::setbacks::Source;
+use crate::{packing::PackingCost, setbacks::Source};
 
 /// A candidate to try.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +28,7 @@ pub(crate) struct Attempt {
     pub(crate) is_plain: bool,
     /// Whether its owner may take the capacity back.
     pub(crate) has_notice: bool,
+    pub(crate) packing: PackingCost,
     /// When the offer was last reported.
     pub(crate) seen: Time,
     pub(crate) epoch: Epoch,
@@ -44,6 +45,7 @@ impl Attempt {
         let source = Source::of(&flavour, is_of_domain);
         Self {
             has_notice: !is_of_domain && LendingTerms::read(&flavour.properties).notice.is_some(),
+            packing: PackingCost::default(),
             seen,
             source,
             seller: flavour.provider,

@@ -54,6 +54,7 @@ pub mod messages;
 pub mod offer;
 mod operator_order;
 mod outside;
+mod packing;
 mod preemption;
 mod rank;
 mod rating;

@@ -23,7 +23,7 @@ use crate::{
     capacity::report_step,
     messages::Context,
     setbacks::{Setbacks, Source},
-    standby_round::StandbyRound,
+    standby_round::{Scope, StandbyRound},
 };
 
 /// Maximum number of reasons in a summary of refusals: about as many as a person reads.
@@ -259,6 +259,15 @@ impl Search {
         }
     }
 
+    /// Returns the query that also finds the offers where it could stand by.
+    pub(crate) fn standby_query(&self) -> OfferQuery {
+        if self.options.stands_by && self.data.is_none() {
+            OfferQuery::Standby(self.selector.clone())
+        } else {
+            self.query()
+        }
+    }
+
     pub(crate) fn note_refusal(&mut self, seller: NodeId, refusal: Refusal) {
         self.refusals.push((seller, refusal));
     }
@@ -273,6 +282,9 @@ impl Search {
     /// Returns the next candidate. Those with a setback or an unwanted notice come after all others, also after those that
     /// a discovery may still find, and the longest pause last.
     pub(crate) fn next(&mut self, may_discover: bool, now: Time, setbacks: &Setbacks) -> Option<Attempt> {
+        if self.standby.scope != Scope::None {
+            self.standby.spared.drain(..).rev().for_each(|attempt| self.queue.push_front(attempt));
+        }
         self.queue.retain(|attempt| !self.standby.supersedes(attempt));
         self.postponed.retain(|attempt| !self.standby.supersedes(attempt));
         while let Some(attempt) = self.queue.pop_front() {

@@ -6,7 +6,7 @@ use kernel::{FlavourId, Span, Time};
 use manager_messages::{Outlook, Site};
 use rear_proto::{Code, Flavour, Refusal, lending::LendingTerms};
 
-use crate::attempt::Attempt;
+use crate::{attempt::Attempt, packing::PackingCost};
 
 /// The most offers at which a borrower waits. With only one, a single long task could hold it up.
 const MAX_LENDERS: usize = 4;
@@ -40,6 +40,7 @@ pub(crate) struct Target {
     is_confirmed: bool,
     /// When its latest guest arrived.
     pub(crate) youngest: Option<Time>,
+    pub(crate) packing: PackingCost,
 }
 
 #[derive(Debug, Default)]
@@ -50,6 +51,8 @@ pub(crate) struct StandbyRound {
     pub(crate) is_recent: bool,
     pub(crate) queue: VecDeque<Target>,
     pub(crate) accepted: Vec<Target>,
+    /// Free offers that are left to large workloads, unless no guests make room elsewhere.
+    pub(crate) spared: Vec<Attempt>,
     /// Describes the closed lender that reopens first, or the full one that has the data.
     pub(crate) closure: Option<String>,
     /// The time until that closed lender reopens.
@@ -68,6 +71,7 @@ impl Target {
             notice,
             is_confirmed: false,
             youngest,
+            packing: PackingCost::default(),
         }
     }
 
@@ -126,10 +130,10 @@ impl StandbyRound {
     }
 
     /// Returns whether an accepted order makes an ordinary one pointless. Once guests are leaving, their room is better than
-    /// any that is paid for or borrowed.
+    /// any that is paid for, borrowed, or of use to a large workload.
     pub(crate) fn supersedes(&self, attempt: &Attempt) -> bool {
         self.is_accepted(attempt.capacity.1)
-            || (attempt.is_priced() || attempt.has_notice) && self.preemption().is_some()
+            || (attempt.is_priced() || attempt.has_notice || attempt.packing.fragments) && self.preemption().is_some()
     }
 
     /// Returns what the replica waits for, with a refusal that says more than the ordinary one.

@@ -23,6 +23,7 @@ use crate::{
     attempt::Attempt,
     capacity::{Consumer, StandbyOrder},
     messages::{Context, Effect},
+    packing::PackingCost,
     request::{Request, Search, Stage},
     setbacks::Fault,
     standby_round::Scope,
@@ -201,6 +202,10 @@ impl Manager {
         if search.standby.awaits_offers {
             return self.found_full(cx, id, candidates);
         }
+        let packing = self.packing(search, candidates.iter().map(|it| &it.flavour));
+        let own = || candidates.iter().filter(|it| self.capacity.is_of_domain(&it.flavour));
+        let spares =
+            own().any(|it| packing.cost(&it.flavour).fragments) && self.has_gap(search, own().cloned().collect());
         let (candidates, mut detours) = self.split_detours(candidates);
         let mut attempts: Vec<_> = self
             .ranked(search, candidates)
@@ -208,22 +213,29 @@ impl Manager {
             .map(|(candidate, fit)| {
                 let is_of_domain = self.capacity.is_of_domain(&candidate.flavour);
                 let detours = detours.remove(&(candidate.flavour.owner, candidate.flavour.id)).unwrap_or_default();
-                Attempt { detours, ..Attempt::new(candidate, is_of_domain, fit.partition, fit.price) }
+                let packing = if is_of_domain { packing.cost(&candidate.flavour) } else { PackingCost::default() };
+                Attempt { detours, packing, ..Attempt::new(candidate, is_of_domain, fit.partition, fit.price) }
             })
             .filter(|attempt| !origin.is_some_and(|origin| self.avoids(&origin, attempt.seller.node, attempt.flavour)))
             .filter(|attempt| !search.options.avoids(Site::Remote(attempt.capacity.1)))
             .collect();
         // A guest can lose its work, so free room in the own domain comes first, including any that isn't cached.
-        if search.data.is_none() && attempts.iter().any(|it| it.has_notice) {
-            attempts.sort_by_key(|it| !it.is_free_at_home());
+        if search.data.is_none() && attempts.iter().any(|it| it.has_notice || it.packing != PackingCost::default()) {
+            attempts.sort_by_key(|it| (!it.is_free_at_home(), it.packing));
             if self.knows_own_offers && search.rounds == 0 && self.config.rounds > 0 {
-                attempts.retain(Attempt::is_free_at_home);
+                attempts.retain(|it| it.is_free_at_home() && !it.packing.fragments);
             }
         }
         let Some(search) = self.requests.get_mut(&id).and_then(|request| request.search.as_mut()) else { return };
+        search.standby.spared.clear();
         for attempt in attempts.into_iter().filter(|attempt| !self.removed.contains(&attempt.seller.node)) {
             let price = attempt.price;
             match search.ceiling.map(|ceiling| (price.within(&ceiling), ceiling)) {
+                None | Some((Some(true), _))
+                    if spares && attempt.packing.fragments && search.is_worth_trying(&attempt) =>
+                {
+                    search.standby.spared.push(attempt)
+                }
                 None | Some((Some(true), _)) => search.enqueue(attempt),
                 Some((within, ceiling)) if search.is_worth_trying(&attempt) => {
                     let code = if within.is_some() { Code::PriceTooLow } else { Code::CurrencyMismatch };
@@ -274,7 +286,7 @@ impl Manager {
         let Some(search) = &mut request.search else { return };
         search.silent = silent;
         request.stage = Stage::Finding;
-        let (pick, tried) = (search.query(), search.tried.len() + search.postponed.len());
+        let (pick, tried) = (search.standby_query(), search.tried.len() + search.postponed.len());
         cx.emit(self.find(id, pick, tried));
     }
 

@@ -4,19 +4,21 @@
 //!
 //! | buyer | stands by | at |
 //! |---|---|---|
-//! | an owner | before it pays for another offer | one machine: that with the youngest guests, who lose the least work |
+//! | an owner | before it pays for another offer | one machine: that which [packs](crate::packing) best, or has the youngest guests |
 //! | a borrower | when nothing else is left | several lenders |
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use kernel::{AllocationId, Key, NodeId, RequestId, Resources, Span, Time};
-use manager_messages::{OfferQuery, Outlook, SearchOptions, Site, ToContract, ToOrchestrator};
+use manager_messages::{Outlook, SearchOptions, Site, ToContract, ToOrchestrator};
 use rear_proto::{Code, Flavour, Refusal, Selector, lending::LendingTerms, limits::MAX_LIST, local::Candidate};
 
 use super::Manager;
 use crate::{
+    allocation::{Role, Status},
     attempt::Attempt,
     messages::{Context, Effect},
+    packing::Packing,
     request::{Search, Stage},
     standby_round::{Machine, Scope, Target},
 };
@@ -140,7 +142,7 @@ impl Manager {
         search.standby.scope = scope;
         search.standby.awaits_offers = true;
         request.stage = Stage::Finding;
-        let pick = if search.data.is_some() { search.query() } else { OfferQuery::Standby(search.selector.clone()) };
+        let pick = search.standby_query();
         cx.emit(self.find(id, pick, MAX_LIST as usize));
     }
 
@@ -177,6 +179,21 @@ impl Manager {
         self.try_next(cx, id);
     }
 
+    /// Prepares the choice between this domain's lent machines, if there are any among the offers.
+    pub(super) fn packing<'a>(&self, search: &Search, mut offers: impl Iterator<Item = &'a Flavour>) -> Packing {
+        let matters =
+            search.data.is_none() && offers.any(|it| self.capacity.is_of_domain(it) && terms(it).notice.is_some());
+        let live = self.capacity.live_allocations().take_while(|_| matters);
+        let own = live
+            .filter(|it| matches!(it.role, Role::Local { .. } | Role::VirtualNode { .. }) && it.status != Status::Kept);
+        Packing::new(search.selector.need(), own.map(|it| it.resources))
+    }
+
+    /// Returns whether guests could make room on a machine that is of no use to large workloads.
+    pub(super) fn has_gap(&self, search: &Search, own: Vec<Candidate>) -> bool {
+        search.options.stands_by && self.own_machines(search, own).first().is_some_and(|it| !it.packing.fragments)
+    }
+
     /// Returns the machines of this domain whose guests could make room, best first.
     fn own_machines(&self, search: &Search, mut others: Vec<Candidate>) -> Vec<Target> {
         let may_be_here = search.data.is_none();
@@ -188,9 +205,13 @@ impl Manager {
         if search.data.is_none() && !self.has_room_for_all(&search.selector, search.options, all) {
             return Vec::new();
         }
+        let offers = || here.iter().chain(others.iter().map(|it| &it.flavour));
+        let packing = self.packing(search, offers());
+        let costs: BTreeMap<_, _> = offers().map(|it| (it.origin, packing.cost(it))).collect();
         let local = here.iter().filter(|it| has_guests(it)).map(|it| Target::new(it, true, Machine::This));
         let mut machines: Vec<_> = local.chain(self.targets(search, others)).collect();
-        machines.sort_by_key(|it| (search.options.avoids(it.site()), Reverse(it.youngest)));
+        machines.iter_mut().for_each(|it| it.packing = costs.get(&it.origin).copied().unwrap_or_default());
+        machines.sort_by_key(|it| (search.options.avoids(it.site()), it.packing, Reverse(it.youngest)));
         machines
     }
 

@@ -224,3 +224,22 @@ fn a_search_takes_no_free_room_on_a_reserved_machine_and_preempts_there_last() {
         assert_eq!(search(&mut Node::new(Config::default()), options, &[own(5), reserved], |_| false).0, expected);
     }
 }
+
+#[test]
+fn a_small_workload_leaves_a_whole_machine_to_a_nodes_large_ones() {
+    let mut gap = own(5);
+    let mut terms = LendingTerms::read(&gap.flavour.properties);
+    terms.preemptible.cpu = resources("1", "0").cpu;
+    terms.write(&mut gap.flavour.properties);
+    for (running, whole, accepts, expected) in [
+        ("cpu>=4", own(6), (|_| true) as fn(u8) -> bool, &[5][..]),
+        ("cpu>=4", vacant(own(6)), |_| true, &[5]),
+        ("cpu>=4", vacant(own(6)), |_| false, &[5, 6]),
+        ("cpu>=2", own(6), |_| true, &[6]),
+        ("cpu>=2", vacant(own(6)), |_| true, &[6, 5]),
+    ] {
+        let mut n = Node::new(Config { offers: vec![offer("edge")], ..Config::default() });
+        check(&n.handle(look_up(2, running)), "LookedUp(here)");
+        assert_eq!(search(&mut n, standby(), &[gap.clone(), whole], accepts).0, expected);
+    }
+}
