@@ -149,6 +149,8 @@ pub(crate) struct Probe {
     pub(crate) present: Resources,
     /// The capacity that its offer shows as free.
     pub(crate) available: Resources,
+    /// The capacity that an owner could get there by preempting guests.
+    pub(crate) reclaimable: Option<Resources>,
 }
 
 impl Request {

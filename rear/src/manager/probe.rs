@@ -1,11 +1,11 @@
 //! Probes: before a workload gives up its place for a larger one, a hold of the difference shows that the provider has room.
 //!
 //! The hold passes the same checks as any order, including the quota of a loan. It has a channel key of its own, so it can't
-//! disturb the running contract.
+//! disturb the running contract. An owner needs no hold where only guests are in its way: it preempts them when it orders.
 
 use kernel::{Key, RequestId, Resources, Span};
 use manager_messages::{DataPlace, ToOrchestrator};
-use rear_proto::{Code, Mode, Refusal, Selector, Trace, local::Placement, price::Rate};
+use rear_proto::{Code, Flavour, Mode, Refusal, Selector, Trace, local::Placement, price::Rate};
 
 use super::Manager;
 use crate::{
@@ -13,6 +13,7 @@ use crate::{
     capacity::Consumer,
     messages::{Context, Effect},
     request::{Probe, Request, Search, Stage},
+    setbacks::Source,
 };
 
 impl Manager {
@@ -46,6 +47,14 @@ impl Manager {
         if let Role::Local { flavour, .. } = allocation.role {
             let hold = self.new_local_id(origin);
             if let Err(refusal) = self.capacity.take(cx, hold, flavour, more, Consumer::Local { origin }, Trace::None) {
+                if self
+                    .capacity
+                    .flavour(&flavour)
+                    .and_then(|it| reclaimable(&it))
+                    .is_some_and(|it| it.holds(&more).is_ok())
+                {
+                    return self.pass_probe(cx, id);
+                }
                 return self.fail(cx, id, lacking(&more, &refusal));
             }
             self.requests.insert(id, Request::new(Some(origin), Trace::None, Stage::Local(hold)));
@@ -53,7 +62,7 @@ impl Manager {
             cx.emit(Effect::Orchestrator(ToOrchestrator::Held { request: id }));
         } else if let Some(DataPlace::Remote(data)) = place {
             let mut search = Search::new(selector, Mode::Hold, term, Span::ZERO, Some(data), ceiling);
-            search.probe = Some(Probe { present, available: Resources::default() });
+            search.probe = Some(Probe { present, available: Resources::default(), reclaimable: None });
             let mut request = Request::new(Some(origin), Trace::None, Stage::Finding);
             request.search = Some(search);
             self.requests.insert(id, request);
@@ -78,7 +87,10 @@ impl Manager {
         let search = self.requests.get(&id).and_then(|request| request.search.as_ref());
         let Some(Search { probe: Some(probe), current: Some(attempt), stub: None, .. }) = search else { return false };
         let more = attempt.partition;
+        let can_preempt =
+            matches!(attempt.source, Source::Member(_)) && probe.reclaimable.is_some_and(|it| it.holds(&more).is_ok());
         match refusal.code() {
+            Code::Unavailable if can_preempt && !attempt.silent => self.pass_probe(cx, id),
             // Earlier versions only hold valid partitions, so the offer has to decide.
             Code::BelowMinimum | Code::NotAStep => match probe.available.holds(&more) {
                 Ok(()) => self.pass_probe(cx, id),
@@ -91,6 +103,12 @@ impl Manager {
         }
         true
     }
+}
+
+/// Returns the room in an offer without its guests, if it has any. Their data stays.
+pub(super) fn reclaimable(offer: &Flavour) -> Option<Resources> {
+    Some(Resources { storage: offer.available.storage, ..offer.without_guests().available })
+        .filter(|it| *it != offer.available)
 }
 
 fn lacking(more: &Resources, refusal: &Refusal) -> Refusal {

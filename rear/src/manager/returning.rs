@@ -13,7 +13,7 @@ use rear_proto::{
     stub::Stub,
 };
 
-use super::Manager;
+use super::{Manager, probe::reclaimable};
 use crate::{rank::Ranked, request::Search};
 
 impl Manager {
@@ -48,6 +48,7 @@ impl Search {
         let latest = candidates.iter().filter(|it| Stub::of(&it.flavour).is_none()).max_by_key(|it| it.seen);
         if let Some((probe, Candidate { flavour, .. })) = self.probe.as_mut().zip(latest) {
             probe.available = flavour.available;
+            probe.reclaimable = reclaimable(flavour);
             if let Err(shortage) = flavour.base.holds(&self.need()) {
                 let text = format!("the provider's whole offer is too small ({shortage})");
                 self.note_refusal(flavour.provider.node, Refusal::new(Code::TooLarge, text));

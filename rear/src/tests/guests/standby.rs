@@ -134,3 +134,14 @@ fn borrower_sits_out_after_keeping_a_slot_idle_in_vain() {
     n.pass(1);
     assert!(n.order_as(11, CARLA, cores("4")).starts_with("Standby"));
 }
+
+#[test]
+fn an_owners_workload_may_grow_into_the_room_of_guests() {
+    for (selector, expected) in [("cpu>=4", "Holding"), ("cpu>=5", "Failed(Unavailable)")] {
+        let mut n = lent(&["3"]);
+        check(&n.handle(look_up(1, "cpu>=1")), "LookedUp(here)");
+        let on = rear_proto::local::Placement::Local(n.manager.living().find(|it| it.is_local()).unwrap().id);
+        let selector = selector.parse().unwrap();
+        assert_eq!(n.tell(ToRear::Probe { request: request(2), on, selector, term: NOTICE, ceiling: None }), expected);
+    }
+}
