@@ -248,6 +248,7 @@ impl Manager {
             ToOrchestrator::Failed { request, refusal } => {
                 let Some(owner) = self.requests.owner(request) else { return };
                 self.with_replica(cx, request, |state, cx, index| state.failed(cx, index, &refusal));
+                self.share_closure(cx, owner.intent, &refusal);
                 self.consider_turn(cx, owner.intent);
             }
             ToOrchestrator::Ended { request, reason, text } => {

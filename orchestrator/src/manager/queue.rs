@@ -1,6 +1,7 @@
-//! Applies [surveys](crate::survey) of the providers to the jobs in the queue.
+//! Tells the intents in the queue why they wait, from [surveys](crate::survey) and from the searches of those ahead.
 
 use kernel::IntentId;
+use rear_proto::Refusal;
 
 use super::Manager;
 use crate::{
@@ -17,6 +18,18 @@ impl Manager {
             Some((jobs.peek()?.set.id(), jobs.any(|state| state.placer.queue.survey().is_none())))
         };
         self.line.heads().into_iter().filter_map(first).collect()
+    }
+
+    /// Passes news of a closed lender from the first intent of a queue to the others, which don't search.
+    pub(super) fn share_closure(&mut self, cx: &mut kernel::Context<'_, Effect>, head: IntentId, refusal: &Refusal) {
+        let Some(first) = self.intents.get(&head).filter(|_| self.line.is_head(head)) else { return };
+        let closure = first.set.closure();
+        let others = self.line.queue_of(head).skip(1).filter_map(|id| self.intents.get(&id));
+        // Those that have heard of a closure are at the front.
+        let concerned = others.take_while(|it| closure.or(it.set.closure()).is_some());
+        for id in concerned.map(|it| it.set.id()).collect::<Vec<_>>() {
+            self.with(cx, id, |state, cx| state.placer.share_closure(cx, &mut state.set, closure, refusal));
+        }
     }
 
     pub(super) fn apply_survey(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, providers: &[Provider]) {

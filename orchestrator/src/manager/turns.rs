@@ -4,6 +4,7 @@
 //! |---|---|
 //! | has a higher priority than a job | its slots, one after the other |
 //! | has no place, and the priority of a job with several slots | one of them, so that a short test doesn't wait for a long batch |
+//! | can only run where its data is | as many slots on that machine as it needs |
 //! | has found no place for ten minutes | all places that later jobs have on one machine, which the intents behind it avoid |
 //!
 //! No task is interrupted for it, and it holds no contract meanwhile.
@@ -47,8 +48,8 @@ impl Manager {
     pub(super) fn move_line(&mut self, cx: &mut kernel::Context<'_, Effect>) {
         if let Some(Turn { rank, placed: before, until, site, .. }) = self.line.turn {
             let has_place = self.intents.get(&rank.intent).is_some_and(|state| placed(&state.set) > before);
-            if has_place || !self.line.is_head(rank.intent) || cx.now >= until {
-                self.end_turn(cx, !has_place && site.is_some());
+            if has_place || !self.may_have_turn(rank.intent) || cx.now >= until {
+                self.end_turn(cx, !has_place && site.is_some() && cx.now >= until);
             }
         }
         loop {
@@ -70,6 +71,10 @@ impl Manager {
         }
     }
 
+    fn may_have_turn(&self, id: IntentId) -> bool {
+        self.line.is_head(id) || self.intents.get(&id).is_some_and(|state| state.set.stranded().is_some())
+    }
+
     fn end_turn(&mut self, cx: &mut kernel::Context<'_, Effect>, was_in_vain: bool) {
         let Some(turn) = self.line.turn.take() else { return };
         turn.donors.iter().for_each(|donor| self.with(cx, *donor, |state, _| keep_slots(&mut state.set)));
@@ -81,7 +86,7 @@ impl Manager {
 
     /// Handles the refusal of an intent in the queue.
     pub(super) fn consider_turn(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId) {
-        let Some(state) = self.intents.get(&id).filter(|_| self.line.is_head(id)) else { return };
+        let Some(state) = self.intents.get(&id).filter(|_| self.may_have_turn(id)) else { return };
         if let Some(turn) = &mut self.line.turn {
             let is_giving = |donor: &IntentId| {
                 self.intents.get(donor).is_some_and(|donor| {
@@ -99,9 +104,10 @@ impl Manager {
         if !state.placer.queue.may_take_turn(cx.now) {
             return;
         }
-        let lent = self.slot_for(state).map(|donors| (donors, None));
+        let at_data = self.slots_at_data(state).map(|(donors, site)| (donors, Some(site)));
+        let lent = || self.slot_for(state).map(|donors| (donors, None));
         let cleared = || self.site_for(state, cx.now).map(|site| (self.donors_at(state, site), Some(site)));
-        let Some((donors, site)) = lent.or_else(cleared) else {
+        let Some((donors, site)) = at_data.or_else(lent).or_else(cleared) else {
             return;
         };
         let (rank, placed, until) = (rank(&state.set), placed(&state.set), cx.now + TURN);
@@ -122,6 +128,22 @@ impl Manager {
         let suits = move |other: &IntentState| *place == Constraints::default() || *place == other.intent().place;
         self.known()
             .filter(move |(_, other)| placed(&other.set) > 0 && suits(other) && rank_when_running(&other.set) > rank)
+    }
+
+    /// Finds the slots that keep a replica from its data. A lender can't help, since they belong to the same borrower.
+    fn slots_at_data(&self, state: &IntentState) -> Option<(Donors, Site)> {
+        let (site, mut lack) = state.set.stranded()?;
+        let mut donors = Donors::new();
+        for (id, job) in self.known().filter(|(_, job)| rank_when_running(&job.set) > rank(&state.set)) {
+            for (slot, _) in working_slots(&job.set).filter(|(slot, _)| job.set[*slot].site() == Some(site)) {
+                let size = job.set[slot].workload().resources;
+                if !size.min(&lack).is_zero() {
+                    lack = lack.saturating_sub(&size);
+                    donors.entry(id).or_default().push(slot);
+                }
+            }
+        }
+        (!donors.is_empty()).then_some((donors, site))
     }
 
     /// Finds a slot that is large enough for an intent.

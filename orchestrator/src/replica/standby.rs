@@ -1,17 +1,33 @@
 //! Replicas for which a full provider is making room. REAR places their standby orders, and each search repeats them.
 
-use kernel::{Resources, Span, Time};
-use manager_messages::{Outlook, SearchOptions, ToRear};
+use kernel::{RequestId, Resources, Span, Time};
+use manager_messages::{DataPlace, Outlook, SearchOptions, Site, ToRear};
 use rear_proto::{Code, Refusal};
 
 use super::{
     placer::Placer,
     set::ReplicaSet,
-    state::{Replica, State},
+    state::{Replica, State, Trouble},
 };
 use crate::{context::Context, messages::Effect, queue::entry::behind_earlier_intent};
 
 impl ReplicaSet {
+    /// Returns the latest search that has found its lender closed.
+    pub(crate) fn closure(&self) -> Option<(RequestId, Outlook)> {
+        self.replicas.iter().filter_map(|it| it.course.outlook).find(|(_, it)| matches!(it, Outlook::Closed { .. }))
+    }
+
+    /// Returns the machine and the need of a replica that can only start where its data is, and has no room coming.
+    pub(crate) fn stranded(&self) -> Option<(Site, Resources)> {
+        let seeks = |it: &&Replica| it.awaits_data() && it.has_data_to_find() && !it.is_slot() && !it.is_preempting();
+        let replica = self.replicas.iter().find(seeks).filter(|_| self.is_live() && self.closure().is_none())?;
+        let site = match replica.needed_data().filter(|data| !data.is_gone)?.place {
+            DataPlace::Local(_) => Site::Local,
+            DataPlace::Remote(data) => Site::Remote(data.origin),
+        };
+        Some((site, Resources { storage: Default::default(), ..replica.workload.resources }))
+    }
+
     /// Returns whether a notice would stop a replica for a long time or permanently.
     pub(super) fn needs_firm_contract(&self, replica: &Replica) -> bool {
         replica.has_volumes() || !replica.policy.may_repeat() || self.buys_capacity()
@@ -69,6 +85,26 @@ impl Placer {
             if matches!(set[index].state, State::Waiting { until } if until > cx.now + pause && until != Time::MAX) {
                 set.wait(cx, index, pause);
             }
+        }
+    }
+
+    /// Tells a queued intent what the one ahead of it has found: a closed lender, or no longer one.
+    pub(crate) fn share_closure(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        closure: Option<(RequestId, Outlook)>,
+        refusal: &Refusal,
+    ) {
+        for index in 0..set.replicas.len() {
+            if set[index].is_held() {
+                set[index].course.outlook = closure;
+                self.note_trouble(set, cx.now, index, Trouble::Refused(refusal.clone()));
+                cx.changed = true;
+            }
+        }
+        if let Some((_, Outlook::Closed { left: Some(left) })) = closure {
+            self.queue.await_lender(cx, set, left);
         }
     }
 

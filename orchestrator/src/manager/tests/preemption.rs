@@ -177,3 +177,38 @@ fn a_turn_reserves_one_machine_where_only_new_intents_preempt() {
     harness.now = harness.now + Span::secs(30);
     assert_eq!(last_reservation(harness.wake()), Some(Reservation { site, may_preempt: false }));
 }
+
+#[test]
+fn the_whole_queue_waits_for_a_lender_that_reopens() {
+    let mut harness = Harness::new();
+    let closed = Some(Outlook::Closed { left: Some(Span::secs(7200)) });
+    harness.submit_intent(server(1));
+    refuse(&mut harness, 1, closed);
+    let id = IntentId([8; 16]);
+    harness.handle(Input::Submit {
+        ticket: Ticket(2),
+        id,
+        intent: Intent { name: "second".into(), ..server(1) },
+        contract: None,
+    });
+    refuse(&mut harness, 2, closed);
+    let first = harness.view().standing;
+    let second = harness.manager.standing(&id).unwrap();
+    assert_eq!((second.deadline, second.problem), (first.deadline, first.problem));
+}
+
+#[test]
+fn a_database_gets_a_slot_of_a_job_on_the_machine_with_its_data() {
+    let closed = Some(Outlook::Closed { left: None });
+    for (machine, outlook, gives_way) in [(5, None, true), (6, None, false), (5, closed, false)] {
+        let mut harness = running(database());
+        let id = IntentId([8; 16]);
+        let intent = Intent { name: "batch".into(), ..queue::job("") };
+        harness.handle(Input::Submit { ticket: Ticket(2), id, intent, contract: None });
+        place(&mut harness, 2, machine);
+        status(&mut harness, 2, Status::Running);
+        harness.handle(ended(RequestId(1)));
+        refuse(&mut harness, 3, outlook);
+        assert_eq!(harness.manager.line.turn.as_ref().is_some_and(|turn| turn.donors.contains(&id)), gives_way);
+    }
+}

@@ -20,7 +20,7 @@ use crate::{
 
 const DAY: Span = Span::secs(86_400);
 
-fn job(fields: &str) -> Intent {
+pub(super) fn job(fields: &str) -> Intent {
     let tasks = "tasks: {count: 2, atOnce: 1}";
     let spec = format!("workloads: [{{name: a, image: box, resources: {{cpu: 2, memory: 1Gi}}, {tasks}, {fields}}}]");
     let text = format!("{{apiVersion: tombolo/v1, kind: Intent, metadata: {{name: test}}, spec: {{{spec}}}}}");
