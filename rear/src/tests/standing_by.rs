@@ -243,3 +243,23 @@ fn a_small_workload_leaves_a_whole_machine_to_a_nodes_large_ones() {
         assert_eq!(search(&mut n, standby(), &[gap.clone(), whole], accepts).0, expected);
     }
 }
+
+#[test]
+fn a_borrower_searches_again_as_soon_as_its_node_frees_room_at_home() {
+    let mut n = Node::new(Config::default());
+    let other = request(2);
+    let mut input = acquire("cpu>=1", Mode::Direct);
+    if let Input::Manager(ToRear::Acquire { request, origin, .. }) = &mut input {
+        *request = other;
+        *origin = Key([99; 16]);
+    }
+    n.handle(input);
+    let key =
+        placed_order(&n.handle(Input::Manager(ToRear::Found { request: other, candidates: vec![candidate(6)] }))).key;
+    n.handle(Input::Manager(ToRear::Signed { request: other, key, contract: bought(1, node(6)), trace: OWN }));
+    search(&mut n, standby(), &[lent(5)], |_| true);
+    assert_eq!(search(&mut n, standby(), &[own(6)], |_| true).0, [5]);
+    n.handle(Input::Manager(ToRear::Release { request: other }));
+    n.handle(Input::Manager(ToRear::Ended { key, allocation: allocation(1), reason: EndReason::Released }));
+    assert_eq!(search(&mut n, standby(), &[own(6)], |_| true).0, [5, 6]);
+}
