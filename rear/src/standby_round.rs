@@ -133,7 +133,7 @@ impl StandbyRound {
     /// any that is paid for, borrowed, or of use to a large workload.
     pub(crate) fn supersedes(&self, attempt: &Attempt) -> bool {
         self.is_accepted(attempt.capacity.1)
-            || (attempt.is_priced() || attempt.has_notice || attempt.packing.fragments) && self.preemption().is_some()
+            || (attempt.is_priced() || attempt.has_notice || attempt.packing.matters()) && self.preemption().is_some()
     }
 
     /// Returns what the replica waits for, with a refusal that says more than the ordinary one.

@@ -204,8 +204,8 @@ impl Manager {
         }
         let packing = self.packing(search, candidates.iter().map(|it| &it.flavour));
         let own = || candidates.iter().filter(|it| self.capacity.is_of_domain(&it.flavour));
-        let spares =
-            own().any(|it| packing.cost(&it.flavour).fragments) && self.has_gap(search, own().cloned().collect());
+        let packs = own().any(|it| packing.cost(&it.flavour).matters());
+        let preemption = packs.then(|| self.preemption_cost(search, own().cloned().collect())).flatten();
         let (candidates, mut detours) = self.split_detours(candidates);
         let mut attempts: Vec<_> = self
             .ranked(search, candidates)
@@ -220,10 +220,10 @@ impl Manager {
             .filter(|attempt| !search.options.avoids(Site::Remote(attempt.capacity.1)))
             .collect();
         // A guest can lose its work, so free room in the own domain comes first, including any that isn't cached.
-        if search.data.is_none() && attempts.iter().any(|it| it.has_notice || it.packing != PackingCost::default()) {
+        if search.data.is_none() && attempts.iter().any(|it| it.has_notice || it.packing.matters()) {
             attempts.sort_by_key(|it| (!it.is_free_at_home(), it.packing));
             if self.knows_own_offers && search.rounds == 0 && self.config.rounds > 0 {
-                attempts.retain(|it| it.is_free_at_home() && !it.packing.fragments);
+                attempts.retain(|it| it.is_free_at_home() && !it.packing.matters());
             }
         }
         let Some(search) = self.requests.get_mut(&id).and_then(|request| request.search.as_mut()) else { return };
@@ -232,7 +232,7 @@ impl Manager {
             let price = attempt.price;
             match search.ceiling.map(|ceiling| (price.within(&ceiling), ceiling)) {
                 None | Some((Some(true), _))
-                    if spares && attempt.packing.fragments && search.is_worth_trying(&attempt) =>
+                    if preemption.is_some_and(|it| it.beats(attempt.packing)) && search.is_worth_trying(&attempt) =>
                 {
                     search.standby.spared.push(attempt)
                 }

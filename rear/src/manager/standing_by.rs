@@ -10,15 +10,14 @@
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use kernel::{AllocationId, Key, NodeId, RequestId, Resources, Span, Time};
-use manager_messages::{Outlook, SearchOptions, Site, ToContract, ToOrchestrator};
+use manager_messages::{DataPlace, Outlook, SearchOptions, Site, ToContract, ToOrchestrator};
 use rear_proto::{Code, Flavour, Refusal, Selector, lending::LendingTerms, limits::MAX_LIST, local::Candidate};
 
 use super::Manager;
 use crate::{
-    allocation::{Role, Status},
     attempt::Attempt,
     messages::{Context, Effect},
-    packing::Packing,
+    packing::{Packing, PackingCost},
     request::{Search, Stage},
     standby_round::{Machine, Scope, Target},
 };
@@ -183,15 +182,20 @@ impl Manager {
     pub(super) fn packing<'a>(&self, search: &Search, mut offers: impl Iterator<Item = &'a Flavour>) -> Packing {
         let matters =
             search.data.is_none() && offers.any(|it| self.capacity.is_of_domain(it) && terms(it).notice.is_some());
-        let live = self.capacity.live_allocations().take_while(|_| matters);
-        let own = live
-            .filter(|it| matches!(it.role, Role::Local { .. } | Role::VirtualNode { .. }) && it.status != Status::Kept);
-        Packing::new(search.selector.need(), own.map(|it| it.resources))
+        let workloads = self.requests.values().take_while(|_| matters).filter_map(|request| {
+            let site = match (request.stage, request.place) {
+                (Stage::Local(_), _) => Site::Local,
+                (_, Some(DataPlace::Remote(data))) => Site::Remote(data.origin),
+                (_, Some(DataPlace::Local(_)) | None) => return None,
+            };
+            Some((site, self.capacity.allocation(&request.allocation()?)?.resources))
+        });
+        Packing::new(self.me, search.selector.need(), workloads)
     }
 
-    /// Returns whether guests could make room on a machine that is of no use to large workloads.
-    pub(super) fn has_gap(&self, search: &Search, own: Vec<Candidate>) -> bool {
-        search.options.stands_by && self.own_machines(search, own).first().is_some_and(|it| !it.packing.fragments)
+    /// Rates the machine on which a search would preempt guests.
+    pub(super) fn preemption_cost(&self, search: &Search, own: Vec<Candidate>) -> Option<PackingCost> {
+        self.own_machines(search, own).first().filter(|_| search.options.stands_by).map(|it| it.packing)
     }
 
     /// Returns the machines of this domain whose guests could make room, best first.

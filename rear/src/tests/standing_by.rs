@@ -244,22 +244,50 @@ fn a_small_workload_leaves_a_whole_machine_to_a_nodes_large_ones() {
     }
 }
 
-#[test]
-fn a_borrower_searches_again_as_soon_as_its_node_frees_room_at_home() {
-    let mut n = Node::new(Config::default());
-    let other = request(2);
+/// Buys a core of a member for the request with the same number, and returns the order's key.
+fn buy_from(n: &mut Node, member: u8) -> Key {
+    let other = request(member.into());
     let mut input = acquire("cpu>=1", Mode::Direct);
     if let Input::Manager(ToRear::Acquire { request, origin, .. }) = &mut input {
         *request = other;
-        *origin = Key([99; 16]);
+        *origin = Key([member; 16]);
     }
     n.handle(input);
     let key =
-        placed_order(&n.handle(Input::Manager(ToRear::Found { request: other, candidates: vec![candidate(6)] }))).key;
-    n.handle(Input::Manager(ToRear::Signed { request: other, key, contract: bought(1, node(6)), trace: OWN }));
+        placed_order(&n.handle(Input::Manager(ToRear::Found { request: other, candidates: vec![candidate(member)] })))
+            .key;
+    n.handle(Input::Manager(ToRear::Signed {
+        request: other,
+        key,
+        contract: bought(member, node(member)),
+        trace: OWN,
+    }));
+    key
+}
+
+#[test]
+fn a_small_workload_joins_the_oldest_one() {
+    for (full, free) in [(5, 6), (6, 5)] {
+        let mut n = Node::new(Config { offers: vec![offer("edge")], ..Config::default() });
+        n.handle(look_up(2, "cpu>=4"));
+        buy_from(&mut n, 5);
+        buy_from(&mut n, 6);
+        let mut offers = [own(full), vacant(own(free))];
+        let mut terms = LendingTerms::read(&offers[0].flavour.properties);
+        terms.preemptible.cpu = resources("3", "0").cpu;
+        terms.write(&mut offers[0].flavour.properties);
+        offers[1].flavour.available.cpu = resources("1", "0").cpu;
+        assert_eq!(search(&mut n, standby(), &offers, |_| true).0[0], 5);
+    }
+}
+
+#[test]
+fn a_borrower_searches_again_as_soon_as_its_node_frees_room_at_home() {
+    let mut n = Node::new(Config::default());
+    let key = buy_from(&mut n, 6);
     search(&mut n, standby(), &[lent(5)], |_| true);
     assert_eq!(search(&mut n, standby(), &[own(6)], |_| true).0, [5]);
-    n.handle(Input::Manager(ToRear::Release { request: other }));
-    n.handle(Input::Manager(ToRear::Ended { key, allocation: allocation(1), reason: EndReason::Released }));
+    n.handle(Input::Manager(ToRear::Release { request: request(6) }));
+    n.handle(Input::Manager(ToRear::Ended { key, allocation: allocation(6), reason: EndReason::Released }));
     assert_eq!(search(&mut n, standby(), &[own(6)], |_| true).0, [5, 6]);
 }
