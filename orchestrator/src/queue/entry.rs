@@ -8,6 +8,7 @@ use super::demand::{is_exempt, is_urgent, need, rank};
 use crate::{
     config::Config,
     context::{Context, TimerKind},
+    intent::DEFAULT_WAIT,
     queue::line::Claim,
     replica::{backoff::backoff, set::ReplicaSet, state::Replica},
     survey::Diagnosis,
@@ -188,7 +189,8 @@ impl QueueEntry {
 
     /// Keeps the default wait from ending while a provider makes room.
     pub(crate) fn extend_wait(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
-        if set.intent().wait.is_none() && !set.has_run() {
+        // `submit --image` spells the default out.
+        if set.intent().wait.is_none_or(|wait| wait == DEFAULT_WAIT) && !set.has_run() {
             let longest = self.closed_for.plus(LONGEST_STANDBY);
             self.extended_wait = cx.now.since(set.arrived()).max(self.closed_for).plus(STANDBY_TIMEOUT).min(longest);
             self.set_wait_timer(cx, set);

@@ -120,9 +120,13 @@ fn a_timeout_does_not_keep_an_intent_from_preempting() {
 
 #[test]
 fn the_default_wait_lasts_until_a_lender_reopens_if_that_is_within_a_week() {
-    for (wait, left, expected) in
-        [(None, Some(7200), 7290), (None, None, 60), (None, Some(700_000), 60), (Some(5), Some(7200), 5)]
-    {
+    for (wait, left, expected) in [
+        (None, Some(7200), 7290),
+        (Some(60), Some(7200), 7290),
+        (None, None, 60),
+        (None, Some(700_000), 60),
+        (Some(5), Some(7200), 5),
+    ] {
         let mut harness = Harness::new();
         harness.submit_intent(Intent { wait: wait.map(Span::secs), ..server(1) });
         refuse(&mut harness, 1, Some(Outlook::Closed { left: left.map(Span::secs) }));
