@@ -30,6 +30,8 @@ use crate::{
 const PATIENCE: Span = Span::secs(600);
 /// The longest turn, and the pause after one that didn't help.
 const TURN: Span = Span::secs(3600);
+/// That pause for a replica that can only run where its data is. It is short, because the lender may merely have paused.
+const STRANDED_RETRY_PAUSE: Span = Span::secs(120);
 /// A turn ends after this many refusals for the places that were given up. News of them takes a moment to arrive.
 const MAX_MISSES: u32 = 3;
 /// The most intents that search first, when the pause of a later one is over.
@@ -79,7 +81,10 @@ impl Manager {
         let Some(turn) = self.line.turn.take() else { return };
         turn.donors.iter().for_each(|donor| self.with(cx, *donor, |state, _| keep_slots(&mut state.set)));
         if was_in_vain {
-            self.with(cx, turn.rank.intent, |state, cx| state.placer.queue.postpone_turn(cx.now + TURN));
+            self.with(cx, turn.rank.intent, |state, cx| {
+                let pause = if state.set.stranded().is_some() { STRANDED_RETRY_PAUSE } else { TURN };
+                state.placer.queue.postpone_turn(cx.now + pause);
+            });
         }
         self.line.nudge_all();
     }

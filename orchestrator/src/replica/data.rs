@@ -293,7 +293,10 @@ impl Placer {
             self.lose_data(cx, set, index);
         } else {
             // A relay of an earlier version doesn't pass on the key to the data.
-            let why = format!("waits for its data on node {}: the node could not be reached. {EMPTY_START}", data.node);
+            let why = format!(
+                "waits for its data on node {}: the node could not be reached. {EMPTY_START}",
+                data.node.short()
+            );
             set.reason = Some(set.about(index, &why).into());
             self.note_trouble(
                 set,
@@ -405,7 +408,7 @@ impl Placer {
             "result"
         };
         let mut waits = format!("waits for the provider that has its {awaited}: {cause}");
-        let mut why = format!("waits for its {awaited} on node {node}{left}: {obstacle}");
+        let mut why = format!("waits for its {awaited} on node {}{left}: {obstacle}", node.short());
         if data.is_overdue(cx.now) {
             waits += ". The data is overdue, so the provider may delete it";
         }

@@ -20,7 +20,7 @@ impl ReplicaSet {
     /// Returns the machine and the need of a replica that can only start where its data is, and has no room coming.
     pub(crate) fn stranded(&self) -> Option<(Site, Resources)> {
         let seeks = |it: &&Replica| it.awaits_data() && it.has_data_to_find() && !it.is_slot() && !it.is_preempting();
-        let replica = self.replicas.iter().find(seeks).filter(|_| self.is_live() && self.closure().is_none())?;
+        let replica = self.replicas.iter().find(seeks).filter(|_| self.is_live())?;
         let site = match replica.needed_data().filter(|data| !data.is_gone)?.place {
             DataPlace::Local(_) => Site::Local,
             DataPlace::Remote(data) => Site::Remote(data.origin),

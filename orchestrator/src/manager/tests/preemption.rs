@@ -203,8 +203,9 @@ fn the_whole_queue_waits_for_a_lender_that_reopens() {
 
 #[test]
 fn a_database_gets_a_slot_of_a_job_on_the_machine_with_its_data() {
-    let closed = Some(Outlook::Closed { left: None });
-    for (machine, outlook, gives_way) in [(5, None, true), (6, None, false), (5, closed, false)] {
+    // This is also the outlook at a lender that has no room.
+    let full = Some(Outlook::Closed { left: None });
+    for (machine, outlook, gives_way) in [(5, None, true), (6, None, false), (5, full, true)] {
         let mut harness = running(database());
         let id = IntentId([8; 16]);
         let intent = Intent { name: "batch".into(), ..queue::job("") };
