@@ -273,3 +273,16 @@ async fn a_drain_only_outlasts_the_restarts_that_lend_causes() {
     ben.run(&["node", "start"]).await;
     assert_eq!(offers().await, before);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_an_offer_refuses_pauses_and_hours() {
+    let sandbox = support::sandbox();
+    let mira = Machine::new(&sandbox, "mira");
+    let ben = Machine::new(&sandbox, "ben");
+    let (token, _) = ben.first(&["lend", "--hours", "Mon-Sun (UTC)"]).await;
+    mira.first(&["join", &token]).await;
+    for option in ["--pause", "--hours=Sat (UTC)"] {
+        let refused = mira.0.command(&["lend", option]).await.unwrap();
+        assert!(refused.code == Some(1) && refused.stderr.contains("doesn't offer its own"), "{}", refused.stderr);
+    }
+}

@@ -71,6 +71,17 @@ impl Hours {
         None
     }
 
+    /// Spells out the periods, since `19:00-08:00, Mon-Fri` is easily mistaken for five nights.
+    pub fn meaning(&self) -> String {
+        let spell = |part: &str| match Period::parse(part) {
+            Some(Period { days: None, .. }) => format!("every day {part}"),
+            Some(Period { minutes: None, .. }) => format!("all day {part}"),
+            Some(_) | None => part.to_owned(),
+        };
+        let periods: Vec<_> = self.text.split(',').map(str::trim).map(spell).collect();
+        Self { text: periods.join(", and "), ..self.clone() }.to_string()
+    }
+
     /// Returns the periods that end after `now`, in order.
     fn upcoming(&self, now: Time) -> impl Iterator<Item = Range<Time>> {
         let today = Timestamp::from_millisecond(now.0.cast_signed()).map(|now| self.zone.to_datetime(now).date());
@@ -212,6 +223,13 @@ mod tests {
         assert_next("19:00-02:30 (Europe/Rome)", "03-28 12:00", "03-28 18:00", "03-29 01:00");
         assert_next("19:00-02:30 (Europe/Rome)", "10-24 12:00", "10-24 17:00", "10-25 00:30");
         assert_next("Sun 02:00-02:30 (Europe/Rome)", "03-22 12:00", "04-05 00:00", "04-05 00:30");
+    }
+
+    #[test]
+    fn meaning_tells_whole_days_from_nights() {
+        let meaning = |text: &str| text.parse::<Hours>().unwrap().meaning();
+        assert_eq!(meaning("19:00-08:00, Mon-Fri"), "every day 19:00-08:00, and all day Mon-Fri (UTC)");
+        assert_eq!(meaning("Mon-Fri 19:00-08:00"), "Mon-Fri 19:00-08:00 (UTC)");
     }
 
     #[test]

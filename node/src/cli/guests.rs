@@ -16,10 +16,15 @@ pub(super) fn summary(lending: &LendingStatus) -> impl Iterator<Item = String> {
     let running = named(preemptible())
         .zip(preemptible().filter_map(|guest| guest.notice).max())
         .map(|(names, notice)| format!("hosts {names}: `tombolo lend --pause` takes the machine back within {notice}"));
-    let hours = lending.hours.as_ref().map(|hours| format!("the lending hours are {}", hours.cell()));
+    let hours = lending.hours.as_deref().map(|text| format!("the machine is lent {}", hours(text)));
     let withheld = Some(lending.withheld.0).filter(|amounts| *amounts != Resources::default());
     let withheld = withheld.map(|it| format!("kept for programs outside Tombolo: {}", capacity(&it, &[])));
     [closure(lending), hours, running, leaving(lending), staying(lending), withheld].into_iter().flatten()
+}
+
+/// Spells out lending hours. It keeps the daemon's text if this machine doesn't know their time zone.
+pub(super) fn hours(text: &str) -> String {
+    text.parse::<rear::Hours>().map_or_else(|_| text.to_owned(), |hours| hours.meaning()).cell()
 }
 
 /// Says why the machine takes no guests, and until when.

@@ -125,6 +125,9 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     let is_this_machine = args.node.is_none();
     let mut node = ReadyNode::provide(global, &args.new, args.new.own_domain(), is_this_machine).await?;
     let is_lent = node.status.lending.as_ref().is_some_and(|lending| lending.lent);
+    if args.only_changes_availability() {
+        availability::require_machine(&node.client()?).await?;
+    }
     // An ordinary member doesn't know whether its supernode has lent it.
     if args.only_changes_availability() && (is_lent || !node.can_be_supernode()) {
         if !is_lent {

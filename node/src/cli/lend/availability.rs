@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use daemon::{
-    api::schema::{LendingStatus, LendingTermsBody, PauseBody, Status},
+    api::schema::{Flavour, LendingStatus, LendingTermsBody, PauseBody, Status},
     clock,
 };
 use jiff::{Zoned, civil, tz::TimeZone};
@@ -69,6 +69,7 @@ impl AvailabilityArgs {
 pub(super) async fn pause(global: &Global, duration: Option<Span>) -> anyhow::Result<()> {
     let client = Client::find(global)?;
     read(&client).await?;
+    require_machine(&client).await?;
     let mut lending: LendingStatus = response::read(&client.post("/v1/loans/pause", &PauseBody { duration }).await?)?;
     if let Some(leaving) = guests::leaving(&lending) {
         terminal::eprint_line(&leaving);
@@ -104,6 +105,18 @@ pub(super) async fn resume(global: &Global) -> anyhow::Result<()> {
     })
 }
 
+/// Fails on a node without a machine of its own, such as a supernode that only lends its members.
+pub(super) async fn require_machine(client: &Client) -> anyhow::Result<()> {
+    let has_offer = !client.read::<Vec<Flavour>>("/v1/flavours").await?.is_empty();
+    let status = client.read::<Vec<Status>>("/v1/status").await?;
+    ensure!(
+        has_offer || status.iter().any(|it| it.is_drained() || it.lending.as_ref().is_some_and(|lending| lending.lent)),
+        "this node doesn't offer its own machine: run the command on the machine that you have lent, or first lend this \
+         one with `tombolo lend`"
+    );
+    Ok(())
+}
+
 async fn read(client: &Client) -> anyhow::Result<LendingStatus> {
     client.read::<Vec<Status>>("/v1/status").await?.pop().and_then(|status| status.lending).context(OLD_DAEMON)
 }
@@ -115,8 +128,8 @@ fn notice(text: &str) -> Result<String, String> {
 
 /// Checks lending hours, and adds the local time zone if they have none.
 fn hours(text: &str) -> anyhow::Result<String> {
-    if text == "always" {
-        return Ok(text.to_owned());
+    if text.eq_ignore_ascii_case("always") {
+        return Ok("always".to_owned());
     }
     text.parse::<Hours>()?;
     if text.contains('(') {

@@ -89,7 +89,7 @@ pub(super) fn availability(lending: Option<&LendingStatus>, offers: &[Flavour]) 
     if lending.guests.iter().any(|guest| guest.notice != notice) {
         returns.push_str("\nworkloads that are already running keep their original terms");
     }
-    let hours = lending.hours.as_ref().map(|hours| ("hours", hours.cell()));
+    let hours = lending.hours.as_deref().map(|hours| ("hours", guests::hours(hours)));
     let now = [guests::closure(lending), guests::leaving(lending), guests::staying(lending)].into_iter().flatten();
     let now = now.reduce(|above, line| format!("{above}\n{line}")).map(|text| ("now", text));
     [("returns", returns)].into_iter().chain(hours).chain(now).collect()
