@@ -61,7 +61,7 @@ impl ReplicaSet {
         {
             let keep = self.keep(index, Stop::Removal);
             self.custody.idle[at].lower(keep);
-            self.note_fresh_start(cx, index, "remained with its previous provider");
+            self.note_fresh_start(cx, index, "it wrote at its previous provider");
         }
     }
 

@@ -108,10 +108,13 @@ impl Placer {
                  disk and long grace periods: ask the provider to upgrade"
                     .to_owned(),
             ),
-            (Provider::Current { longest_grace }, Some(grace)) if grace > longest_grace => notes.push(format!(
-                "its provider cuts its grace period from {grace} to {longest_grace}: ask the provider to raise \
-                 vfabric.grace"
-            )),
+            (Provider::Current { longest_grace }, Some(grace)) if grace > longest_grace => {
+                let is_cut_by_notice = replica.place().and_then(|it| it.notice).is_some_and(|it| it <= longest_grace);
+                let limit = if is_cut_by_notice { "the notice with `tombolo lend --notice`" } else { "vfabric.grace" };
+                notes.push(format!(
+                    "its provider cuts its grace period from {grace} to {longest_grace}: ask the provider to raise {limit}"
+));
+            }
             (Provider::Unknown | Provider::Outdated | Provider::Current { .. }, _) => {}
         }
         // A compose file can't say what a service is, so its owner should see the guess.
