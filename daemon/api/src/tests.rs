@@ -47,7 +47,7 @@ const OPERATE: &str = "
     POST   /v1/intents/{id}/services/stop /v1/intents/{id}/services/start /v1/intents/{id}/move
     GET    /v1/volumes/{id}/stream /v1/backups/{name}/{number}
     PUT    /v1/volumes/{id}/size
-    POST   /v1/backups/{name}
+    POST   /v1/backups/{name} /v1/backups/{name}/{number}
     DELETE /v1/volumes/{id} /v1/backups/{name}/schedule /v1/backups/{name}/{number}
     POST   /v1/flavours /v1/reservations /v1/reservations/{id}/purchase /v1/contracts/{id}/renew /v1/release /v1/drain
     POST   /v1/loans/pause /v1/loans/resume
