@@ -71,7 +71,7 @@ impl<'a> KillWatch<'a> {
         } else if is_flagged && (self.latest.is_none() || code == KILLED) {
             self.report(Kill::OwnLimit);
         }
-        // A program may go on without a child. But what a guest produces after an interruption is no result.
+        // A program can succeed despite losing a child, but a guest that lost one in a shortage counts as interrupted.
         self.latest.filter(|kill| code != 0 || *kill == Kill::Shortage && self.workload.is_guest && !is_worker)
     }
 
