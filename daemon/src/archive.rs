@@ -97,13 +97,16 @@ pub fn move_contracts(
         let moved: usize = files.iter().map(|file: &ArchiveFile| file.contracts).sum();
         store(&archive, &file, &signer.id()).with_context(|| {
             format!(
-                "cannot store {} after moving {moved} contracts; the others stay in the ledger. Make room, or name a folder on \
-                 another disk with --to",
+                "cannot store {} after moving {moved} contracts; the others stay in the ledger. Free some disk space, \
+                 or choose a folder on another disk with --to",
                 file.display()
             )
         })?;
         remove(&archive.manifest).with_context(|| {
-            format!("cannot remove the contracts of {} from the ledger; keep the file, and try again", file.display())
+            format!(
+                "cannot remove the contracts archived in {} from the ledger; keep that file, and try again",
+                file.display()
+            )
         })?;
         files.push(ArchiveFile { file, contracts: archive.record.contracts });
     }

@@ -181,7 +181,7 @@ impl Seller {
                 Ok(false) => {
                     tracing::warn!(
                         "the cluster does not enforce NetworkPolicies: its capacity is offered to this domain only. \
-                         Install a network that does, such as Calico or Cilium"
+                         Install a network plugin that enforces them, such as Calico or Cilium"
                     );
                     let _ = std::fs::remove_file(tested);
                 }

@@ -156,7 +156,8 @@ fn open_components(
     let driver = match Wasm::with_compiler(settings.clone(), Arc::clone(&cache), events.clone(), compiler) {
         // A node also starts if its disk has no room for the compiler's folders.
         Err(error) if measure::free_space(data.path()).is_ok_and(|free| free < MIB) => {
-            tracing::warn!(%error, "the disk is full: components are compiled without limits until the next start");
+            tracing::warn!(%error, "the disk is full: WebAssembly components are compiled without memory or time limits until the node \
+                 is restarted");
             Wasm::new(settings, Arc::clone(&cache), events)?
         }
         opened => opened?,

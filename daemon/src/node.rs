@@ -353,7 +353,7 @@ impl RunningNode {
             let _ = tokio::time::timeout(std::time::Duration::from_secs(3), tasks.wait()).await;
             match ended {
                 Ok(result) => result.map_err(anyhow::Error::from),
-                Err(error) => Err(anyhow!(error).context("the agent's task failed")),
+                Err(error) => Err(anyhow!(error).context("the node's main event loop has failed")),
             }
         })
     }
@@ -393,8 +393,8 @@ fn membership(
         );
     } else if status.role != config.role {
         bail!(
-            "this node's certificate in domain {} has the role {}, not {}: run it without another role, or create a \
-             new node in another data directory with a token from `tombolo domain invite --role {}`",
+            "this node's certificate in domain {} has the role {}, not {}: start it with the role in its certificate, \
+             or create a new node in another data directory with a token from `tombolo domain invite --role {}`",
             status.domain.name,
             status.role.name(),
             config.role.name(),

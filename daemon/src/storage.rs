@@ -45,7 +45,10 @@ pub(crate) fn open_and_repair(dir: &Path, repairs: &Repairs) -> anyhow::Result<(
     tracing::warn!("{} was damaged ({damage}): rebuilding it from the ledger", dir.join(TABLES).display());
     repairs.note(TABLES, Found::Damaged);
     let store = store::repair(dir, &opened).and_then(|_| Store::open(dir));
-    let warn = |error: &StoreError| tracing::warn!(%error, "the tables will not be updated until the next start");
+    let warn = |error: &StoreError| {
+        tracing::warn!(%error, "the database tables, which mirror the ledger, \
+            will not be updated until the node is restarted");
+    };
     Ok((ledger, store.inspect_err(warn).ok(), opened))
 }
 
@@ -56,7 +59,8 @@ fn caught_up(dir: &Path, opened: &Opened, known: &Checksums) -> Result<Store, St
 fn unless_full(store: Result<Store, StoreError>) -> Result<Option<Store>, StoreError> {
     match store {
         Err(error) if error.is_disk_full() => {
-            tracing::warn!(%error, "the disk is full: the tables will not be updated until the next start");
+            tracing::warn!(%error, "the disk is full: the database tables, which mirror the ledger, will not be updated until the node \
+                 is restarted");
             Ok(None)
         }
         store => store.map(Some),

@@ -13,8 +13,8 @@ pub(crate) type Answer<T = Value> = Result<axum::Json<T>, Problem>;
 
 /// Like [`unexpected`], for a command of the operator. The log doesn't show the result, which may be a secret.
 pub(crate) fn unexpected_result() -> Problem {
-    tracing::error!("unexpected result type from the agent");
-    Problem::internal("unexpected result type from the agent")
+    tracing::error!("internal error: the node produced the wrong type of result for this call");
+    Problem::internal("internal error: the node produced the wrong type of result for this call")
 }
 
 /// Sends an operator's command to the agent.

@@ -66,7 +66,9 @@ pub(crate) async fn submit(
     let contents = backups(&state)?.contents(&name, number)?;
     let intent = posted_intent::read(&state, body.intent).await?;
     if intent.name != name || body.contract.is_some() {
-        return Err(Problem::malformed(format!("the intent must be named '{name}', and have no contract")));
+        return Err(Problem::malformed(format!(
+            "to restore this backup, the intent must be named '{name}', and the request must not set 'contract'"
+        )));
     }
     check_images(&state, &intent).await?;
     let _turn = state.0.applying.lock().await;

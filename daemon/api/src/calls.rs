@@ -226,13 +226,13 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Read,
             "/v1/partners/{name}/leave-plan",
             operators::leave_plan,
-            "The steps needed to end a partnership; the partner must take those that have no `command`",
+            "The steps needed to end a partnership; steps without a `command` are for the partner to take",
         )
         .post(Admin, "/v1/partners/{name}/suspend", partners::suspend, "Suspends a partnership")
         .post(Admin, "/v1/partners/{name}/resume", partners::resume, "Resumes a partnership")
         .post(Admin, "/v1/loans", super::loans::lend, "Lends a machine, and creates an invitation for the borrower")
         .post(Admin, "/v1/loans/terms", super::lending::terms, "Changes the notice period or the lending hours")
-        .post(Operate, "/v1/loans/pause", super::lending::pause, "Pauses lending, and gives this machine's guests notice")
+        .post(Operate, "/v1/loans/pause", super::lending::pause, "Pauses lending, and gives borrowers' workloads notice to leave this machine")
         .post(Operate, "/v1/loans/resume", super::lending::resume, "Ends a pause")
         .post(Admin, "/v1/loans/end", super::loans::end, "Ends a loan, and the borrower's contracts")
         .post(
@@ -282,7 +282,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .group("Library")
         .list(Read, "/v1/library", library::list, "All revisions of the items in the library")
         .get(Admin, "/v1/library/login", library::login, "The credentials for the library's container registry")
-        .get(Operate, "/v1/library/blobs/{digest}", library::download, "The bytes of a file")
+        .get(Operate, "/v1/library/blobs/{digest}", library::download, "Downloads a file from the library")
         .post(Operate, "/v1/library/check", library::check, "Validates a draft's item, revision and file names before uploading")
         .post(Operate, "/v1/library/revisions", library::publish, "Creates a draft revision from uploaded files")
         .post(Operate, "/v1/library/images", library::import, "Creates a draft revision from an uploaded image")
@@ -297,7 +297,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Operate,
             "/v1/library/fetch",
             library::fetch,
-            "Copies missing files for 20 s; repeat the call until `presentBytes` equals `bytes`",
+            "Copies a revision's missing files to this node for up to 20 s; repeat the call until `presentBytes` \
+             equals `bytes`",
         )
         .post(Admin, "/v1/library/release", library::release, "Releases a draft")
         .post(Admin, "/v1/library/withdraw", library::withdraw, "Withdraws a release")

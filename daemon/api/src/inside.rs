@@ -105,7 +105,10 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
     let missing = |text: String| Refusal::new(Code::NotFound, text);
     let stopped = |service: &str| {
         let why = services::stopped(service).text();
-        missing(format!("{why}. To repair its files, submit it with 'entrypoint: [sleep, infinity]'"))
+        missing(format!(
+            "{why}. To repair its files, submit it with 'entrypoint: [sleep, infinity]', which keeps its container \
+             running"
+        ))
     };
     let mut replicas = managers.orchestrator.workloads(id);
     let place = wanted.map(|name| services::find(managers, id, name)).transpose()?;

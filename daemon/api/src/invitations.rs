@@ -48,8 +48,9 @@ pub(crate) fn warning(addresses: &[String]) -> Option<String> {
             "other machines can't reach this node, which has only loopback addresses: see `listen` in config.toml"
         }
         Reach::Site => {
-            "only machines in this node's network or VPN can use this invitation. For others, forward the node's port at the router \
-             and set `external-addresses` in config.toml, or run this node on a server"
+            "only machines in this node's network or VPN can use this invitation. To invite machines elsewhere, \
+             forward the node's port at the router and set `external-addresses` in config.toml, or run this node on a \
+             server"
         }
         Reach::World => return None,
     };

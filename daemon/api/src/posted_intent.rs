@@ -95,8 +95,8 @@ pub(super) async fn parsed(state: &State, posted: Value) -> Result<Intent, Probl
 /// Returns the problem of a document whose job names files.
 pub(super) fn unreadable_input() -> Problem {
     Problem::malformed(
-        "the node can't read the files of 'in' and 'each': `tombolo submit` uploads them; API clients must \
-         pass the reference that POST /v1/inputs returns",
+        "the node can't read the local files named in 'in' and 'each': `tombolo submit` uploads them; API clients \
+         must pass the reference that POST /v1/inputs returns",
     )
 }
 

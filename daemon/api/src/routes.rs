@@ -404,8 +404,8 @@ pub(crate) async fn drain(
         let endangered = state.0.agent.read(|managers, _| managers.endangered_by_drain()).await?;
         if let Some(name) = endangered {
             let text = format!(
-                "workload '{name}' would lose the data of its volumes, because rear.keep-data is 0s: copy the data, then add \
-                 --delete-data"
+                "workload '{name}' would lose the data of its volumes, because rear.keep-data is 0s: copy any data \
+                 that you need, then repeat this command with --delete-data"
             );
             return Err(Refusal::new(Code::Unavailable, text).into());
         }

@@ -240,8 +240,8 @@ pub(crate) async fn register(state: State, Path(zone): Path<String>, Json(body):
 pub(crate) async fn unusable_capacity(state: &State, partner: &str) -> Result<Option<String>, Problem> {
     let note = || {
         format!(
-            "no workload can run there: {partner} speaks HTTP, over which operators exchange only zones and quotas. To use \
-             its capacity, connect the supernodes of both domains: tombolo partner invite"
+            "no workload can run there: {partner} is connected over HTTP, which only exchanges information about \
+             zones and quotas. To use its capacity, connect the supernodes of both domains: tombolo partner invite"
         )
     };
     Ok(resolve::uses_http(state, partner).await?.then(note))
@@ -267,7 +267,7 @@ fn table(managers: &Managers) -> Vec<Zone> {
         let shared = interconnect.links().filter(|(_, link)| link.shared().any(|shared| shared == id));
         let partners: Vec<_> = shared.map(|(partner, link)| user(managers, partner, link, id)).collect();
         let missing = |missing: &Resources| {
-            format!("the nodes of zone {id} lack {missing} for the capacity guaranteed to partners")
+            format!("the nodes of zone {id} need an additional {missing} to cover the capacity guaranteed to partners")
         };
         let federations = managers.federation.federations_with(id).map(|(id, limit)| {
             let name = managers.federation.governance().and_then(|governance| name_of(governance, &id));

@@ -112,7 +112,7 @@ impl Accounts {
         let missing = || {
             Refusal::new(
                 Code::Unavailable,
-                "this node doesn't have an account yet for a service that the workload uses",
+                "this node has not yet received the credentials for a service that the workload uses",
             )
         };
         let known = self.known.lock();
@@ -141,7 +141,9 @@ impl Accounts {
         };
         let workloads = known.received.entry(contract).or_default();
         if workloads.len() >= MAX_WORKLOADS && !workloads.contains_key(workload) {
-            let text = format!("a contract can have at most {MAX_WORKLOADS} workloads that use accounts at services");
+            let text = format!(
+                "a contract can have at most {MAX_WORKLOADS} workloads that use accounts for purchased services"
+            );
             return Err(Refusal::new(Code::TooLarge, text));
         }
         workloads.insert(workload.to_owned(), accounts);

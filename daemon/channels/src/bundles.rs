@@ -58,7 +58,8 @@ impl Bundles {
         // The folder is made with the first bundle.
         let free = self.folder.parent().and_then(|data| free_space(data).ok());
         if free.is_some_and(|free| free.saturating_sub(bytes.len() as u64) < self.floor) {
-            let text = "the disk has no room for ConfigMaps and Secrets: free space, or lower storage.floor-mib";
+            let text =
+                "the disk has no room for ConfigMaps and Secrets: free some disk space, or lower storage.floor-mib";
             return Err(Refusal::new(Code::Storage, text));
         }
         write_private_file(&self.path(&digest), bytes).map_err(|error| {

@@ -53,7 +53,7 @@ impl DataDir {
         let (literal, expanded) = (Self::new(path), Self::new(&home));
         if home != path && literal.node_key().exists() && !expanded.node_key().exists() {
             tracing::warn!(
-                "using the node in {}, since there is none in {}; move the directory there",
+                "using the node in {}, since there is none in {}; move the first directory to the second path",
                 Path::new(".").join(path).display(),
                 home.display()
             );

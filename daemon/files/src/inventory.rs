@@ -71,7 +71,11 @@ pub const ENTRIES: &[Entry] = {
         backed_up(API_TOKEN, Credential, Felt("programs that use the local API need the new token")),
         backed_up("tokens.json", File, Felt("additional tokens and dashboard logins are no longer valid")),
         backed_up("gateway.pem", File, Felt("partners that use HTTP will refuse the gateway's new certificate")),
-        backed_up("authorities.pem", Credential, Felt("partners' certificates from these authorities aren't renewed")),
+        backed_up(
+            "authorities.pem",
+            Credential,
+            Felt("renewed certificates that these authorities issue to partners are no longer accepted automatically"),
+        ),
         entry(ledger::store::TABLES, Own, Rebuilt),
         entry("tables.old", Own, Transient),
         entry("ledger.new", Unread, Transient),
@@ -106,10 +110,22 @@ pub const ENTRIES: &[Entry] = {
         entry("library/registry.port", File, Felt("the port of the library's registry may change")),
         entry("library/registry.token", Credential, Felt("clients of the library's registry must log in again")),
         entry("isolates-pods", File, Transient),
-        backed_up("accounts", Files, Imported("buyers get new accounts; remove their former ones at the service")),
-        backed_up("cluster-flavours.json", File, Imported("contracts for withdrawn machines can't start pods")),
-        backed_up("liqo-contracts.json", File, Imported("pods from Liqo are stopped, and their buyers purchase again")),
-        backed_up("fluidos.json", File, Imported("FLUIDOS must repeat its open reservations")),
+        backed_up(
+            "accounts",
+            Files,
+            Imported("buyers of this node's services get new accounts, so remove their old accounts from each service"),
+        ),
+        backed_up(
+            "cluster-flavours.json",
+            File,
+            Imported("contracts for cluster machines that are no longer offered can't start pods"),
+        ),
+        backed_up(
+            "liqo-contracts.json",
+            File,
+            Imported("pods that were started through Liqo are stopped, and their buyers purchase the capacity again"),
+        ),
+        backed_up("fluidos.json", File, Imported("FLUIDOS must repeat any reservations that it has not purchased yet")),
     ]
 };
 

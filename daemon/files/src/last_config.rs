@@ -80,7 +80,7 @@ impl LastConfig {
         };
         if !is_missing && damage.is_none() {
             if copy.is_none() && has_copy {
-                self.copy.set_aside("its digest is wrong");
+                self.copy.set_aside("its content doesn't match its checksum");
             }
             return Ok(Restored::Present);
         }

@@ -117,7 +117,7 @@ impl Book {
         let Order { flavour, buyer, configuration } = order;
         let texts = [&buyer.id, &buyer.address, &buyer.domain, &buyer.cluster.id];
         if texts.iter().any(|text| text.len() > MAX_TEXT) {
-            return Err(Failure::Malformed(format!("buyerID: each text may have at most {MAX_TEXT} bytes")));
+            return Err(Failure::Malformed(format!("buyerID: each field may have at most {MAX_TEXT} bytes")));
         }
         let listed: ListedId = flavour.parse()?;
         let offer = seen.offers.iter().find(|offer| offer.id == listed.offer).ok_or_else(flavours::unknown)?;
@@ -184,8 +184,8 @@ impl Book {
             Some(offer) => describe(reserved.id.clone(), offer, &bought.partition, bought.price, seller, bought.start),
             None if bought.offer == entry.offer => messages::Flavour { price: bought.price.into(), ..reserved.clone() },
             None => {
-                let text = "a different offer was purchased, which doesn't match the domain or the security \
-                     standards of the flavour";
+                let text = "the offer that was purchased is not the reserved one, and its domain or security standards \
+                     differ from those of the reserved flavour: reserve again";
                 return Err(Failure::NoCapacity(text.to_owned()));
             }
         };

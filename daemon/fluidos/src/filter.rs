@@ -22,7 +22,9 @@ impl Filter {
     pub(crate) fn parse(parameters: &[(String, String)]) -> Result<Self, Failure> {
         let mut filter = Self::default();
         for (name, value) in parameters {
-            let unknown = || unknown(name, "architecture by [match]; cpu, memory, pods and storage also by [range]");
+            let unknown = || {
+                unknown(name, "architecture with [match], and cpu, memory, pods and storage with [match] or [range]")
+            };
             // FLUIDOS leaves out the first word in its filters for storage.
             let (field, test) = name.strip_prefix("filter").unwrap_or(name).split_once("][").ok_or_else(unknown)?;
             let field = field.strip_prefix('[').ok_or_else(unknown)?;
@@ -51,11 +53,11 @@ impl Filter {
 pub(crate) fn check_services(parameters: &[(String, String)]) -> Result<(), Failure> {
     let is_known = |name: &str| ["filter[category][match]", "filter[tags][match]"].contains(&name);
     match parameters.iter().find(|(name, _)| !is_known(name)) {
-        Some((name, _)) => Err(unknown(name, "category and tags by [match]")),
+        Some((name, _)) => Err(unknown(name, "category and tags with [match]")),
         None => Ok(()),
     }
 }
 
 fn unknown(name: &str, known: &str) -> Failure {
-    Failure::Malformed(format!("there is no filter '{name:.64}': filter {known}"))
+    Failure::Malformed(format!("there is no filter '{name:.64}': you can filter by {known}"))
 }

@@ -76,7 +76,9 @@ impl FromRequestParts<mpsc::Sender<Call>> for Caller {
     async fn from_request_parts(parts: &mut Parts, calls: &mpsc::Sender<Call>) -> Result<Self, Failure> {
         // Otherwise any web page could buy through a browser that reaches this port.
         if parts.headers.contains_key(header::ORIGIN) {
-            return Err(Failure::Forbidden("this port serves no web pages".to_owned()));
+            return Err(Failure::Forbidden(
+                "this port refuses requests from web browsers (requests with an Origin header)".to_owned(),
+            ));
         }
         let host = parts.headers.get(header::HOST).filter(|host| host.len() <= MAX_ADDRESS);
         let address = host.and_then(|host| Authority::try_from(host.as_bytes()).ok());

@@ -112,7 +112,7 @@ async fn known(State(Served { agent, .. }): State<Served>, ConnectInfo(caller): 
         });
         Some(records.collect())
     });
-    let none = || Failed(StatusCode::FORBIDDEN, "this domain does not name its partners".to_owned());
+    let none = || Failed(StatusCode::FORBIDDEN, "this domain does not publish its list of partners".to_owned());
     Ok(envelope("peers", Value::Array(records.await?.ok_or_else(none)?)))
 }
 
@@ -124,7 +124,7 @@ async fn register(
 ) -> Answer {
     let accepts = agent.read(|managers, _| managers.federation.accepts_requests()).await;
     if !accepts.unwrap_or(false) {
-        return Err(Failed(StatusCode::NOT_FOUND, "this domain accepts no requests to become a partner".to_owned()));
+        return Err(Failed(StatusCode::NOT_FOUND, "this domain does not accept partnership requests".to_owned()));
     }
     if caller.stranger.is_none() {
         return Err(Failed(StatusCode::CONFLICT, "Already registered as active".to_owned()));
@@ -141,7 +141,7 @@ async fn register(
         };
         Failed(status, refusal.text())
     })?;
-    Ok(envelope("the request waits for the operator's approval", record))
+    Ok(envelope("the request is waiting for the operator's approval", record))
 }
 
 /// Reads a request from the caller's certificate and the body.
@@ -167,8 +167,8 @@ fn request(caller: &Caller, body: &[u8]) -> Result<HttpRequest, String> {
 /// Returns the message for a stranger. It is the same for all, so that nobody can probe for the names of partners.
 pub(super) fn unknown_certificate(caller: &Caller) -> String {
     format!(
-        "this gateway does not know your certificate. If it is a renewed one, send it once with the certificate of its \
-         authority; or else give the operator its fingerprint, {}",
+        "this gateway does not know your certificate. If you have renewed it, connect once with a chain that includes \
+         the issuer's certificate. Otherwise, give this gateway's operator your certificate's fingerprint, {}",
         DomainKey(caller.fingerprint)
     )
 }

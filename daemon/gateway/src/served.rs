@@ -183,7 +183,7 @@ async fn deregister_partner(Authorised { agent, partner, .. }: Authorised) -> An
 /// Parses the zones of a call, all of them before any change.
 fn zones(call: &Call) -> Result<Vec<ZoneId>, Problem> {
     if call.zones.is_empty() {
-        return Err(Problem::malformed("no zones are named"));
+        return Err(Problem::malformed("the request must list at least one zone"));
     }
     call.zones.iter().map(|zone| parsed(zone)).collect()
 }

@@ -45,7 +45,7 @@ impl Prefix {
         let mut bytes = serde_json::to_vec(value)?;
         cipher(signer, key.as_bytes())
             .and_then(|it| it.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut bytes))
-            .map_err(|_| io::Error::other("cannot encrypt a row"))?;
+            .map_err(|_| io::Error::other("cannot encrypt a record for the ledger"))?;
         Ok(Row::put(Table::Starts, key, &Encrypted { nonce, bytes }))
     }
 
@@ -63,7 +63,11 @@ impl Prefix {
             let Encrypted { nonce, mut bytes } = record::decode(Table::Starts, value)?;
             let json = cipher(signer, key)
                 .and_then(|it| it.open_in_place(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut bytes))
-                .map_err(|_| anyhow!("cannot decrypt the row {name}: restore the node.key of this ledger"))?;
+                .map_err(|_| {
+                    anyhow!(
+                        "cannot decrypt the row {name}: restore the node.key file with which this ledger was written"
+                    )
+                })?;
             // The parser's own message quotes values, which may be secret.
             let entry = name[self.0.len()..].parse().ok().zip(serde_json::from_slice(json).ok());
             entry.with_context(|| format!("cannot read the row {name}: run the version of tombolo that wrote it"))

@@ -133,7 +133,8 @@ fn invalid(error: impl std::fmt::Display) -> Problem {
 
 fn too_large(error: &BytesRejection) -> Problem {
     if error.status() == axum::http::StatusCode::PAYLOAD_TOO_LARGE {
-        rear_proto::Refusal::new(rear_proto::Code::TooLarge, "the body exceeds the size limit of this path").into()
+        rear_proto::Refusal::new(rear_proto::Code::TooLarge, "the request body exceeds the size limit of this endpoint")
+            .into()
     } else {
         Problem::malformed(format!("cannot read the body: {}", error.body_text()))
     }

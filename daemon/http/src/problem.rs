@@ -47,7 +47,8 @@ impl Problem {
     /// The caller's token has too few rights for a call, or for a part of it.
     pub fn forbidden(name: &str, scope: Scope, part: &str, needed: Scope) -> Self {
         let detail = format!(
-            "the token '{name}' has the scope {scope}, and {part} needs {needed}: `tombolo token create NAME --scope {needed}`"
+            "the token '{name}' has the scope {scope}, and {part} needs {needed}: create a suitable token with \
+             `tombolo token create NAME --scope {needed}`"
         );
         Self {
             status: StatusCode::FORBIDDEN,
@@ -196,6 +197,6 @@ pub async fn described(response: Response) -> Response {
 
 /// Logs that the agent returned a response of the wrong kind, and returns the error for the caller.
 pub fn unexpected(response: &agent::CommandResponse) -> Problem {
-    tracing::error!(?response, "unexpected response type from the agent");
-    Problem::internal("unexpected response type from the agent")
+    tracing::error!(?response, "internal error: the node produced the wrong type of response for this call");
+    Problem::internal("internal error: the node produced the wrong type of response for this call")
 }

@@ -75,7 +75,8 @@ impl Claims {
             if of_customer > for_one {
                 let (most, wanted) = (size(for_one), size(of_customer));
                 return Err(refusal(format!(
-                    "one customer may use at most {most} of library.size, but this would need {wanted}"
+                    "one customer may use at most {most} of the library's space (library.size), but this would need \
+                     {wanted}"
                 )));
             }
             if all > for_all {

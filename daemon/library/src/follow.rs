@@ -54,7 +54,7 @@ impl Library {
         Box::pin(async move {
             let failure = self.ask_partner(id, subscription).await.err();
             if let Some(refusal) = &failure {
-                tracing::info!(subscription = id.0, %refusal, "cannot follow a partner's library");
+                tracing::info!(subscription = id.0, %refusal, "cannot fetch updates from a partner's library");
             }
             let finish = Command::Finish { subscription: id, failure: failure.as_ref().map(Refusal::text) };
             self.0.agent.report(agent::Command::Library(finish)).await;

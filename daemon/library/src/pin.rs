@@ -48,8 +48,8 @@ impl Library {
             return Ok(());
         }
         let text = format!(
-            "{reference} is not a job input stored on this node: name a folder with 'in', and revisions with \
-             'mounts'"
+            "{reference} is not a job input stored on this node: use 'in' for a local folder, and 'mounts' for a \
+             revision in the library"
         );
         Err(Refusal::new(Code::NotFound, text))
     }

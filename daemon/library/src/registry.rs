@@ -206,13 +206,18 @@ async fn answer(library: &Library, reader: Reader, request: Request) -> Answer {
             manifests::write(library, item, reference, request).await
         }
         Target::Tags(item) if is_read => manifests::tags(library, reader, item, request.uri()).await,
-        _ => Err(Failure::new(StatusCode::METHOD_NOT_ALLOWED, "UNSUPPORTED", "use `tombolo library` for this")),
+        _ => Err(Failure::new(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "UNSUPPORTED",
+            "the registry doesn't support this operation: use `tombolo library` instead",
+        )),
     }
 }
 
 /// Returns a blob that the reader may read.
 async fn blob(library: &Library, reader: Reader, item: ItemName, digest: Digest, headers: &HeaderMap) -> Answer {
-    let missing = || Failure::new(StatusCode::NOT_FOUND, "BLOB_UNKNOWN", format!("blob {digest} is not here"));
+    let missing =
+        || Failure::new(StatusCode::NOT_FOUND, "BLOB_UNKNOWN", format!("blob {digest} is not in this node's library"));
     if !reader.may_read(library, item, digest).await {
         return Err(missing());
     }

@@ -16,7 +16,7 @@ pub(super) fn add_to(to: &mut Registry, gpus: &[Gpu]) {
     gauge("gpu_memory_bytes", "Total memory of a GPU", |it| Some(it.readings.memory_bytes? as f64));
     gauge("gpu_memory_used_bytes", "Used memory of a GPU", |it| Some(it.readings.memory_used_bytes? as f64));
     gauge("gpu_temperature_celsius", "Temperature of a GPU", |it| it.readings.celsius.map(f64::from));
-    gauge("gpu_faulty", "Whether a GPU is gone, overheated or unchecked, or has memory errors", |it| {
+    gauge("gpu_faulty", "Whether a GPU is missing, has overheated, has memory errors or could not be checked", |it| {
         Some(f64::from(it.fault.is_some()))
     });
 }

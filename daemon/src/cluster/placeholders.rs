@@ -99,7 +99,7 @@ impl Seller {
                 }
             });
             if let Err(error) = self.provider.cluster.hold(placeholders.collect()).await {
-                tracing::warn!(%error, "cannot reserve the capacity of contracts yet");
+                tracing::warn!(%error, "cannot reserve cluster capacity for the contracts that this node has sold, and will try again");
             }
             tokio::select! {
                 () = contract_change(&mut changes) => {}

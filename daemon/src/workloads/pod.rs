@@ -83,7 +83,7 @@ pub(crate) fn pod(
     };
     if pod.gpus() > gpus || !gpu::is_whole(asked_gpus) || asked_gpus.to_units() > gpus {
         return Err(format!(
-            "the workload's GPU request doesn't fit the {} whole GPUs in its contract",
+            "the workload must request a whole number of GPUs, and no more than the {} in its contract",
             within.gpu.to_units()
         ));
     }
@@ -96,7 +96,10 @@ pub(crate) fn pod(
     }
     let reach = permitted_hosts(&reach, &policy.reach);
     if let Some(entry) = reach.iter().find(|entry| !is_host_name(entry)) {
-        return Err(format!("containers can reach hosts by their names only, not '{entry}': change 'reach'"));
+        return Err(format!(
+            "containers can reach hosts by their names only, not '{entry}': replace this entry of 'reach' with a host \
+             name"
+        ));
     }
     Ok(PodSpec {
         id: instance.to_string(),

@@ -17,8 +17,9 @@ const MAX_NAMES: usize = 3;
 /// Returns the warnings; `membership` are those about the node's membership.
 pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item = Warning>) -> Vec<Warning> {
     let disk = || {
-        let text = "the disk of this node is nearly full, so it refuses new contracts, and commands wait";
-        Warning::new(WarningKind::Disk, text, "free space, or lower storage.floor-mib")
+        let text = "the disk of this node is nearly full, so it refuses new contracts, and commands wait until there is \
+             space";
+        Warning::new(WarningKind::Disk, text, "free some disk space, or lower storage.floor-mib")
     };
     let engine = || {
         let text = "the disk of the container engine is nearly full, so this node has stopped offering containers, \
@@ -26,7 +27,7 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
         Warning::new(
             WarningKind::Disk,
             text,
-            "free space there (`docker system df`), or lower runtime.engine-floor-mib",
+            "free some space on that disk (`docker system df` shows what uses it), or lower runtime.engine-floor-mib",
         )
     };
     let drain = || {

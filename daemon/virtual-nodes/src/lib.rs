@@ -64,7 +64,9 @@ pub async fn start(
     let kube_role = Some(config.virtual_nodes.kube_role.clone()).filter(|role| !role.is_empty());
     let role = match (kube_role, access.account()) {
         (Some(name), Some((namespace, account))) => Some(Role { name, namespace, account }),
-        (Some(_), None) => bail!("virtual-nodes.kube-role needs a daemon that runs in the cluster: remove it"),
+        (Some(_), None) => {
+            bail!("virtual-nodes.kube-role needs a daemon that runs in the cluster: remove this setting")
+        }
         (None, _) => None,
     };
     let settings = Settings {

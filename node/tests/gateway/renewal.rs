@@ -108,7 +108,7 @@ async fn without_a_chain_the_operator_names_the_authority_once() {
     let (alpha, _beta) = partners(&sandbox, [&ca.issue("alpha"), &ca.issue("beta")], "").await;
     let renewed = ca.issue("beta");
     let (status, problem) = renewed.call(&alpha, &ca, "GET /library", "").await;
-    assert!(status == 401 && text(&problem, "detail").contains("with the certificate of its authority"), "{problem}");
+    assert!(status == 401 && text(&problem, "detail").contains("includes the issuer's certificate"), "{problem}");
     let table = alpha.expect(&["partner", "list"]).await.unwrap();
     assert!(table.contains("add the authority's certificate to authorities.pem"), "{table}");
     assert!(!table.contains(&renewed.fingerprint), "the caller may be anybody: {table}");

@@ -100,7 +100,8 @@ pub(super) fn tied(tie: Tie) -> Vec<String> {
              a pause with `tombolo lend --resume`, or a drain with `tombolo node drain --end`"
         )
     };
-    let start_empty = "give up its data and start empty: submit it again with --delete-data".to_owned();
+    let start_empty =
+        "discard the intent's data and start with empty volumes: submit it again with --delete-data".to_owned();
     match tie {
         Tie::Data(node) => vec![wait(node, "data"), start_empty],
         Tie::Result(node) => vec![wait(node, "result")],

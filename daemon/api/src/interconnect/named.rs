@@ -39,7 +39,9 @@ impl NamedOperator<'_> {
     /// When it names another operator, or this domain has no description.
     pub(super) async fn found(self, state: &State) -> Result<Federator, Problem> {
         let Some(own) = own_federator(state).await? else {
-            return Err(Problem::not_found("there is no self federator"));
+            return Err(Problem::not_found(
+                "there is no self federator: this domain has no description yet, so run `tombolo federator set` first",
+            ));
         };
         let (id, country) = (own.id.to_string(), own.country.to_string());
         let checks = [

@@ -105,7 +105,10 @@ impl SoldServices {
                     Status::Running
                 }
                 Err(why) => {
-                    tracing::warn!(service, "cannot give a buyer an account: {why}");
+                    tracing::warn!(
+                        service,
+                        "cannot create a buyer's account for a service that this node sells: {why}"
+                    );
                     // The buyer needs no details of this machine.
                     let text = "the seller cannot create an account now";
                     Status::Failed { reason: Reason::new(Cause::NotStarted, text) }

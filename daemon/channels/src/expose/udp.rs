@@ -53,7 +53,7 @@ pub(super) async fn carry(
             tracing::warn!(
                 %error,
                 port,
-                "cannot forward UDP traffic to a workload: check that its provider supports the runtime udp"
+                "cannot forward UDP traffic to a workload: check that its provider supports the 'udp' runtime"
             );
         });
     })?;

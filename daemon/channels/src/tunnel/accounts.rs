@@ -26,7 +26,8 @@ pub(super) async fn attach(
     match router.gives_accounts() {
         Some(true) => account::attach(&accounts, &mut message.extensions).map_or_else(refuse, |()| Ok(None)),
         Some(false) => {
-            let text = "the provider runs an earlier version, which can't give workloads accounts at services";
+            let text = "the provider runs an earlier version, which can't pass service credentials to workloads: ask its \
+                 operator to upgrade";
             refuse(Refusal::new(Code::Unavailable, text))
         }
         // The next regular check of the contract will tell.

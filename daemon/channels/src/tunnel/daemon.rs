@@ -250,7 +250,9 @@ impl Environment for Daemon {
     async fn check_capacity(&self, contract: ContractId) -> Result<(), Refusal> {
         match self.agent.read(move |managers, _| managers.rear.is_data_only(contract)).await {
             Ok(false) => Ok(()),
-            Ok(true) => Err(Refusal::new(Code::TooLarge, "the contract has no capacity")),
+            Ok(true) => {
+                Err(Refusal::new(Code::TooLarge, "the contract has no capacity: it only gives access to stored data"))
+            }
             Err(_) => Err(Code::Unavailable.into()),
         }
     }

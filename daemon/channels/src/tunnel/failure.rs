@@ -19,10 +19,13 @@ pub(super) enum Failure {
     )]
     ClosedEarly(#[source] io::Error),
     /// The stream doesn't begin with the tunnel's magic bytes.
-    #[error("the stream does not start with a tunnel's header")]
+    #[error("the remote end opened a stream without a valid tunnel header")]
     BadMagic,
     /// This node doesn't support the stream's version.
-    #[error("unsupported version {0} of the tunnel")]
+    #[error(
+        "the remote end uses version {0} of the tunnel protocol, which is not supported: run the same Tombolo version \
+         on both nodes"
+    )]
     Version(u16),
     /// The other end does not have the key that the contract names.
     #[error("the remote end does not have the contract's key")]

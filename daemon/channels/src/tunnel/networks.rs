@@ -97,7 +97,7 @@ impl Tunnels {
                 }
             }
             Action::Warn { network, refusal } => {
-                tracing::warn!(network, %refusal, "cannot get the names of a network for workloads");
+                tracing::warn!(network, %refusal, "cannot look up the host names that workloads use in a shared network");
             }
         }
     }

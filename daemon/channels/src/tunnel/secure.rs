@@ -280,7 +280,7 @@ impl<S: AsyncRead + Unpin> Secure<S> {
                 return Poll::Ready(Ok(None));
             }
             if *filled >= HEAD && !(HEAD + TAG..=HEAD + MAX_RECORD).contains(&wanted) {
-                return Poll::Ready(Err(invalid("invalid length of a record")));
+                return Poll::Ready(Err(invalid("the tunnel received an encrypted record with an invalid length")));
             }
             if *filled == wanted && wanted > HEAD {
                 return Poll::Ready(Ok(Some(wanted)));

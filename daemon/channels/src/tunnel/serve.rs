@@ -305,7 +305,10 @@ async fn receive(
     let mut bytes = Vec::new();
     timeout(module_time(size), stream.take(size).read_to_end(&mut bytes)).await??;
     if (bytes.len() as u64) < size {
-        return Err(Failure::Refused(Refusal::new(Code::Malformed, "the component is shorter than announced")));
+        return Err(Failure::Refused(Refusal::new(
+            Code::Malformed,
+            "the upload of the WebAssembly component ended before the provider had received the whole file",
+        )));
     }
     state.environment.keep(digest, bytes).await.map_err(Failure::Refused)
 }

@@ -188,7 +188,7 @@ impl Tunnels {
         };
         let preferred = to.backend.and_then(|_| backends.iter().find(is_preferred));
         let Some(backend) = preferred.or_else(|| self.0.rotation.next(backends)) else {
-            let text = format!("no replica behind '{}' accepts connections", to.service);
+            let text = format!("no replica of the service '{}' accepts connections", to.service);
             return Err(Refusal::new(Code::Unavailable, text));
         };
         self.open_backend(protocol, backend).await

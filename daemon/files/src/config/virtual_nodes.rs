@@ -122,7 +122,7 @@ impl VirtualNodes {
     pub fn ceiling(&self) -> Result<Option<Rate>, String> {
         let ceiling = price("max-price", &self.max_price)?;
         if ceiling.zip(self.gpu_ceiling()?).is_some_and(|(all, each)| all.currency != each.currency) {
-            return Err("virtual-nodes.max-gpu-price must have the currency of virtual-nodes.max-price".to_owned());
+            return Err("virtual-nodes.max-gpu-price must use the same currency as virtual-nodes.max-price".to_owned());
         }
         Ok(ceiling)
     }

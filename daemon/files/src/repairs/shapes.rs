@@ -47,7 +47,7 @@ fn check_members(folder: &Path, shape: Shape) {
         }
         let digest = name.to_str().and_then(|name| name.parse().ok()).filter(|_| shape == Shape::Digests);
         if digest.is_some_and(|digest| seal::has_digest(file.path(), digest).is_ok_and(|is_whole| !is_whole)) {
-            file.set_aside("its content has another digest");
+            file.set_aside("its content doesn't match its digest");
         }
     }
 }

@@ -64,7 +64,7 @@ impl DecodePool {
             return read_ask(&from, protocol, &bytes, &self.0.known);
         }
         let Some(_slot) = self.take_slot(from) else {
-            let why = "too many large messages at once";
+            let why = "the node is receiving too many large messages at once: try again later";
             return Err(Refusal::new(Code::Overloaded, why).retry_after(RETRY_AFTER));
         };
         let pool = Arc::clone(&self.0);

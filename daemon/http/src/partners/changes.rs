@@ -110,7 +110,12 @@ impl ListedChange {
     fn read(self) -> Result<Option<Change>, Refusal> {
         Ok(Some(match self {
             Self::Released { item, may_pass_on, release, .. } => {
-                let invalid = || Refusal::new(Code::Malformed, format!("the release of {item} is malformed"));
+                let invalid = || {
+                    Refusal::new(
+                        Code::Malformed,
+                        format!("the partner's description of the release of {item} is malformed"),
+                    )
+                };
                 let bytes = STANDARD.decode(&release).map_err(|_| invalid())?;
                 let release = codec::decode(&bytes).map_err(|_| invalid())?;
                 Change::Released { item: item.parse()?, release, may_pass_on }

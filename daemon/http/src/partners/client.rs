@@ -229,7 +229,9 @@ impl<'a> GatewayClient<'a> {
 pub async fn collected(response: Response<Incoming>, most: usize) -> anyhow::Result<Bytes> {
     let reading = Limited::new(response.into_body(), most).collect();
     let body = tokio::time::timeout(CALL_TIMEOUT, reading).await.context("the response took too long")?;
-    let body = body.map_err(|error| anyhow::anyhow!("the response is cut off, or has over {most} bytes: {error}"))?;
+    let body = body.map_err(|error| {
+        anyhow::anyhow!("the partner's response is incomplete, or larger than {most} bytes: {error}")
+    })?;
     Ok(body.to_bytes())
 }
 

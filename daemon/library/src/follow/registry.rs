@@ -154,9 +154,10 @@ async fn list(client: &mut GatewayClient<'_>, path: &str, field: &str) -> Result
         let links = response.headers().get_all(header::LINK).iter();
         let next = links.filter_map(|links| links.to_str().ok()).find_map(|links| next_page(path, links));
         let body = collected(response, MAX_PAGE).await.map_err(|error| refusal(&error.into()))?;
-        let mut body: Value = serde_json::from_slice(&body).map_err(|_| malformed("no list of names"))?;
+        let mut body: Value = serde_json::from_slice(&body).map_err(|_| malformed("an invalid list of names"))?;
         let field = body.get_mut(field).map(Value::take).unwrap_or_default();
-        let page: Option<Vec<String>> = serde_json::from_value(field).map_err(|_| malformed("no list of names"))?;
+        let page: Option<Vec<String>> =
+            serde_json::from_value(field).map_err(|_| malformed("an invalid list of names"))?;
         let page = page.unwrap_or_default();
         let next = next.filter(|_| !page.is_empty());
         names.extend(page);

@@ -13,7 +13,9 @@ impl Backups {
     pub fn contents(&self, application: &str, number: u64) -> Result<BackupContents, Refusal> {
         let volumes = self.read(application, number)?.0.origins;
         if volumes.is_empty() {
-            return Err(not_found(format!("backup {number} of {application} doesn't say where its volumes belong")));
+            return Err(not_found(format!(
+                "backup {number} of {application} doesn't record which workloads its volumes belong to"
+            )));
         }
         Ok(BackupContents { number, volumes })
     }

@@ -21,11 +21,14 @@ const TABLES: &[(&str, &str)] = &[
         "The total capacity, in Kubernetes' format (500m, 1.5, 64Mi), and the drivers that run workloads.",
     ),
     ("[offer.policies.partitionable.min]", "The smallest partition."),
-    ("[offer.policies.partitionable.step]", "The step size of larger partitions: each is min + k * step."),
+    (
+        "[offer.policies.partitionable.step]",
+        "The step size for parts of this offer: a buyer can purchase `min` plus any whole number of steps.",
+    ),
     (
         "[offer.price]",
-        "The price of the total capacity per period (minute, hour, day, month). A partition costs its largest share \
-         of the priced resources, and `perGpu` for each of its GPUs.",
+        "The price of the total capacity per period (minute, hour, day, month). A buyer of a part pays in proportion \
+         to the priced resource of which it takes the largest share, plus `perGpu` for each GPU.",
     ),
 ];
 
