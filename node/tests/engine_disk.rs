@@ -83,7 +83,7 @@ async fn limits_end_a_pod_whatever_its_grace_period() {
     let many = submit(&usual, &pod(&sandbox, "many", IMAGE, forks, never)).await;
     let late = format!("{never}\n  activeDeadlineSeconds: 2");
     let late = submit(&usual, &pod(&sandbox, "late", IMAGE, ":", &late)).await;
-    until_it_says(&patient, &full, "exceeded the limit of 256Mi on the disk").await;
+    until_it_says(&patient, &full, "exceeded its disk limit of 256Mi").await;
     until_it_says(&usual, &late, "exceeded its time limit").await;
     until_it_says(&usual, &many, "exited with code 2").await;
     for (node, id) in [(&patient, full), (&usual, late), (&usual, many)] {

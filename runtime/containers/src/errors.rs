@@ -15,7 +15,8 @@ pub(super) const NO_ROOM: &str = "the provider's disk has too little free space 
 /// The message for a container that the engine has created without its GPUs.
 pub(super) const NO_DEVICES: &str = "the node's container engine ignored the request for GPUs";
 /// These work for every kind of submission.
-const LOGIN_REMEDY: &str = "run `docker login` and try again, with --with-registry-auth for other nodes";
+const LOGIN_REMEDY: &str =
+    "run `docker login` and try again, adding --with-registry-auth if the workload runs on another node";
 const LOCAL_REMEDY: &str = "for a local image, write docker-daemon:NAME";
 
 /// Returns why this machine can't run an image of another architecture.

@@ -59,9 +59,9 @@ pub fn open_engine(socket: &Path) -> Result<(), EngineProblem> {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             // Podman has no group whose members may use root's.
             let remedy = if is_podman(socket) {
-                "`systemctl --user enable --now podman.socket` starts Podman for this user"
+                "start Podman for this user with `systemctl --user enable --now podman.socket`"
             } else {
-                "`sudo usermod -aG docker $USER`, and restart this machine: your user services only get the new \
+                "run `sudo usermod -aG docker $USER`, and restart this machine: your user services only get the new \
                  group after a restart. Membership of this group is equivalent to root access"
             };
             Err(EngineProblem {
@@ -128,15 +128,18 @@ pub(super) fn is_podman(socket: &Path) -> bool {
 pub fn judge_engine(root: Option<&str>, missing_limits: &[&str]) -> Option<EngineProblem> {
     if root.is_some_and(|root| root.starts_with("/var/snap/")) {
         return Some(EngineProblem {
-            found: "Docker from a snap can't read this program, and can't start isolated containers".to_owned(),
-            remedy: "`sudo snap remove docker`, and install the package docker.io".to_owned(),
+            found: "Docker from a snap package can't read the tombolo executable, and can't start isolated containers"
+                .to_owned(),
+            remedy: "run `sudo snap remove docker`, and install the package docker.io".to_owned(),
         });
     }
     (!missing_limits.is_empty()).then(|| EngineProblem {
         found: format!("the engine can't limit {}", missing_limits.join(", ")),
-        remedy: "start the kernel with `cgroup_enable=memory swapaccount=1`; without root, delegate the controllers: \
-                 `systemctl edit user@.service`, Delegate=cpu cpuset io memory pids"
-            .to_owned(),
+        remedy:
+            "add `cgroup_enable=memory swapaccount=1` to the kernel's boot parameters, and reboot. If the engine is \
+             rootless, also run `sudo systemctl edit user@.service` before you reboot, and add `Delegate=cpu cpuset \
+             io memory pids` under `[Service]`"
+                .to_owned(),
     })
 }
 
@@ -144,11 +147,13 @@ pub fn judge_engine(root: Option<&str>, missing_limits: &[&str]) -> Option<Engin
 pub(super) const fn limits_remedy(is_rootless: bool, has_cgroup_v2: bool) -> &'static str {
     match (is_rootless, has_cgroup_v2) {
         (true, false) => {
-            "a rootless engine needs cgroup v2 for limits, so boot with `systemd.unified_cgroup_hierarchy=1`, or run the engine as root"
+            "a rootless engine needs cgroup v2 to enforce resource limits, so boot with \
+             `systemd.unified_cgroup_hierarchy=1`, or run the engine as root"
         }
         (true, true) => {
-            "a rootless engine needs delegated controllers for limits, so run `sudo systemctl edit user@.service`, add \
-             `Delegate=cpu cpuset io memory pids` under `[Service]`, reboot, and start the engine with `systemctl --user`"
+            "a rootless engine can only enforce resource limits if systemd delegates the cgroup controllers to its \
+             user, so run `sudo systemctl edit user@.service`, add `Delegate=cpu cpuset io memory pids` under \
+             `[Service]`, reboot, and start the engine with `systemctl --user`"
         }
         (false, _) => {
             "enable control groups in the engine's configuration, and boot with `cgroup_enable=memory swapaccount=1`"

@@ -206,7 +206,7 @@ pub enum EngineError {
         reason: String,
     },
     /// The system doesn't tell which files this program consists of.
-    #[error("cannot find the files of this program")]
+    #[error("cannot find the tombolo executable or its shared libraries")]
     Program(#[source] io::Error),
 }
 
@@ -432,7 +432,7 @@ impl Driver for Containers {
     }
 
     async fn start(&self, _spec: Spec) -> Result<(), StartError> {
-        Err(StartError::Invalid("this driver runs no WebAssembly components".to_owned()))
+        Err(StartError::Invalid("the container runtime cannot run WebAssembly components".to_owned()))
     }
 
     async fn start_pod(&self, pod: PodSpec) -> Result<(), StartError> {

@@ -80,7 +80,7 @@ impl Priority {
                 sleep(RETRY_PAUSE).await;
                 failures += 1;
                 if failures == 1 {
-                    tracing::warn!(name, %error, "cannot change the priority of a guest's container");
+                    tracing::warn!(name, %error, "cannot change the priority of a container that belongs to another domain");
                 }
             }
         }

@@ -144,7 +144,7 @@ fn request(folder: &Path, command: &Command) -> io::Result<(u64, Option<OwnedFd>
     line.set_write_timeout(Some(TIMEOUT))?;
     let body = codec::encode(command);
     let length = u32::try_from(body.len()).ok().filter(|length| *length <= MAX_REQUEST);
-    let length = length.ok_or_else(|| io::Error::other("the files for the volumes are too large"))?;
+    let length = length.ok_or_else(|| io::Error::other("the files to copy into the pod's volumes are too large"))?;
     line.write_all(&length.to_be_bytes())?;
     line.write_all(&body)?;
     let (mut response, mut socket) = (Vec::new(), None);

@@ -106,7 +106,7 @@ impl PodTask {
             // The data of an ended pod may change until its stop.
             Ok(parts) if ended.is_some() && parts.has_data() => {}
             Ok(parts) => drop(left.set(parts)),
-            Err(error) => tracing::warn!(id = spec.id, %error, "cannot remove a pod yet"),
+            Err(error) => tracing::warn!(id = spec.id, %error, "cannot remove the containers of an ended pod yet"),
         }
         tokio::select! {
             () = lifecycle.stop_requested() => {}

@@ -335,7 +335,10 @@ impl Engine {
         };
         let created = self.recorded(self.docker.create_volume(request).await)?;
         if created.options.contains_key("type") == volume.is_on_disk() {
-            return Err(Error::DockerStreamError { error: "a volume of another kind has the same name".to_owned() });
+            return Err(Error::DockerStreamError {
+                error: "the container engine already has a volume with this name, but with a different type of storage"
+                    .to_owned(),
+            });
         }
         Ok(())
     }

@@ -19,10 +19,10 @@ static LOOKUPS: LazyLock<FairSemaphore> = LazyLock::new(|| FairSemaphore::new(51
 #[derive(Debug, thiserror::Error)]
 pub enum OutsideError {
     /// No name server knows it.
-    #[error("cannot resolve the name")]
+    #[error("cannot resolve the host name")]
     Unknown,
     /// It has only private addresses.
-    #[error("the name has no public address")]
+    #[error("the host name does not resolve to a public IP address")]
     Private,
     /// It accepts no connection.
     #[error(transparent)]

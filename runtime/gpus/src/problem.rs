@@ -42,7 +42,8 @@ impl Problem {
             }
             Self::OldPodman(_) => "update Podman to 5.4 or later, or use Docker 28.2 or later",
             Self::DockerWithoutCdi(_) => {
-                "update Docker to 28.2 or later; from 25.0 on, `{\"features\": {\"cdi\": true}}` in /etc/docker/daemon.json is enough"
+                "update Docker to 28.2 or later; with Docker 25.0 or later, you can instead add `{\"features\": \
+                 {\"cdi\": true}}` to /etc/docker/daemon.json"
             }
             Self::UnknownToEngine(_) => {
                 "`docker info` lists the devices that Docker has found, and any errors in their CDI files"

@@ -99,7 +99,9 @@ async fn inner_address(client: &Client) -> Result<String, String> {
     let endpoints = Api::<Endpoints>::namespaced(client.clone(), "default").get("kubernetes").await;
     let endpoints = endpoints.map_err(|error| message(&error))?;
     let address = endpoints.subsets.iter().flatten().find_map(|subset| subset.addresses.as_ref()?.first());
-    address.map(|address| address.ip.clone()).ok_or_else(|| "its API server has no address for pods".to_owned())
+    address.map(|address| address.ip.clone()).ok_or_else(|| {
+        "the endpoints of its 'kubernetes' Service list no address at which pods can reach the API server".to_owned()
+    })
 }
 
 /// Returns the address from which this machine reaches the API server, and at which pods should reach it. Nothing is sent.

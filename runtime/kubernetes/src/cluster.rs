@@ -101,7 +101,7 @@ impl Cluster {
         let role = match (settings.role.clone(), &own_pod) {
             (Some(role), Some(own)) => Some((role, own.clone())),
             (Some(_), None) => {
-                return Err("runtime.kube-role needs a daemon that runs in the cluster: remove it".to_owned());
+                return Err("runtime.kube-role needs a daemon that runs in the cluster: remove this setting".to_owned());
             }
             (None, _) => None,
         };

@@ -35,7 +35,12 @@ impl OwnPod {
     /// Reads the pod in which this program runs.
     pub(super) async fn read(client: &Client, name: &str) -> Result<Self, Error> {
         let pod = Api::<Pod>::default_namespaced(client.clone()).get(name).await?;
-        Self::of(&pod).ok_or_else(|| Error::Service(io::Error::other(format!("the pod '{name}' is incomplete")).into()))
+        Self::of(&pod).ok_or_else(|| {
+            Error::Service(
+                io::Error::other(format!("the API server's description of this daemon's pod '{name}' is incomplete"))
+                    .into(),
+            )
+        })
     }
 
     /// Returns the pod if it has a machine.

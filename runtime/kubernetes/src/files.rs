@@ -80,7 +80,7 @@ async fn send(cluster: &Cluster, (namespace, name): &Key, folders: &Folders) -> 
     tokio::select! {
         written = write_all(&mut input, folders) => written.map_err(|error| error.to_string())?,
         // The container reads no more input.
-        _ = ended => return Err("the container has ended early".to_owned()),
+        _ = ended => return Err("the container exited before it had received all files".to_owned()),
     }
     attached.join().await.map_err(|error| error.to_string())
 }
@@ -127,7 +127,7 @@ pub fn receive_files(mut from: impl Read, folder: &Path) -> io::Result<()> {
         let mut name = String::new();
         (&mut from).take(length.into()).read_to_string(&mut name)?;
         let Some(name) = archive::inside(Path::new(&name)) else {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "a path leads out of the folder"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "a file's path points outside its folder"));
         };
         let mut size = [0; 8];
         from.read_exact(&mut size)?;

@@ -146,7 +146,8 @@ impl PodImages {
                 continue;
             }
             let Some(images) = images else {
-                let text = "this provider's cluster can't pull images from libraries: it needs runtime.kube-image-port";
+                let text = "this provider's cluster can't pull images from libraries: its operator must set \
+                     runtime.kube-image-port";
                 return Err(Ended::Final(text.to_owned()));
             };
             let stored = library.image(&spec.id, reference).await.map_err(|error| not_copied(reference, &error))?;

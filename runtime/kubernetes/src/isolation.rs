@@ -70,7 +70,8 @@ async fn run(cluster: &Cluster, namespace: &str, pod: Pod) -> Result<bool, Strin
     cluster.replace(namespace, pod).await.map_err(|error| message(&error))?;
     let mut seen = cluster.pods.follow(&(namespace.to_owned(), NAME.to_owned()));
     let ready = seen.wait_for(|pod| ready_at(pod.as_ref()).is_some()).await;
-    let address = ready.ok().and_then(|pod| ready_at(pod.as_ref())).ok_or("the watch of pods ended")?;
+    let address =
+        ready.ok().and_then(|pod| ready_at(pod.as_ref())).ok_or("the API server stopped sending updates about pods")?;
     let mut attempts = 0;
     while request(cluster, address).await.is_ok() {
         attempts += 1;

@@ -425,7 +425,7 @@ impl Driver for Kubernetes {
     }
 
     async fn start(&self, _spec: Spec) -> Result<(), StartError> {
-        Err(StartError::Invalid("this driver runs no WebAssembly components".to_owned()))
+        Err(StartError::Invalid("the Kubernetes runtime cannot run WebAssembly components".to_owned()))
     }
 
     async fn start_pod(&self, pod: PodSpec) -> Result<(), StartError> {
@@ -435,7 +435,7 @@ impl Driver for Kubernetes {
     async fn start_pod_with(&self, pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
         // A contract made by hand has not asked for the runtime.
         if pod.pod.needs_compose() {
-            let text = "a Kubernetes cluster doesn't support the runtime compose, which this pod needs: use a provider \
+            let text = "a Kubernetes cluster doesn't support the 'compose' runtime, which this pod needs: use a provider \
                  with Docker or Podman";
             return Err(StartError::Invalid(text.to_owned()));
         }
@@ -482,7 +482,7 @@ impl Driver for Kubernetes {
                 && !workload.lifecycle.is_closing()
                 && let Err(error) = cluster.remove_contract(namespace).await
             {
-                tracing::warn!(namespace, error = message(&error), "cannot remove a namespace yet");
+                tracing::warn!(namespace, error = message(&error), "cannot remove the namespace of an ended contract");
             }
             workload.lifecycle.gone.cancel();
         });

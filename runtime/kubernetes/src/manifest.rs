@@ -292,8 +292,8 @@ fn receiver(spec: &PodSpec, like: ContainerObject, program: Option<&str>) -> Res
     if mounts.is_empty() {
         return Ok(None);
     }
-    let program =
-        program.ok_or("this provider's cluster can't mount files from libraries: it needs runtime.kube-image")?;
+    let program = program
+        .ok_or("this provider's cluster can't mount files from libraries: its operator must set runtime.kube-image")?;
     Ok(Some(files::receiver(program, like, mounts)))
 }
 
@@ -394,7 +394,8 @@ fn bundled(spec: &PodSpec, number: u32) -> Result<Vec<u8>, String> {
 fn secret(name: String, data: BTreeMap<String, Vec<u8>>, kind: Option<&str>) -> Result<Secret, String> {
     if data.values().map(Vec::len).sum::<usize>() > MAX_SECRET {
         return Err(format!(
-            "values for one volume, or for all variables, exceed the cluster's limit of {MAX_SECRET} bytes"
+            "the ConfigMap and Secret values for one volume, or for all environment variables together, exceed the \
+             cluster's limit of {MAX_SECRET} bytes"
         ));
     }
     Ok(Secret {

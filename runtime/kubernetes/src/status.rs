@@ -92,7 +92,7 @@ fn failed(status: &PodStatus, memory: &str) -> Meaning {
         }
         // The kubelet evicts a pod that exceeds its own limits, and those that are in the way of others.
         Some("Evicted") if message.contains("exceeds the") || message.contains("exceeded its local") => {
-            let reason = Reason::new(Cause::DiskLimit, "exceeded its limit on the disk");
+            let reason = Reason::new(Cause::DiskLimit, "exceeded its disk limit");
             return Meaning::Status(Status::Failed { reason });
         }
         Some(reason) => return Meaning::Lost(format!("the cluster has ended its pod: {reason}")),
@@ -182,7 +182,7 @@ fn pull_problem(message: &str) -> &'static str {
     } else if has(&["no match for platform", "no image found in"]) {
         ": it isn't built for the provider's architecture"
     } else if has(&["unauthorized", "access denied", "authentication required"]) {
-        ": if it is private, run `docker login` and pass --with-registry-auth, or name `imagePullSecrets`"
+        ": if it is private, run `docker login` and pass --with-registry-auth, or set `imagePullSecrets`"
     } else {
         ""
     }
@@ -275,7 +275,7 @@ mod tests {
         assert!(matches!(evicted("The node was low on resource: memory."), Meaning::Lost(_)));
         assert_eq!(
             evicted("Pod ephemeral local storage usage exceeds the total limit of containers 256Mi."),
-            failed(Cause::DiskLimit, "exceeded its limit on the disk")
+            failed(Cause::DiskLimit, "exceeded its disk limit")
         );
         assert!(matches!(meaning(json!({"phase": "Failed", "reason": "NodeShutdown"})), Meaning::Lost(_)));
         let disrupted = json!([{"type": "DisruptionTarget", "status": "True"}]);

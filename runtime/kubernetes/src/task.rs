@@ -112,7 +112,11 @@ impl PodTask {
                 // Without the namespace, this node has no rights there either.
                 Err(error) if code(&error) == 403 => return,
                 Err(error) => {
-                    tracing::warn!(id = spec.id, error = message(&error), "cannot remove the objects of a pod yet")
+                    tracing::warn!(
+                        id = spec.id,
+                        error = message(&error),
+                        "cannot remove a pod's Kubernetes objects, and will try again"
+                    );
                 }
             }
             tokio::select! {
@@ -346,7 +350,7 @@ impl PodTask {
                 biased;
                 changed = pod.changed() => {
                     if changed.is_err() {
-                        break Err(Ended::Failure(Reason::new(Cause::Lost, "the watch of pods ended")));
+                        break Err(Ended::Failure(Reason::new(Cause::Lost, "the API server stopped sending updates about pods")));
                     }
                     unchanged.set(tokio::time::sleep(PLACEHOLDER_TIMEOUT));
                 }
@@ -355,7 +359,8 @@ impl PodTask {
                     self.is_moved.store(true, Ordering::Relaxed);
                     // Otherwise the next attempt would adopt this pod, which the scheduler can't place elsewhere.
                     self.remove_pod().await;
-                    break Err(Ended::Failure(Reason::new(Cause::NotStarted, "the machine whose capacity was sold has no room")));
+                    break Err(Ended::Failure(Reason::new(Cause::NotStarted, "the cluster machine that \
+                        provides the contract's capacity has no room for the pod")));
                 }
             }
         };
@@ -395,7 +400,11 @@ impl PodTask {
                     Ok(None) => {}
                     Ok(Some(())) => self.removed(&pods, cluster.pods.follow(key)).await,
                     Err(error) => {
-                        tracing::warn!(id = spec.id, error = message(&error), "cannot remove a pod yet");
+                        tracing::warn!(
+                            id = spec.id,
+                            error = message(&error),
+                            "cannot remove a pod, and will try again"
+                        );
                         tokio::time::sleep(RETRY_PAUSE).await;
                     }
                 }

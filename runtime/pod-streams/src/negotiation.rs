@@ -100,7 +100,7 @@ fn web_socket(keys: &[&str], offered: &[&str]) -> Result<(Headers, Accepted), St
 
 fn unknown<'a>(offered: &[&str], known: impl Iterator<Item = &'a str>) -> String {
     let known: Vec<_> = known.collect();
-    format!("none of the protocols {} is known here: use one of {}", offered.join(", "), known.join(", "))
+    format!("none of the requested protocols ({}) is supported: use one of {}", offered.join(", "), known.join(", "))
 }
 
 #[cfg(test)]

@@ -173,7 +173,8 @@ impl Task<'_> {
         });
         if is_misread {
             return Err(io::Error::other(
-                "the shell would misread the task's value in the here-document: remove the quotes from its delimiter",
+                "the task's value can't be inserted into a here-document with a quoted delimiter: remove the quotes \
+                 from its delimiter (<<EOF instead of <<'EOF')",
             ));
         }
         // The script sets them itself, because a program such as `env -i` or `sudo` may clear its environment.

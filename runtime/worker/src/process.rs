@@ -156,7 +156,7 @@ impl Process<'_> {
     pub(crate) fn run(&self) -> io::Result<Ended> {
         let unstarted = |code| Ended { failure: Some(Cause::Exited(code)), ..Ended::default() };
         let Some((program, args)) = self.invocation.words.split_first() else {
-            note(self.output, "the image has no command: name one after --")?;
+            note(self.output, "the image has no command: add the command to run after `--`")?;
             return Ok(unstarted(NOT_FOUND));
         };
         let mut command = Command::new(program);

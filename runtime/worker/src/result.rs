@@ -78,7 +78,7 @@ fn select(written: &Written, work: &Path, output: &Path, storage: u64) -> io::Re
     }
     let is_too_many = files.len() > MAX_FILES;
     if is_too_many {
-        note(output, &format!("the task wrote {} files, and only the first {MAX_FILES} come back", files.len()))?;
+        note(output, &format!("the task wrote {} files, and only the first {MAX_FILES} are returned", files.len()))?;
         files.truncate(MAX_FILES);
     }
     let is_too_big = size(&files).saturating_add(size(&streams(output))) > storage;

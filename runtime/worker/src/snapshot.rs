@@ -167,7 +167,7 @@ impl Snapshot {
             }
             changes = self.changes(spared);
         }
-        Err(io::Error::other("a program keeps changing the folders"))
+        Err(io::Error::other("a running program keeps changing the folders while they are being restored"))
     }
 }
 

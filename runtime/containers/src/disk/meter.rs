@@ -29,7 +29,7 @@ impl Excess {
         let (cause, text) = match self {
             Self::Own(bytes) => {
                 let limit = Quantity::bytes(bytes);
-                (Cause::DiskLimit, format!("exceeded the limit of {limit} on the disk: {}", workload.disk_remedy()))
+                (Cause::DiskLimit, format!("exceeded its disk limit of {limit}: {}", workload.disk_remedy()))
             }
             Self::Contract(bytes) => {
                 let storage = Quantity::bytes(bytes);

@@ -75,7 +75,7 @@ impl Isolation {
         {
             let found = format!("Podman ignores runtime.oci-runtime = \"{runtime}\", and uses {default}");
             let remedy =
-                "make it the `runtime` in Podman's containers.conf, or remove the setting and restart the node";
+                "set it as `runtime` in Podman's containers.conf, or remove runtime.oci-runtime and restart the node";
             Err(TrialFailure::new(TrialStep::Start, found, remedy))
         } else if EngineFacts::read(info).is_rootless {
             Ok(Self::Rootless)
@@ -105,7 +105,11 @@ impl TrialFailure {
     pub(super) fn not_found(error: EngineError) -> Self {
         if let EngineError::Remote(address) = error {
             let found = format!("DOCKER_HOST is '{address}', but containers need an engine on this machine");
-            return Self::new(TrialStep::Connection, found, "set it to unix:///PATH");
+            return Self::new(
+                TrialStep::Connection,
+                found,
+                "set DOCKER_HOST to the engine's socket, in the form unix:///PATH",
+            );
         }
         let (docker, podman) = (start_remedy(false), start_remedy(true));
         let remedy = format!("start Docker ({docker}) or Podman ({podman}), or set DOCKER_HOST to unix:///PATH");

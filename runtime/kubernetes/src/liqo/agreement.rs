@@ -24,7 +24,7 @@ pub type Answer = Result<ClusterId, Obstacle>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Obstacle {
     /// It has not switched Liqo on, or runs an earlier version.
-    #[error("the provider doesn't sell through Liqo: it needs runtime.liqo")]
+    #[error("the provider doesn't sell through Liqo: its operator must enable runtime.liqo")]
     Off,
     /// Liqo has no active Tenant for the buyer there.
     #[error("the provider's Liqo has no active tenant for this cluster: peer the two clusters")]

@@ -104,7 +104,9 @@ impl Provider {
                 return Err(Obstacle::NotPeered);
             }
             let bound = self.bindings.bind(contract, consumer.clone()).await;
-            if bound.map_err(|error| unusable(format!("cannot store the buyer's cluster: {error}")))? != *consumer {
+            if bound.map_err(|error| unusable(format!("cannot record the id of the buyer's cluster: {error}")))?
+                != *consumer
+            {
                 return Err(Obstacle::OtherCluster);
             }
             self.changed.notify_one();

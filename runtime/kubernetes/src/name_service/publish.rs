@@ -87,7 +87,8 @@ impl NameService {
                 let from = cluster.origin(stream.peer_addr()?);
                 let Some((id, client)) = clients.find(from).await else {
                     return Err(io::Error::other(format!(
-                        "{from} is not the address of a pod that may use this name, or of that pod's machine"
+                        "refused a connection from {from}, which is neither a pod that may use this service name nor \
+                         the machine of such a pod"
                     )));
                 };
                 let _slot = client.connections.acquire().await.map_err(io::Error::other)?;

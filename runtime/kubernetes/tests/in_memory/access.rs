@@ -79,14 +79,18 @@ async fn settings_that_do_not_suit_the_cluster_are_refused_with_a_remedy() {
     setup.config.runtime_class = Some("kata".to_owned());
     assert!(refusal(&setup).await.ends_with("it has no RuntimeClass 'kata': change runtime.oci-runtime"));
     setup.config.role = Some("tombolo-contract".to_owned());
-    assert!(refusal(&setup).await.ends_with("runtime.kube-role needs a daemon that runs in the cluster: remove it"));
+    assert!(
+        refusal(&setup)
+            .await
+            .ends_with("runtime.kube-role needs a daemon that runs in the cluster: remove this setting")
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn cluster_on_this_machine_needs_an_address_for_pods() {
     let setup = Setup::new();
     setup.api.edit("/api/v1/namespaces/default/endpoints/kubernetes", |it| it["subsets"] = json!([]));
-    assert!(refusal(&setup).await.ends_with("its API server has no address for pods"));
+    assert!(refusal(&setup).await.ends_with("no address at which pods can reach the API server"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -164,5 +164,5 @@ async fn pod_that_needs_compose_is_refused() {
     let mut spec = web();
     spec.pod.containers[0].user_name = Some("www".to_owned());
     let error = driver::Driver::start_pod(&Provider::new().await.driver, spec).await.unwrap_err();
-    assert!(error.to_string().contains("doesn't support the runtime compose"), "{error}");
+    assert!(error.to_string().contains("doesn't support the 'compose' runtime"), "{error}");
 }

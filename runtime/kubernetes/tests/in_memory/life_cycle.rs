@@ -123,7 +123,7 @@ async fn workload_beyond_its_time_limit_is_not_restarted() {
 
 #[tokio::test(start_paused = true)]
 async fn full_disk_ends_a_job_and_gives_a_service_a_new_pod() {
-    let reason = Reason::new(Cause::DiskLimit, "exceeded its limit on the disk");
+    let reason = Reason::new(Cause::DiskLimit, "exceeded its disk limit");
     let (provider, pod) = Provider::running(job()).await;
     provider.kubelet.fail(&pod, "Evicted", DISK_FULL);
     assert_eq!(provider.end(WEB).await, Status::Failed { reason: reason.clone() });

@@ -50,7 +50,10 @@ async fn pod_moves_if_the_sold_machine_stays_full() {
     let provider = setup.start().await;
     let pod = provider.run(PodSpec { place: on("a"), ..web() }).await;
     assert_eq!(provider.object(&pod)["spec"]["nodeName"], "b");
-    let reason = Reason::new(Cause::NotStarted, "the machine whose capacity was sold has no room");
+    let reason = Reason::new(
+        Cause::NotStarted,
+        "the cluster machine that provides the contract's capacity has no room for the pod",
+    );
     assert!(provider.statuses(WEB).contains(&Status::BackingOff { reason, delay: Span::secs(1) }));
 }
 

@@ -179,7 +179,8 @@ async fn login_for_a_registry_becomes_a_pull_secret() {
 #[tokio::test(start_paused = true)]
 async fn workload_fails_without_a_pod_if_a_value_is_missing_or_too_large() {
     let missing = (None, "the pod refers to ConfigMap or Secret value 0, which was not sent with it");
-    let text = "values for one volume, or for all variables, exceed the cluster's limit of 1048576 bytes";
+    let text = "the ConfigMap and Secret values for one volume, or for all environment variables together, \
+                exceed the cluster's limit of 1048576 bytes";
     for (bundle, text) in [missing, (bundle(vec![0; (1 << 20) + 1]), text)] {
         let provider = Provider::new().await;
         let mut spec = PodSpec { bundle, ..web() };
