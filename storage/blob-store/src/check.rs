@@ -49,7 +49,7 @@ impl Store {
             if is_whole {
                 state.blobs.entry(digest).and_modify(|blob| blob.checked = Some(read));
             } else {
-                self.discard(digest, "its content has another digest");
+                self.discard(digest, "its content doesn't match its digest");
                 state.forget(digest);
             }
         }

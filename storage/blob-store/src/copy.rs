@@ -78,7 +78,8 @@ impl Store {
             }
             // An earlier source stated a wrong size, or this one does. The digest decides at the end.
             for path in [path.with_extension(PROGRESS), path.clone()] {
-                durable::atomic::remove(&path).during("remove a copy with another size", &path)?;
+                durable::atomic::remove(&path)
+                    .during("remove a partial copy of a blob that has the wrong size", &path)?;
             }
             state.copies.remove(&digest);
             state.release(known_size);
@@ -156,7 +157,7 @@ impl Store {
         };
         let path = transfer.path.with_extension(PROGRESS);
         let write = || self.folders.replace(&path, &serde_json::to_vec(&saved)?);
-        write().during("note the progress of a copy", &path)
+        write().during("save the progress of a copy", &path)
     }
 }
 

@@ -37,7 +37,7 @@ pub enum StoreError {
         found: Digest,
     },
     /// The blob is here, or somebody is copying it, with another size.
-    #[error("blob {digest} has {known} bytes, not {stated}")]
+    #[error("blob {digest} has {known} bytes, but its size was given as {stated}")]
     OtherSize {
         /// The blob.
         digest: Digest,
@@ -55,7 +55,10 @@ pub enum StoreError {
         expected: u64,
     },
     /// The bytes belong to a piece that this [`Copy`](crate::Copy) hasn't claimed, or to which it is writing already.
-    #[error("the piece at offset {offset} is not claimed, or another write to it is under way")]
+    #[error(
+        "cannot write to the blob at offset {offset}: this transfer has not reserved that part, or is already writing \
+         to it"
+    )]
     Unclaimed {
         /// The offset of the refused bytes.
         offset: u64,

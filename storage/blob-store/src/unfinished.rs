@@ -13,7 +13,7 @@ pub struct UploadId(pub(crate) [u8; 16]);
 
 /// The error for text that is not the id of an upload.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("an upload's id has 32 hexadecimal digits")]
+#[error("an upload id must have 32 hexadecimal digits")]
 pub struct ParseUploadIdError;
 
 impl fmt::Display for UploadId {

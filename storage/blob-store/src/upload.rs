@@ -184,7 +184,7 @@ impl Store {
         let Ok(upload) = self.upload(id) else { return Ok(()) };
         let upload = upload.lock();
         let path = self.folders.upload(id);
-        self.save_upload(&path, &upload.prefix, last_progress).during("note the progress of an upload", &path)
+        self.save_upload(&path, &upload.prefix, last_progress).during("save the progress of an upload", &path)
     }
 }
 

@@ -70,13 +70,13 @@ impl Default for Settings {
 #[derive(Debug, thiserror::Error)]
 pub enum CommitError {
     /// A batch could not be written. Unless the ledger is poisoned, it contains nothing of the batch.
-    #[error("cannot write a batch")]
+    #[error("cannot write a batch of changes to the ledger")]
     Append(#[from] AppendError),
     /// It is unknown which batches are on the disk.
-    #[error("written batches may not be on the disk")]
+    #[error("the latest changes to the ledger may not have reached the disk")]
     Poisoned(#[from] Poisoned),
     /// The committing thread panicked because of a bug.
-    #[error("the committing thread panicked")]
+    #[error("the thread that writes the ledger panicked")]
     Panicked,
 }
 
@@ -352,7 +352,10 @@ impl<T> Worker<T> {
     fn update_store(&mut self, update: impl FnOnce(&Store) -> Result<(), crate::store::StoreError>) -> bool {
         let Some(store) = &self.store else { return false };
         if let Err(error) = update(store) {
-            tracing::error!(error = health::sentence(&error), "cannot update the tables until the next start");
+            tracing::error!(
+                error = health::sentence(&error),
+                "cannot update the database tables, which mirror the ledger, until the node is restarted"
+            );
             self.store = None;
             return false;
         }

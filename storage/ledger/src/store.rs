@@ -241,7 +241,7 @@ impl Store {
                 rows => Err(self.damaged(&format!("{rows} rows differ from the ledger at batch {applied}"))),
             };
         }
-        tracing::info!(%applied, ledger = %opened.last_seq, rows = differences.len(), "bringing the tables up to date");
+        tracing::info!(%applied, ledger = %opened.last_seq, rows = differences.len(), "updating the database tables from the ledger");
         self.write_many(&differences, opened.last_seq)
     }
 
@@ -401,7 +401,7 @@ fn guarded<T>(dir: &Path, operation: impl FnOnce() -> sled::Result<T>) -> Result
             let text = panic.downcast_ref::<String>().map(String::as_str);
             let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default();
             tracing::debug!(panic = text, "sled panicked");
-            Err(StoreError::Damaged { dir, what: "sled cannot read its files".to_owned() })
+            Err(StoreError::Damaged { dir, what: "the database engine (sled) cannot read its files".to_owned() })
         }
     }
 }

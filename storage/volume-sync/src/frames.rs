@@ -65,7 +65,7 @@ pub(crate) fn bounded<'de, D: Deserializer<'de>, T: Deserialize<'de>>(input: D) 
 
         fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Vec<T>, A::Error> {
             if items.size_hint().is_none_or(|length| length > MAX_ITEMS) {
-                return Err(A::Error::custom("the list is too long"));
+                return Err(A::Error::custom("a list in a volume transfer message has too many entries"));
             }
             std::iter::from_fn(|| items.next_element().transpose()).collect()
         }

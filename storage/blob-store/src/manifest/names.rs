@@ -48,9 +48,9 @@ impl FromStr for FileName {
         } else if name.chars().any(char::is_control) {
             Some("it has control characters")
         } else if name.split('/').any(|part| part.is_empty()) {
-            Some("it has an empty part")
+            Some("it has an empty path segment")
         } else if name.split('/').any(|part| matches!(part, "." | "..")) {
-            Some("it must not contain '.' or '..' as a part")
+            Some("it must not contain '.' or '..' as a path segment")
         } else {
             None
         };

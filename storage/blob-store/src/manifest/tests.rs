@@ -83,7 +83,7 @@ fn empty_lists_may_be_null() {
 #[test]
 fn names_must_stay_in_their_folder() {
     assert_eq!(refusal(&["/etc/passwd"]), "invalid file name '/etc/passwd': it must be relative");
-    assert_eq!(refusal(&["a/../b"]), "invalid file name 'a/../b': it must not contain '.' or '..' as a part");
+    assert_eq!(refusal(&["a/../b"]), "invalid file name 'a/../b': it must not contain '.' or '..' as a path segment");
     for name in ["", "a//b", "a/", "..", "./..", ".", ".//a", "a\0b", "a\nb", &"x".repeat(256), &"x/".repeat(600)] {
         assert!(refusal(&[name]).starts_with("invalid file name"), "{name:?}");
     }

@@ -130,7 +130,8 @@ fn failure_stops_outputs_and_reports_reason() {
         (
             &[Fault::Sync][..],
             &[][..],
-            "written batches may not be on the disk: the ledger was closed because it failed to sync: injected",
+            "the latest changes to the ledger may not have reached the disk: the ledger was closed \
+         because it failed to sync: injected",
         ),
         (
             &[Fault::DiskFull(10), Fault::Truncate],

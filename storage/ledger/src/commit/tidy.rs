@@ -130,7 +130,10 @@ impl<T> Worker<T> {
                 self.store = Some(store);
             }
             Err(error) => {
-                tracing::error!(error = health::sentence(&error), "cannot update the tables until the next start");
+                tracing::error!(
+                    error = health::sentence(&error),
+                    "cannot update the database tables, which mirror the ledger, until the node is restarted"
+                );
             }
         }
     }

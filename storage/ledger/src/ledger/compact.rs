@@ -140,7 +140,7 @@ impl Ledger {
             let head = Head { kind: Kind::Snapshot { last }, seq: self.last, durable: self.last, previous };
             let mut bytes = Vec::new();
             previous = frame::encode(&mut bytes, frame::BODY_MAX, &head, part)
-                .ok_or_else(|| io::Error::other("a row is too large for a frame"))?;
+                .ok_or_else(|| io::Error::other("a row exceeds the maximum size of a ledger record"))?;
             write(&bytes)?;
             if last {
                 break;

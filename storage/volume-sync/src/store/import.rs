@@ -72,7 +72,7 @@ impl Import {
             (_, Some(Special::Comment)) => return Ok(()),
             (_, Some(Special::Sparse)) => return Err(refusal(entry, "is sparse: create the archive without --sparse")),
             (_, Some(Special::Unknown)) => return Err(refusal(entry, "has an unknown type")),
-            (archive::Kind::Outside, _) => return Err(refusal(entry, "leads out of the volume")),
+            (archive::Kind::Outside, _) => return Err(refusal(entry, "points outside the volume")),
             (archive::Kind::File, _) => None,
             (archive::Kind::Folder, _) => Some(Kind::Folder),
             (archive::Kind::Symlink(target), _) => Some(Kind::Symlink(ByteBuf::from(target.as_os_str().as_bytes()))),
