@@ -69,7 +69,8 @@ impl Transport for Entrance {
             Box::pin(async move {
                 tokio::select! {
                     biased;
-                    () = place.displaced() => Err(io::Error::other("dropped to make room for another handshake")),
+                    () = place.displaced() => Err(io::Error::other("the connection was dropped during its \
+                        handshake to make room for another one")),
                     connection = handshake => connection,
                 }
             })

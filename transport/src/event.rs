@@ -133,7 +133,7 @@ pub enum ResponseError {
         limit: usize,
     },
     /// The peer no longer waits for it.
-    #[error("the peer no longer waits for the response")]
+    #[error("the peer is no longer waiting for the response")]
     TooLate,
 }
 

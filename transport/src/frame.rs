@@ -35,7 +35,7 @@ pub enum FrameError {
         limit: usize,
     },
     /// The stream ended or broke within the frame.
-    #[error("the stream ended inside a frame")]
+    #[error("the stream ended in the middle of a message")]
     Broken(#[source] io::Error),
 }
 

@@ -59,7 +59,8 @@ impl Transport for Named {
         }
         let network = Arc::clone(&self.0);
         Ok(Box::pin(async move {
-            let mut failure = io::Error::other("the name has no address of this kind");
+            let mut failure =
+                io::Error::other("the host name does not resolve to an address of the required IP version");
             for numbered in resolve(address).await? {
                 let dialling = network.lock().dial(numbered, options);
                 failure = match dialling {
