@@ -83,16 +83,23 @@ pub(crate) fn capacity_request(pod: &Pod) -> Result<CapacityRequest, String> {
         (spec.node_selector, spec.affinity) = (None, None);
     }
     if let Some(volume) = spec.volumes.iter().flatten().find(|volume| is_local(volume)) {
-        return Err(format!("volume '{}' exists only in this cluster: remove the toleration", volume.name));
+        return Err(format!(
+            "volume '{}' exists only in this cluster: remove the toleration for virtual nodes, so that the pod runs \
+             locally",
+            volume.name
+        ));
     }
     if spec.host_network == Some(true) {
         return Err(
-            "pods on virtual nodes can't use the host's network: remove hostNetwork or the toleration".to_owned()
+            "pods on virtual nodes can't use the host's network: remove hostNetwork or the toleration for virtual \
+             nodes"
+                .to_owned(),
         );
     }
     if let Some(label) = foreign_label(&spec) {
         return Err(format!(
-            "virtual nodes have no label '{label}': remove the toleration, or the rule for this label"
+            "virtual nodes have no label '{label}': remove the pod's selector or affinity rule for this label, or its \
+             toleration for virtual nodes"
         ));
     }
     let gpus = GpuRequest::of(&spec);
@@ -147,7 +154,8 @@ pub(crate) fn check(pod: &Pod, place: &Constraints) -> Result<(), String> {
     if request.can_run(place) || !request.is_annotated || place.gpu.is_empty() && request.is_at(place) {
         return Ok(());
     }
-    Err("the annotations of the pod ask for a placement that this node doesn't match: use a node selector, which the scheduler follows"
+    Err("the annotations of the pod ask for a placement that this node doesn't match: use a node selector instead, \
+         because the Kubernetes scheduler ignores annotations"
         .to_owned())
 }
 

@@ -190,7 +190,7 @@ async fn answer(context: &Context, caller: &Caller, request: Request<Incoming>) 
                 let known = &known[known.len().saturating_sub(wanted)..];
                 text(StatusCode::OK, known.iter().map(|line| format!("{line}\n")).collect::<String>())
             }
-            Err(_) => text(StatusCode::NOT_FOUND, "the output of this pod is gone"),
+            Err(_) => text(StatusCode::NOT_FOUND, "the logs of this pod are no longer available"),
         };
     }
     match context.pool.call(remote.contract, &remote.id.workload(), call).await {

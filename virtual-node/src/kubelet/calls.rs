@@ -40,7 +40,7 @@ pub(super) fn called<B>(request: &Request<B>) -> Result<Option<Called>, String> 
     let is_log = matches!(action, PodAction::Logs { .. });
     let upgrade = upgrade(request);
     if is_log != upgrade.is_none() || is_log && request.method() != Method::GET {
-        return Err("this path needs another kind of request: use kubectl".to_owned());
+        return Err("the request's method or Upgrade header is wrong for this path: use kubectl".to_owned());
     }
     Ok(Some(Called { namespace: namespace.to_owned(), pod: pod.to_owned(), call: PodCall { action, upgrade } }))
 }

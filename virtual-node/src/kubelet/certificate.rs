@@ -94,7 +94,8 @@ impl Certificate {
     /// Requests a certificate from each signer until one signs it; returns how long it is valid.
     async fn request(&self, client: &Client) -> Result<Duration, Failure> {
         let requests = Api::<CertificateSigningRequest>::all(client.clone());
-        let (mut pending, mut failure) = (Vec::new(), Failure::from("no signer accepts the request"));
+        let (mut pending, mut failure) =
+            (Vec::new(), Failure::from("none of the cluster's signers accepted the certificate signing request"));
         for (signer, limit) in SIGNERS.into_iter().zip([SIGNER_TIMEOUT, SIGNATURE_TIMEOUT]) {
             match self.submit(&requests, signer).await {
                 Ok(request) => pending.push(request),
@@ -182,7 +183,7 @@ async fn approve(requests: &Api<CertificateSigningRequest>, name: &str) -> Resul
     let patch = Patch::Merge(json!({"status": {"conditions": [condition]}}));
     match requests.patch_approval(name, &PatchParams::default(), &patch).await {
         Err(Error::Api(status)) if status.code == 403 => {
-            tracing::warn!("virtual nodes wait for a certificate: run 'kubectl certificate approve {name}'");
+            tracing::warn!("virtual nodes are waiting for a certificate: run 'kubectl certificate approve {name}'");
             Ok(())
         }
         result => result.map(drop),

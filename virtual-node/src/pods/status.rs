@@ -78,8 +78,9 @@ pub(crate) fn of(
 pub(crate) fn as_if_running(pod: &Pod, address: &str, needs_machine: bool, why: &str, now: Timestamp) -> PodStatus {
     let mut status = of(pod, address, &Progress::Running, None, now);
     status.reason = Some(if needs_machine { NEEDS_MACHINE } else { NOT_READY }.to_owned());
-    status.message =
-        Some(format!("reported as running, so as not to block its DaemonSet, but doesn't run here: {why}"));
+    status.message = Some(format!(
+        "this pod is reported as running so that it doesn't block its DaemonSet, but doesn't run here: {why}"
+    ));
     status
 }
 

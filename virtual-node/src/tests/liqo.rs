@@ -93,7 +93,7 @@ async fn pod_waits_for_liqo_without_a_second_purchase_until_the_node_is_overdue(
     offload(&cluster, "web");
     let slice = slice(&cluster).await;
     cluster.restart().await;
-    cluster.until("the pod has the reason", || cluster.has_event("web", "no ready node")).await;
+    cluster.until("the pod has the reason", || cluster.has_event("web", "missing or not ready")).await;
     assert!(cluster.api.paths(NODES).is_empty());
     let first = |object: &Value| object["metadata"]["name"] == slice.rsplit('/').next().unwrap();
     cluster.until("the contract ends", || !cluster.api.list(SLICES).iter().any(first)).await;

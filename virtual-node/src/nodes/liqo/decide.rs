@@ -190,7 +190,10 @@ impl State {
         match denial.filter(|_| is_denied) {
             Some(denial) => Some(format!("the provider denies the ResourceSlice of the contract: {}", denial.message)),
             None => is_missing.then(|| {
-                format!("Liqo has had no ready node for the contract for {NODE_TIMEOUT}: run `liqoctl info peer`")
+                format!(
+                    "the contract's Liqo node has been missing or not ready for {NODE_TIMEOUT}: run `liqoctl info \
+                     peer`"
+                )
             }),
         }
     }

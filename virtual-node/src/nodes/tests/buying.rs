@@ -79,7 +79,11 @@ fn pods_that_the_scheduler_has_not_tried_or_that_end_cause_no_node() {
 fn pods_that_no_virtual_node_can_run_cause_an_event_and_no_node() {
     let claim = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]);
     let (mut cluster, actions) = decide(vec![with("db", "volumes", claim)]);
-    assert_eq!(actions, ["warn db: volume 'data' exists only in this cluster: remove the toleration"]);
+    assert_eq!(
+        actions,
+        ["warn db: volume 'data' exists only in this cluster: remove the toleration for virtual nodes, \
+          so that the pod runs locally"]
+    );
     assert_eq!(cluster.after(60), [""; 0], "each reason is published once");
 }
 
