@@ -66,7 +66,7 @@ impl Account {
     /// # Errors
     /// `Malformed` or `TooLarge`.
     pub fn decode(bytes: &[u8]) -> Result<Self, Refusal> {
-        let unreadable = |_| Refusal::new(Code::Malformed, "the account at the service can't be read");
+        let unreadable = |_| Refusal::new(Code::Malformed, "cannot decode the credentials for the service");
         let account: Self = codec::decode(bytes).map_err(unreadable)?;
         account.validate()?;
         Ok(account)
@@ -150,7 +150,8 @@ pub fn attach(accounts: &[NamedAccount], extensions: &mut Extensions) -> Result<
     let bytes = codec::encode(&accounts);
     let most = ACCOUNTS.capacity();
     if bytes.len() > most {
-        let text = format!("the accounts of a workload have {} bytes, the limit is {most}", bytes.len());
+        let text =
+            format!("the workload's credentials for services take {} bytes, but the limit is {most}", bytes.len());
         return Err(Refusal::new(Code::TooLarge, text));
     }
     ACCOUNTS.write(extensions, &bytes);
@@ -164,7 +165,7 @@ pub fn attach(accounts: &[NamedAccount], extensions: &mut Extensions) -> Result<
 pub fn detach(extensions: &mut Extensions) -> Result<Option<Vec<NamedAccount>>, Refusal> {
     let Some(bytes) = ACCOUNTS.read(extensions) else { return Ok(None) };
     ACCOUNTS.remove(extensions);
-    let unreadable = |_| Refusal::new(Code::Malformed, "the accounts of the workload can't be read");
+    let unreadable = |_| Refusal::new(Code::Malformed, "cannot decode the workload's credentials for services");
     let accounts: Vec<NamedAccount> = codec::decode(&bytes).map_err(unreadable)?;
     for NamedAccount { name, account } in &accounts {
         limits::port_name(name)?;

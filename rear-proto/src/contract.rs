@@ -210,7 +210,7 @@ pub enum EndorsementError {
     #[error("{0} endorsed the tunnel key, but is not a supernode")]
     NotASupernode(NodeId),
     /// The endorsement is for another key.
-    #[error("the endorsement is for another tunnel key")]
+    #[error("the supernode's signature covers a different tunnel key")]
     OtherKey,
     /// The domain is neither this one nor a partner.
     #[error("domain {0} is neither this domain nor a partner")]
@@ -342,7 +342,7 @@ pub enum ContractError {
     #[error("the {0} does not match the order")]
     Terms(&'static str),
     /// The hold or its purchase doesn't belong to the order.
-    #[error("the hold does not belong to the order")]
+    #[error("the reservation was made for a different order")]
     Hold,
     /// The contract starts too long after the order, or too long before it for a difference between clocks.
     #[error("the contract's start time differs from the order's time by more than 60 s")]

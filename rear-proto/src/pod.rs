@@ -341,7 +341,10 @@ impl Pod {
     /// `TooLarge` or `Malformed`, with a sentence that names the problem.
     pub fn from_json(text: &str) -> Result<Self, Refusal> {
         if text.len() > MAX_POD {
-            return Err(Refusal::new(Code::TooLarge, format!("the pod has more than {MAX_POD} bytes")));
+            return Err(Refusal::new(
+                Code::TooLarge,
+                format!("the pod's specification is larger than {MAX_POD} bytes"),
+            ));
         }
         let malformed = |why: String| Refusal::new(Code::Malformed, format!("invalid pod: {why}"));
         let pod: Self = serde_json::from_str(text).map_err(|error| malformed(error.to_string()))?;

@@ -85,7 +85,8 @@ impl FromStr for Margin {
     type Err = ParsePriceError;
 
     fn from_str(text: &str) -> Result<Self, ParsePriceError> {
-        let wrong = || ParsePriceError::new(text, "a margin in per cent, such as 2.5%, exact to a ten-thousandth");
+        let wrong =
+            || ParsePriceError::new(text, "a margin in per cent, such as 2.5%, with at most four decimal places");
         let percent: Money = text.trim().strip_suffix('%').ok_or_else(wrong)?.trim().parse().map_err(|_| wrong())?;
         if !percent.0.is_multiple_of(100) {
             return Err(wrong());
@@ -237,7 +238,7 @@ impl FromStr for Money {
     type Err = ParsePriceError;
 
     fn from_str(text: &str) -> Result<Self, ParsePriceError> {
-        let wrong = || ParsePriceError::new(text, "an amount of money, such as 0.10, exact to a millionth");
+        let wrong = || ParsePriceError::new(text, "an amount of money, such as 0.10, with at most six decimal places");
         let (units, fraction) = text.split_once('.').unwrap_or((text, ""));
         let digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
         let fraction = fraction.trim_end_matches('0');

@@ -349,7 +349,7 @@ fn invalid_value_error_has_position() {
     refused(
         "spec:\n",
         "spec:\n  price: { max: -1 }\n",
-        "spec.price.max (line 6, column 17): '-1' is not an amount of money, such as 0.10, exact to a millionth",
+        "spec.price.max (line 6, column 17): '-1' is not an amount of money, such as 0.10, with at most six decimal places",
     );
     refused(
         "spec:\n",

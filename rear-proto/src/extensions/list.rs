@@ -52,7 +52,8 @@ extensions! {
         /// Sent once per connection between members of a domain. Lists up to 32 known members, each with its
         /// certificate and addresses.
         KNOWN_MEMBERS: Vec<(Signed<Certificate>, Vec<String>)> = 1, encoded();
-        /// The sender's run number, 4 bytes, big-endian. If it has changed, the sender may have forgotten earlier messages.
+        /// The sender's run number, which increases each time it starts (4 bytes, big-endian). If it has changed, the
+        /// sender may have forgotten earlier messages.
         RUN: u32 = 2, U32_BIG_ENDIAN;
         /// One byte, sent between partners' supernodes. It is 1 if the receiver's domain may use the offers shown to
         /// it, 0 if it may not, and 2 if it is no longer a partner.
@@ -60,11 +61,12 @@ extensions! {
         /// An empty flag, set if the previous HELLO got no response, so the sender is missing the member list from that
         /// response.
         UNANSWERED: () = 5, FLAG;
-        /// The number of the last STATEMENT received, encoded as an option. Sent by the supernode that manages the
-        /// partnership.
+        /// The sequence number of the last STATEMENT that the sender received, encoded as an optional value. Sent by
+        /// the supernode that manages the partnership.
         LAST_RECEIVED: Option<Epoch> = 6, encoded();
-        /// Sent with extension 2: the number of this HELLO in the sender's run, 8 bytes, big-endian. If a HELLO arrives
-        /// after a later one, the receiver ignores its addresses, and all its extensions except 1 and 5.
+        /// The sequence number of this HELLO since the sender started (8 bytes, big-endian), sent together with
+        /// extension 2. If a HELLO arrives out of order, the receiver ignores its addresses, and all its extensions
+        /// except 1 and 5.
         NUMBER: u64 = 7, U64_BIG_ENDIAN;
         /// The sender's name, as plain UTF-8. Only sent within a domain.
         NAME: String = 8, TEXT;
@@ -85,19 +87,20 @@ extensions! {
     statement: Statement, "STATEMENT" {
         /// An empty flag, set if the receiver may introduce the sender to its other partners.
         MAY_BE_NAMED: () = 1, FLAG;
-        /// The sender's partners that allow introductions, as many as fit. Each entry holds a domain and one of its
-        /// supernodes, with that supernode's addresses.
+        /// Lists the sender's partners that have agreed to be introduced to others. The list is truncated to fit the
+        /// extension's size limit. Each entry holds a domain and one of its supernodes, with that supernode's
+        /// addresses.
         NAMED: Vec<(Domain, Party)> = 2, encoded();
-        /// An HTTP partner's description of itself, for as long as the description is incomplete. Only appears in that
-        /// partner's stored statement.
+        /// The details that an HTTP partner has sent about itself so far, kept here until they are complete. Only
+        /// appears in the statement that is stored for that partner.
         DESCRIPTION: Description = 3, encoded();
         /// The quota per zone, if the sender shares all of its current and future zones.
         SHARES_ALL: Quota = 4, encoded();
         /// The zones that are shared with the receiver through a federation, and that it should register. Each zone
         /// maps to 1 if it is also shared with the receiver directly, and to 0 otherwise.
         FOR_FEDERATIONS: Vec<u8> = 5, BYTES;
-        /// The zones that the sender has registered before, out of those that the receiver listed in extension 5 of its
-        /// own statement.
+        /// Lists which of the zones shared through a federation (extension 5 of the receiver's STATEMENT) the sender
+        /// has registered before.
         REGISTERED_FOR_FEDERATIONS: BTreeSet<ZoneId> = 6, encoded();
         /// Present if the sender automatically registers every zone that the receiver shares. Lists the zones that the
         /// sender has registered before.
@@ -108,7 +111,7 @@ extensions! {
     }
     keeping: ManagedState, "KEEPING" {
         /// A map from partner domains to their names as their operators wrote them. It only includes names that differ
-        /// from the local names, and only as many as fit.
+        /// from the local names, and is truncated to fit the extension's size limit.
         WRITTEN_NAMES: BTreeMap<DomainKey, String> = 1, encoded();
         /// The zones that are shared with federations, as a map from (zone, federation) to the resource limit.
         FEDERATION_SHARES: BTreeMap<(ZoneId, FederationId), Resources> = 2, encoded();
@@ -116,24 +119,26 @@ extensions! {
     minutes: GovernanceSync, "MINUTES" {
         /// An empty flag, set if the domain that proposed the federation has deleted it.
         DELETED: () = 1, FLAG;
-        /// An empty flag, set if the sender can read messages about federation networks. Nodes without this flag would
-        /// refuse the whole MINUTES, so they aren't sent such messages, and no other proposal depends on such a
-        /// message.
+        /// An empty flag, set if the sender can read messages about federation networks. Such messages are not sent to
+        /// nodes without this flag, which would reject the whole MINUTES message. For that reason, proposals on other
+        /// subjects never depend on them.
         KNOWS_NETWORKS: () = 2, FLAG;
     }
     list_flavours: List, "LIST_FLAVOURS" {
         /// The id of the only flavour that the receiver should return (16 bytes). A malformed id matches no flavour.
         ONLY: FlavourId = 1, encoded();
-        /// The origin or id of the offer where the sender's data is stored (16 bytes). The receiver returns this offer
-        /// first, even if it doesn't match the query. If the sender may no longer see the offer, it gets a stub instead.
+        /// Identifies the offer under which the sender's data is stored, by its id or, for a resold offer, the id of
+        /// the original (16 bytes). The receiver returns this offer first, even if it doesn't match the query. If the
+        /// sender is no longer allowed to see the offer, it gets a placeholder instead.
         WITH_DATA: FlavourId = 2, encoded();
-        /// An empty flag. If there are fewer matches than the limit, the receiver adds offers that would match without their
-        /// guests, or if they weren't closed to guests.
+        /// An empty flag that also asks for busy offers. If there are fewer matches than the query's limit, the
+        /// receiver adds offers that fail to match only because guests (workloads of other domains) occupy them, or
+        /// because they are currently closed to guests.
         BUSY: () = 3, FLAG;
     }
     reserve: Reserve, "RESERVE" {
-        /// The time since the first attempt, in milliseconds (8 bytes). Only sent in retries. This lets a relay that
-        /// has restarted measure time from the first attempt, as the next node does.
+        /// The time since the first attempt, in milliseconds (8 bytes). Only sent in retries. It tells a relay that has
+        /// restarted when the request began, so that the relay and the next node count from the same moment.
         AGE: Span = 1, MILLIS;
     }
     purchase: PurchaseRequest, "PURCHASE" {
@@ -141,112 +146,122 @@ extensions! {
         AGE: Span = 1, MILLIS;
     }
     release: Release, "RELEASE" {
-        /// An empty flag with which a relay asks the seller to let the contract's workers save their tasks first. The
-        /// seller refuses with `Unavailable`, and sends its own RELEASE when the workers are done.
+        /// An empty flag that a relay sets to ask the seller to let running job tasks save their state before the
+        /// contract ends. The seller answers `Unavailable`, and sends its own RELEASE once the tasks have been saved.
         VACATE: () = 1, FLAG;
-        /// An empty flag, set if the key is the id of a standby order, which the buyer withdraws.
+        /// An empty flag, set if the buyer is withdrawing a standby order (a request that a full provider make room).
+        /// The message's key is then the id of that order.
         WITHDRAW_STANDBY: () = 2, FLAG;
     }
     order: Order, "an order" {
-        /// How long the buyer wants the contract to survive without contact (the *away* time), in milliseconds (8
-        /// bytes).
+        /// How long the buyer wants the contract to remain valid while the two parties can't reach each other (the
+        /// *away* time), in milliseconds (8 bytes).
         AWAY: Span = 1, MILLIS;
-        /// The idempotency key of an earlier order whose channel key this order reuses (16 bytes). Only the buyer reads
-        /// it.
+        /// Identifies an earlier order by its idempotency key (16 bytes). The new order reuses that order's key for the
+        /// encrypted channel to the provider. Only the buyer reads this extension.
         CHANNEL: Key = 2, encoded();
         /// The duration of each renewal in milliseconds (8 bytes), if it differs from the order's term. Only the buyer
         /// reads it.
         RENEWAL: Span = 3, MILLIS;
         /// An empty flag, set if the buyer orders for itself, not as a relay.
         OWN: () = 4, FLAG;
-        /// An empty flag with which a relay says that the buyer wants to reuse the data kept from an earlier order.
+        /// An empty flag that a relay sets if the buyer wants to reuse the data kept from an earlier order.
         RETURNS: () = 5, FLAG;
         /// Sent by a supernode to a member of its domain. Gives the partner that placed the order, the zone, the
         /// partner's storage limit in that zone in bytes, and whether the zone is lent to the partner.
         SHARE: (DomainKey, ZoneId, u64, bool) = 6, encoded();
-        /// An empty flag on a hold that only tests whether a contract could grow by this partition. The offer's minimum and steps
-        /// don't apply, and the hold can't be purchased.
+        /// An empty flag, set if the reservation only tests whether an existing contract could grow by the requested
+        /// resources. The offer's minimum size and step size don't apply, and the reservation can't be purchased.
         PROBE: () = 7, FLAG;
-        /// The id of a standby order (16 bytes), which is the same in each repeat. If the order doesn't fit, the provider may
-        /// make room for it.
+        /// Marks the order as a standby order: if the provider is full, it may make room for the order. The value is an
+        /// id (16 bytes) that stays the same each time the buyer repeats the order.
         STANDBY: Key = 8, encoded();
     }
     hold: Reserved, "a hold" {
-        /// How long the seller will let the contract survive without contact, in milliseconds (8 bytes).
+        /// How long the seller will keep the contract valid while it can't reach the buyer, in milliseconds (8 bytes).
         AWAY: Span = 1, MILLIS;
-        /// How long after signing the seller guarantees not to cancel the reservation in favour of another order, in
-        /// milliseconds (8 bytes).
+        /// The period after signing during which the seller will not cancel the reservation in favour of another order,
+        /// in milliseconds (8 bytes).
         FIRM: Span = 2, MILLIS;
-        /// The notice that the contract will have, in milliseconds (8 bytes).
+        /// The notice period that the seller will have to give before it ends the contract early, in milliseconds (8
+        /// bytes).
         NOTICE: Span = 3, MILLIS;
     }
     contract: Contract, "a contract" {
-        /// How long the seller lets the contract survive without contact, in milliseconds (8 bytes).
+        /// How long the seller keeps the contract valid while it can't reach the buyer, in milliseconds (8 bytes).
         AWAY: Span = 1, MILLIS;
-        /// How long after signing the seller guarantees not to cancel the reservation in favour of another order, in
-        /// milliseconds (8 bytes).
+        /// The period after signing during which the seller will not cancel the reservation in favour of another order,
+        /// in milliseconds (8 bytes).
         FIRM: Span = 2, MILLIS;
-        /// The notice with which the seller may end the contract, in milliseconds (8 bytes). Without it, the contract is firm.
+        /// The notice period that the seller must give before it ends the contract early, in milliseconds (8 bytes). A
+        /// contract without this extension is *firm*: it can't be preempted.
         NOTICE: Span = 3, MILLIS;
     }
     fabric_request: FabricRequestMessage, "a request in a channel" {
-        /// In Deploy, Undeploy, Status and Returned: the message's version, used to detect outdated messages. It
-        /// consists of a 4-byte run number and an 8-byte counter.
+        /// The message's version, which lets the receiver detect outdated messages. It consists of the sender's run
+        /// number (4 bytes) and a counter (8 bytes). Sent in Deploy, Undeploy, Status and Returned messages.
         VERSION: Epoch = 1, EPOCH;
-        /// In Status: the cause of a failure or a restart, encoded as its number in `rear-proto/src/cause.rs`, and an
-        /// exit code.
+        /// In a Status message, says why the workload failed or restarted. The value is the number of a cause in
+        /// `rear-proto/src/cause.rs`, followed by the exit code if the workload exited.
         CAUSE: Cause = 2, encoded();
         /// An empty flag in Undeploy that asks the provider to keep the workload's data for a later order with the same
         /// channel key.
         KEEP_DATA: () = 5, FLAG;
-        /// In ResourceRequest: the id of the consumer's cluster, as plain UTF-8. It asks to use Liqo for the contract.
+        /// In a ResourceRequest message, asks the provider to use Liqo for the contract. The value is the id of the
+        /// consumer's cluster, as plain UTF-8.
         LIQO: String = 6, TEXT;
-        /// In Deploy: the workload's accounts for the services that it uses. The seller of a service sends each
-        /// contract's account on port 0 of that service.
+        /// In a Deploy message, carries the workload's credentials for the purchased services that it uses. The buyer
+        /// gets these credentials from each service's seller, by opening a stream to port 0 of the service.
         ACCOUNTS: Vec<u8> = 16..=27, BYTES;
-        /// An empty flag in Undeploy, sent with extension 5, which means that the owner has not deleted the workload.
-        /// The provider keeps the stopped containers, and may mark the data as overdue instead of deleting it when it
-        /// expires.
+        /// An empty flag in an Undeploy message, set if the workload is being stopped but its owner has not deleted it.
+        /// It is sent together with extension 5. The provider keeps the stopped containers, and may mark the data as
+        /// overdue instead of deleting it when it expires.
         WANTED: () = 28, FLAG;
-        /// In Deploy, one byte of flags. 1: an image's `VOLUME` is persistent, and an unchanged container keeps its own files. 2: run
-        /// again after a stop by the provider, even with `restart: never`. 4: don't start without the volumes of an earlier run.
-        /// 8: look for newer images, even if stopped containers are there. 16: allow `sudo` in new containers.
+        /// In a Deploy message, one byte of bit flags. Flag 1 makes each `VOLUME` of an image persistent, and lets a
+        /// container keep its files as long as its image and settings are unchanged. Flag 2 restarts a workload that
+        /// the provider has stopped, even with `restart: never`. Flag 4 prevents the workload from starting if the
+        /// volumes of its earlier run are missing. Flag 8 makes the provider check for newer images, even if it could
+        /// reuse stopped containers. Flag 16 allows `sudo` in new containers.
         DATA_FLAGS: u8 = 29, encoded();
-        /// In Deploy: the bytes that the workload may write beyond its reserved storage, 8 bytes, big-endian.
+        /// In a Deploy message, says how many bytes the workload may write beyond its reserved storage (8 bytes,
+        /// big-endian).
         ALLOWANCE: u64 = 30, U64_BIG_ENDIAN;
-        /// In Status: 0 if the workload's persistent volumes exist, 1 if an expected one is missing.
+        /// In a Status message, says whether the workload's persistent volumes exist: 0 if they all do, and 1 if one is
+        /// missing.
         VOLUMES: VolumeState = 31, encoded();
-        /// In Status: the key of each persistent volume with the bytes in it, as many as fit.
+        /// In a Status message, lists the workload's persistent volumes, each with its identifier in the pod and its
+        /// disk usage in bytes. The list is truncated to fit the extension's size limit of 4 KiB.
         VOLUME_USE: Vec<(String, u64)> = 32, encoded();
-        /// In Status: warnings about the workload, as many as fit.
+        /// In a Status message, lists warnings about the workload. The list is truncated to fit the extension's size
+        /// limit of 4 KiB.
         WARNINGS: Vec<String> = 33, encoded();
-        /// In Status, once the provider has given notice: the time left, and the cause, encoded as its number in
-        /// `rear-proto/src/lending.rs`.
+        /// In a Status message, announces that the provider is taking its capacity back. The value is the time that the
+        /// workload has left, followed by the number of a reason in `rear-proto/src/lending.rs`.
         NOTICE: (Span, NoticeCause) = 34, encoded();
     }
     deployed: FabricResponseMessage, "`Deployed`" {
-        /// The message's version, as in a request.
+        /// The message's version, in the same format as extension 1 of a request in a channel.
         VERSION: Epoch = 1, EPOCH;
-        /// The cause of a failure or a restart, as in Status.
+        /// Why the workload failed or restarted, in the same format as extension 2 of a Status message.
         CAUSE: Cause = 2, encoded();
-        /// The state of the workload's persistent volumes, as in Status.
+        /// Whether the workload's persistent volumes exist, in the same format as extension 31 of a Status message.
         VOLUMES: VolumeState = 3, encoded();
-        /// The bytes in each persistent volume, as in Status.
+        /// The disk usage of each persistent volume, in the same format as extension 32 of a Status message.
         VOLUME_USE: Vec<(String, u64)> = 32, encoded();
-        /// Warnings about the workload, as in Status.
+        /// Warnings about the workload, in the same format as extension 33 of a Status message.
         WARNINGS: Vec<String> = 33, encoded();
     }
     resource_offer: FabricResponseMessage, "`ResourceOffer`" {
-        /// The message's version, as in a request.
+        /// The message's version, in the same format as extension 1 of a request in a channel.
         VERSION: Epoch = 1, EPOCH;
         /// An empty flag, set if the provider remembers ended workloads across restarts, so it never starts one with
         /// `restart: never` twice.
         REMEMBERS_ENDS: () = 2, FLAG;
-        /// An empty flag, set if the provider knows the field `stdin` of containers. Consumers omit the field for other
-        /// providers.
+        /// An empty flag, set if the provider supports the `stdin` field of containers. Consumers omit the field for
+        /// other providers.
         KNOWS_STDIN: () = 3, FLAG;
-        /// An empty flag, set if the provider gives workloads their accounts for offered services. Consumers only
-        /// deploy workloads that need accounts to these providers.
+        /// An empty flag, set if the provider can pass credentials for purchased services to workloads. A workload that
+        /// needs such credentials is only deployed to a provider that sets this flag.
         GIVES_ACCOUNTS: () = 4, FLAG;
         /// How long the provider keeps data after the contract ends, in milliseconds (8 bytes). One more byte follows,
         /// which is 1 if the provider still has data from an earlier contract.
@@ -259,30 +274,34 @@ extensions! {
         /// owner has not deleted, and marks it as overdue.
         OVERDUE: () = 7, FLAG;
         /// The longest time that the provider gives a workload to shut down, in milliseconds (8 bytes). Its presence
-        /// also shows that the provider knows extensions 28 to 31 of requests.
+        /// also shows that the provider supports extensions 28 to 31 of requests.
         LONGEST_GRACE: Span = 8, MILLIS;
-        /// An empty flag, set if the provider knows streams to the volumes of a workload.
+        /// An empty flag, set if the provider lets the consumer open streams that read and write a workload's volumes
+        /// directly.
         SERVES_VOLUMES: () = 9, FLAG;
-        /// The provider's notice, as in Status.
+        /// Announces that the provider is taking its capacity back, in the same format as extension 34 of a Status
+        /// message.
         NOTICE: (Span, NoticeCause) = 34, encoded();
     }
     opening: TunnelOpening, "a tunnel's `Opening`" {
-        /// The sender's run number, 4 bytes. When it changes, the other end closes its streams to the earlier run.
+        /// The sender's run number, which increases each time it starts (4 bytes). When the number changes, the
+        /// receiver closes the streams that were opened before the sender restarted.
         RUN: u32 = 1, U32_LITTLE_ENDIAN;
         /// An empty flag, set if the initiator keeps the stream open after the response to a request.
         KEEPS: () = 2, FLAG;
-        /// An id for the initiator's hop (its connection to the next node), 16 bytes, derived from `hop of a stream 1`,
-        /// the contract's id, and both parties' ids in ascending order.
+        /// Identifies the initiator's hop, which is its connection to the next node (16 bytes). The value is derived
+        /// from the fixed string `hop of a stream 1`, the contract's id, and both parties' ids in ascending order.
         HOP: Key = 3, encoded();
     }
     answer: TunnelAnswer, "a tunnel's `Answer`" {
-        /// The sender's run number, as in `Opening`.
+        /// The sender's run number, in the same format as extension 1 of `Opening`.
         RUN: u32 = 1, U32_LITTLE_ENDIAN;
         /// An empty flag, set if the responder is on the same hop as the initiator, so there is no relay between them.
         SAME_HOP: () = 3, FLAG;
     }
     services: TunnelServices, "a list of services" {
-        /// For each service name: its UDP ports and, if it opens all TCP ports, its address and replicas.
+        /// Maps the name of each service to its UDP ports. For a service that accepts connections on all TCP ports, the
+        /// entry also has the service's address and its replicas.
         MORE_PORTS: Vec<u8> = 3, BYTES;
     }
 }

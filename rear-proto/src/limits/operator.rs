@@ -85,7 +85,7 @@ impl Statement {
         for (id, info) in &self.shares {
             info.validate()?;
             if info.id != *id {
-                return Err(malformed("a zone", "is shared under a name that is not its own"));
+                return Err(malformed("a zone", "is listed under an id that differs from the id in its description"));
             }
         }
         self.grants.values().try_for_each(|given| match given {

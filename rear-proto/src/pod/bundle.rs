@@ -51,7 +51,7 @@ impl Bundle {
             let text = format!("the contents of ConfigMaps and Secrets have more than {MAX_BUNDLE} bytes");
             return Err(Refusal::new(Code::TooLarge, text));
         }
-        let malformed = || Refusal::new(Code::Malformed, "the bytes are not a bundle of ConfigMaps and Secrets");
+        let malformed = || Refusal::new(Code::Malformed, "the data is not a valid bundle of ConfigMaps and Secrets");
         let body = bytes.strip_prefix(BUNDLE_MAGIC).ok_or_else(malformed)?;
         crate::wire::codec::decode(body).map_err(|_| malformed())
     }
