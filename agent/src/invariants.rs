@@ -174,7 +174,10 @@ pub fn check_relay(managers: &Managers) -> Result<(), Violation> {
     let forwarding = managers.rear.living().filter(|it| matches!(it.role, rear::Role::Forwarding { .. }));
     let (chains, allocations) = (backs.len(), forwarding.count());
     if chains != allocations {
-        return violation(format!("{chains} relayed contracts have {allocations} allocations of type Forwarding"));
+        return violation(format!(
+            "there are {chains} relayed contracts but {allocations} allocations of type Forwarding; \
+             the numbers must be equal"
+        ));
     }
     // A bought contract that this node does not use itself must back another one.
     for back in live().filter(|contract| contract.role == Side::Consumer) {
