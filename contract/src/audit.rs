@@ -395,7 +395,9 @@ fn find_missing(
     found.archived += archived;
     let most = other.removed.archived();
     if archived > most {
-        let text = format!("{archived} contracts of {here} are missing in {there}, but its archives have only {most}");
+        let text = format!(
+            "{archived} contracts of {here} are missing in {there}, whose archives contain only {most} contracts"
+        );
         found.problems.push(Problem { contract: None, kind: ProblemKind::Missing, text });
     }
 }

@@ -126,12 +126,13 @@ impl ContractEntry {
             }
         }
         if request.term == Span::ZERO {
-            return refusal(Code::Malformed, format!("the renewal of contract {id} has no term"));
+            return refusal(Code::Malformed, format!("the request to renew contract {id} does not specify a duration"));
         }
         let total = self.term.plus(self.renewed).plus(request.term);
         if request.term > max || total > max_total {
             let text = format!(
-                "a renewal by {} to {total} exceeds the limits of {max} per term and {max_total} in total",
+                "cannot extend the contract by {} to a total of {total}: the limits are {max} \
+                     per term and {max_total} in total",
                 request.term
             );
             return refusal(Code::TooLarge, text);

@@ -117,7 +117,10 @@ impl Manager {
         }
         // The term outlasts the time without contact, so this node grants a shorter one if need be.
         if order.renewal() > *max_term {
-            return refusal(Code::TooLarge, format!("the term {} exceeds the limit of {max_term}", order.term));
+            return refusal(
+                Code::TooLarge,
+                format!("the requested contract duration of {} exceeds the seller's limit of {max_term}", order.term),
+            );
         }
         if order.activate_within > *max_activate_within {
             let text = format!(
@@ -151,8 +154,11 @@ impl Manager {
         let most = self.hourly_limit(caller);
         self.promises.check(now, &order.buyer, 0, most).map_err(|after| Config::too_many_orders(most, after))?;
         self.standby_rates.check(now, &order.buyer, 1, most).map_err(|after| {
-            Refusal::new(Code::Overloaded, format!("too many standby orders: the limit is {most} per minute"))
-                .retry_after(after)
+            Refusal::new(
+                Code::Overloaded,
+                format!("too many standby orders (requests to wait for capacity): the limit is {most} per minute"),
+            )
+            .retry_after(after)
         })
     }
 

@@ -91,7 +91,10 @@ impl Manager {
         let refusal = match self.contracts.get_mut(&id) {
             Some(_) if relayed => Refusal::new(
                 Code::Unavailable,
-                format!("contract {id} was bought for resale, and is renewed only when the resold contract is"),
+                format!(
+                    "contract {id} was bought for resale, and is renewed only when the customer \
+                     renews the resold contract"
+                ),
             ),
             None => Refusal::new(Code::NotFound, format!("there is no contract {id}")),
             Some(entry) if entry.record.side == Side::Provider => {
