@@ -90,7 +90,7 @@ pub(crate) fn open<'a>(
     // Cheap checks come before the signature check.
     let Published { by, viewer, at, flavour, .. } = &claimed;
     if viewer != own_domain {
-        return Err(format!("it was published for domain {viewer}"));
+        return Err(format!("it was published for domain {viewer}, not for this domain"));
     }
     let domain = &flavour.domain.key;
     let is_member_offer = domain == own_domain;

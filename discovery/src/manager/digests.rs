@@ -186,10 +186,16 @@ impl Manager {
         digest: CapacityDigest,
     ) -> Result<Response, Refusal> {
         let Caller::Partner { domain, .. } = caller else {
-            return Err(Refusal::new(Code::NotShared, "only a partner's supernode may send a digest"));
+            return Err(Refusal::new(
+                Code::NotShared,
+                "only a partner's supernode may send a digest (a summary of its domain's offers)",
+            ));
         };
         if digest.domain.key != *domain {
-            return Err(Refusal::new(Code::Malformed, "the digest must describe the sender's own domain"));
+            return Err(Refusal::new(
+                Code::Malformed,
+                "a digest (a summary of offers) must describe the sender's own domain",
+            ));
         }
         // The sender retries soon. Until this node can reach it, this node does not query it anyway.
         if self.endpoints.get(&from).is_none_or(|endpoint| !endpoint.up || endpoint.realm != Realm::Partner(*domain)) {

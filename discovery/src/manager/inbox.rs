@@ -166,7 +166,10 @@ impl Manager {
                     }
                 }
                 (SenderRole::Owner(_), FeedOffer::Signed(_)) => {
-                    rejected.push((None, "only offers for catalogues are signed".to_owned()));
+                    rejected.push((
+                        None,
+                        "the offer is signed for a catalogue, but was sent directly by its owner".to_owned(),
+                    ));
                 }
                 (SenderRole::Catalogue | SenderRole::Publisher(_), FeedOffer::Direct(flavour)) => {
                     rejected.push((Some(*flavour), "it is not signed".to_owned()));

@@ -79,7 +79,10 @@ impl Manager {
         let last = self.pull_runs.pulls.iter().next_back().map_or(0, |(id, _)| id.0);
         let id = PullId(last + 1);
         if !self.pull_runs.pulls.put(id, pull.clone()) {
-            return Err(Refusal::new(Code::TooLarge, "the maximum number of subscriptions is reached"));
+            return Err(Refusal::new(
+                Code::TooLarge,
+                "this node already has the maximum number of subscriptions: remove one first",
+            ));
         }
         cx.emit(Effect::Keep(record::put_pull(id, &pull, None)));
         Ok(id)
@@ -215,7 +218,7 @@ impl Manager {
     pub(super) fn restore_pull(&mut self, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
         let (id, pull, answered) = record::read_pull(key, value)?;
         if !self.pull_runs.pulls.put(id, pull) {
-            let why = "there are too many subscriptions, or its interval is too short".to_owned();
+            let why = "there are too many subscriptions, or this subscription's interval is too short".to_owned();
             return Err(RecordError { table: Table::Subscriptions.name(), why });
         }
         self.pull_runs.pulls.restored(id, answered);
