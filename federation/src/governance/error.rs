@@ -59,7 +59,7 @@ pub enum GovernanceError {
     #[error("the decision contains an unneeded issuer list of domain {0}")]
     UnneededIssuerList(DomainKey),
     /// The votes lead to another outcome.
-    #[error("the votes do not lead to the outcome {}", .0.name())]
+    #[error("the decision states the outcome {}, but its votes give a different result", .0.name())]
     Miscounted(Outcome),
     /// The federation has the maximum number of decisions.
     #[error("the federation has the maximum number of decisions")]

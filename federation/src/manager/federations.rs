@@ -108,7 +108,7 @@ impl Manager {
             {
                 Some("this domain is no longer a member of its federation")
             } else if is_member && membership.statute.closed {
-                Some("this domain's federation allows new business only between its members")
+                Some("this domain's federation allows new contracts only between its members")
             } else {
                 None
             }

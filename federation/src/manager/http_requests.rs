@@ -78,7 +78,11 @@ impl Manager {
         let (domain, own) = (web.domain(), self.own_domain());
         let is_fellow = self.governance().zip(own).is_some_and(|(all, own)| all.share_federation(&own, &domain));
         if own == Some(domain) || is_fellow || self.partners.get(&domain).is_some() {
-            return Err(Refusal::new(Code::Closed, "the request has the federation id of a known domain: reject it"));
+            return Err(Refusal::new(
+                Code::Closed,
+                "the partnership request claims a federation id that already belongs to a known \
+                 domain: reject the request",
+            ));
         }
         self.check_home(&domain)?;
         self.plan_http_partner(cx, name, domain, web)?;

@@ -259,7 +259,9 @@ impl Manager {
         // A domain may choose a name that looks like another domain's key.
         if let Ok(key) = text.parse::<DomainKey>() {
             let requests = self.applications().any(|it| it.domain.key == key);
-            return requests.then_some(key).ok_or_else(|| Refusal::new(Code::NotFound, "no request from that domain"));
+            return requests
+                .then_some(key)
+                .ok_or_else(|| Refusal::new(Code::NotFound, "there is no partnership request from that domain"));
         }
         let is_it = |it: &Domain| !text.is_empty() && (it.name == text || it.key.to_string().starts_with(text));
         let mut found = self.applications().map(|it| it.domain).filter(is_it);

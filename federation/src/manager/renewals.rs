@@ -46,7 +46,7 @@ impl Manager {
         let web = self.web_mut(&partner);
         let web = web.filter(|web| web.fingerprint == replaces && web.certificates.may_follow(&next.facts, proof));
         let Some(web) = web.filter(|_| is_on) else {
-            return Err(Refusal::new(Code::Closed, "the certificate may not replace the current one"));
+            return Err(Refusal::new(Code::Closed, "the new certificate cannot replace the current one automatically"));
         };
         web.renew(next, proof, until);
         self.try_again(cx.now, partner);

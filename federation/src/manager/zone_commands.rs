@@ -231,7 +231,10 @@ impl Manager {
     /// Creates the secret with which planned domains connect to this one.
     fn make_secret(&mut self, cx: &mut Context<'_>) -> Result<NextStep, Refusal> {
         if self.links.interconnect.federator().is_none() {
-            return Err(Refusal::new(Code::NotFound, "this domain has no description yet: set one first"));
+            return Err(Refusal::new(
+                Code::NotFound,
+                "this domain has no description yet: set one first with `tombolo federator set`",
+            ));
         }
         let secret: [u8; 16] = self.rng.bytes();
         self.links.secret = Some(Digest::of(&secret));

@@ -141,7 +141,7 @@ impl GovernanceState {
         };
         let id = self.federations.iter().find(|(id, entry)| gives_way(id, entry)).map(|(id, _)| *id);
         let Some(id) = id else {
-            return Err(Refusal::new(Code::Overloaded, "the maximum number of federations is reached"));
+            return Err(Refusal::new(Code::Overloaded, "this node already stores the maximum number of federations"));
         };
         self.forget(&id, changed);
         Ok(())
