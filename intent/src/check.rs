@@ -55,7 +55,7 @@ impl Intent {
         self.place.check()?;
         self.check_gpus()?;
         if self.ceiling.is_some_and(|rate| rate.amount.0 > MAX_MONEY) {
-            return wrong("spec.price.max", "must not exceed the highest possible price");
+            return wrong("spec.price.max", "is larger than the highest price that Tombolo supports");
         }
         if self.term < MIN_TERM || self.term > MAX_TERM {
             let why = format!("invalid term {}: must be from {MIN_TERM} to {MAX_TERM}", self.term);

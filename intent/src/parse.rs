@@ -293,7 +293,7 @@ fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(C
     }
     if let Some(at) = fields.optional("command") {
         let command = fields.each("command", |at| at.text().map(str::to_owned))?;
-        let pod = workload.make_pod().ok_or_else(|| at.fail("a component has no command: use 'args'"))?;
+        let pod = workload.make_pod().ok_or_else(|| at.fail("a WebAssembly component has no command: use 'args'"))?;
         pod.containers.iter_mut().for_each(|container| container.command.clone_from(&command));
     }
     let replicas = match fields.optional("replicas") {

@@ -217,7 +217,7 @@ impl Component {
         }
         match &workload.image {
             Image::Wasm { .. } => {
-                wrong(path, "components have no working folder: remove 'in', 'out', 'each' and 'setup'")
+                wrong(path, "WebAssembly components have no working folder: remove 'in', 'out', 'each' and 'setup'")
             }
             Image::Pod(pod) if pod.containers.len() > 1 => wrong(path, "tasks with files need a single container"),
             Image::Oci(_) | Image::Pod(_) => {

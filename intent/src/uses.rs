@@ -63,7 +63,7 @@ impl Intent {
             }
             word(&format!("{path}.service"), service)?;
             if ceiling.is_some_and(|rate| rate.amount.0 > MAX_MONEY) {
-                return wrong(format!("{path}.price.max"), "must not exceed the highest possible price");
+                return wrong(format!("{path}.price.max"), "is larger than the highest price that Tombolo supports");
             }
         }
         Ok(())

@@ -121,7 +121,7 @@ impl<'a> Planner<'a, '_> {
             return false;
         }
         build::check_sources(field)
-            .map_err(|why| field.note(format!("left out, so {image} must exist already: {why}")))
+            .map_err(|why| field.note(format!("the build is skipped, so the image {image} must exist already: {why}")))
             .is_ok()
     }
 }

@@ -192,7 +192,8 @@ fn volume(
         declared.note("the provider creates a new volume, without the files from your machine");
     } else if let Some(name) = declared.get("name") {
         name.note(format!(
-            "ignored: the data belongs to the key '{source}' in this application, so don't rename that key"
+            "ignored: the volume's data is identified by its key '{source}' in this application, \
+                 so don't rename that key"
         ));
     }
     let folder = field.get("volume").and_then(|volume| volume.word("subpath"));

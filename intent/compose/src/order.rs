@@ -27,14 +27,14 @@ pub(crate) fn resolve<'a>(services: &mut [Service<'a>], top: &Field<'a>, without
     let names: Vec<_> = services.iter().map(|service| service.name).collect();
     let missing = |field: &Field<'_>, name: &str| match top.at(&["services", name]) {
         Some(_) => field.refuse(format!("'{name}' isn't enabled: select one of its profiles with '--profile'")),
-        None => field.refuse(format!("there is no service '{name}': remove it")),
+        None => field.refuse(format!("there is no service '{name}': remove the reference to it")),
     };
     for number in 0..services.len() {
         let own = services[number].field.clone();
         if let Some((field, host)) = own.get("network_mode").zip(services[number].host("network_mode"))
             && !names.contains(&host)
         {
-            field.refuse(format!("there is no enabled service '{host}': remove it"));
+            field.refuse(format!("there is no enabled service '{host}': remove the reference to it"));
         }
         for (name, field) in own.map("depends_on") {
             field.check_keys("condition required restart");
@@ -111,7 +111,9 @@ pub(crate) fn apply(groups: &[Group<'_>], workloads: &mut [Component]) {
             let other = groups.iter().position(|group| group.has(*service)).filter(|other| *other != own);
             let Some((other, condition)) = other.zip(*condition) else { continue };
             if leads_to(other, own, |at| edges.iter().filter(|(from, _)| *from == at).map(|(_, to)| *to).collect()) {
-                field.note("left out: services that run as one workload would wait for each other");
+                field.note(
+                    "left out: some services run together as one workload, so this dependency would create a cycle",
+                );
                 continue;
             }
             edges.push((own, other));

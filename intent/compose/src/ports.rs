@@ -59,7 +59,10 @@ fn read_entry<'a>(field: &Field<'a>) -> Option<Vec<Published<'a>>> {
         Some(locals) if locals.len() == targets.len() => Some(locals),
         // Compose takes any free port of the range.
         Some(_) if targets.len() == 1 => None,
-        Some(_) => return field.ok(Err("the two ranges differ in length: make them equal")),
+        Some(_) => {
+            return field
+                .ok(Err("the local and container port ranges differ in length: give both the same number of ports"));
+        }
         None => None,
     };
     let loopback_only = address.starts_with("127.") || matches!(address, "[::1]" | "::1");

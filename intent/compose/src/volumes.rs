@@ -117,7 +117,7 @@ fn inherited<'a>(service: &Service<'a>, services: &[Service<'a>]) -> Vec<Mounted
         let Some(text) = field.text() else { continue };
         let (name, mode) = text.split_once(':').unwrap_or((text, ""));
         let Some(other) = services.iter().find(|other| other.name == name) else {
-            field.refuse(format!("there is no enabled service '{name}': remove it"));
+            field.refuse(format!("there is no enabled service '{name}': remove the reference to it"));
             continue;
         };
         let shared = other.mounts.iter().filter(|mount| !matches!(mount.source, Source::Memory(_)));

@@ -48,7 +48,7 @@ fn split(text: &str) -> Result<Vec<String>, String> {
         }
     }
     if let Some(quote) = quote {
-        return Err(format!("the quote {quote} is not closed: add another one"));
+        return Err(format!("the quote {quote} is not closed: add the closing quote"));
     }
     words.extend(word);
     Ok(words)

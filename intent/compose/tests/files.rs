@@ -224,7 +224,7 @@ fn differences_in_shared_volumes_are_pointed_out() {
   my_part: { image: a, volumes: [{ type: volume, source: data, target: /a, volume: { subpath: x } }] }
 volumes: { data: { name: production } }";
     let app = sample(text).runs();
-    for note in ["restarts whenever it exits", "a subpath gets a separate volume", "belongs to the key 'data'"] {
+    for note in ["restarts whenever it exits", "a subpath gets a separate volume", "identified by its key 'data'"] {
         app.has_note(note);
     }
     assert_eq!(app.component("web").depends_on["web"], ["my-part"]);

@@ -14,7 +14,11 @@ fn ports_are_read_in_all_forms() {
     let ranged = [(Some(85), 95), (Some(86), 96)];
     let wanted = [(None, 80), same(81), same(82), same(83), (None, 84), ranged[0], ranged[1], same(53), (None, 87)];
     assert_eq!(app.local_ports("web"), wanted);
-    web("ports: ['80:http', 70000, 1-2:1-3]").is_refused(&["ports[0]: 'http'", "ports[1]", "ports[2]: the two ranges"]);
+    web("ports: ['80:http', 70000, 1-2:1-3]").is_refused(&[
+        "ports[0]: 'http'",
+        "ports[1]",
+        "ports[2]: the local and container port ranges",
+    ]);
     let app = web("ports: ['80:80', '8443:443']").with(|it| it.may_listen = |port| port >= 1024).runs();
     assert_eq!(app.local_ports("web"), [(None, 80), (Some(8443), 443)]);
     app.has_note("may not listen on port 80");

@@ -99,7 +99,7 @@ fn obstacle(job: &Template, all: &[Template]) -> Option<Obstacle> {
     } else if job.name.len() > MAX_JOB_NAME {
         ("its name is too long to append task numbers to", "shorten it")
     } else if all.iter().any(is_namesake) {
-        ("another workload has its name, or that of one of its pods", "rename one of them")
+        ("another workload has the same name as this Job or one of its pods", "rename one of them")
     } else if all.iter().any(|other| other.tasks.is_some()) {
         ("only one Job in an application can queue its pods", "submit it as an application of its own")
     } else {

@@ -132,7 +132,7 @@ impl Conditions {
         let Some(required) = required else { return };
         let at = at.field("requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms");
         let [NodeSelectorTerm { match_expressions, match_fields }] = required.node_selector_terms.as_slice() else {
-            at.refuse("alternatives are not supported: keep one of them");
+            at.refuse("exactly one node selector term is supported: list a single term");
             return;
         };
         at.refuse_if(
@@ -313,7 +313,10 @@ impl Conditions {
 fn lower(ceiling: &mut Option<Rate>, rate: Rate, at: &At) {
     match ceiling.map(|known| (known, rate.within(&known))) {
         Some((_, Some(false))) => {}
-        Some((known, None)) => at.refuse(format!("another price is in {}: use one currency", known.currency)),
+        Some((known, None)) => at.refuse(format!(
+            "another price in this application is in {}: use the same currency for all prices",
+            known.currency
+        )),
         None | Some((_, Some(true))) => *ceiling = Some(rate),
     }
 }

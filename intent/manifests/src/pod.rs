@@ -132,8 +132,8 @@ fn check(spec: &PodSpec, at: &At) {
         priority: _,
     } = spec;
     at.refuse_if(containers.is_empty(), "containers", "a pod needs at least one container");
-    at.refuse_if(*host_pid == Some(true), "hostPID", "pods cannot see the host's processes: remove it");
-    at.refuse_if(*host_ipc == Some(true), "hostIPC", "pods cannot share memory with the host: remove it");
+    at.refuse_if(*host_pid == Some(true), "hostPID", "pods cannot see the host's processes: remove this field");
+    at.refuse_if(*host_ipc == Some(true), "hostIPC", "pods cannot share memory with the host: remove this field");
     at.refuse_if(
         is_any(host_aliases.as_ref()),
         "hostAliases",

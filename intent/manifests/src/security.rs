@@ -73,11 +73,11 @@ pub(crate) fn read(context: Option<&SecurityContext>, inherited: Inherited, cont
     } = context;
     check_profiles(app_armor_profile.as_ref(), se_linux_options.as_ref(), seccomp_profile.as_ref(), at);
     at.refuse_if(windows_options.is_some(), "windowsOptions", WINDOWS);
-    at.refuse_if(*privileged == Some(true), "privileged", "privileged containers are not supported: remove it");
+    at.refuse_if(*privileged == Some(true), "privileged", "privileged containers are not supported: remove this field");
     at.refuse_if(
         proc_mount.as_deref() == Some("Unmasked"),
         "procMount",
-        "containers cannot see the whole of /proc: remove it",
+        "containers cannot see the whole of /proc: remove this field",
     );
     at.note_if(
         *allow_privilege_escalation == Some(true),
@@ -127,7 +127,11 @@ pub fn capabilities(add: &[String], drop: &[String]) -> GivenCapabilities {
         note: (!optional.is_empty())
             .then(|| format!("left out: {}, which programs can do without", optional.join(", "))),
         refusal: (!unknown.is_empty()).then(|| {
-            format!("containers cannot get {}, only {}: remove the others", unknown.join(", "), CAPABILITIES.join(", "))
+            format!(
+                "containers cannot get the capabilities {}: remove them; the allowed capabilities are {}",
+                unknown.join(", "),
+                CAPABILITIES.join(", ")
+            )
         }),
     }
 }

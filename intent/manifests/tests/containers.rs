@@ -93,7 +93,7 @@ fn privileges_are_refused() {
     assert!(
         context("privileged: true").contains("securityContext.privileged: privileged containers are not supported")
     );
-    assert!(context("capabilities: { add: [SYS_ADMIN] }").contains("containers cannot get SYS_ADMIN"));
+    assert!(context("capabilities: { add: [SYS_ADMIN] }").contains("cannot get the capabilities SYS_ADMIN"));
     for field in ["hostPID", "hostIPC"] {
         assert!(refused(&deployment(&format!("{field}: true"), "")).contains(&format!("spec.template.spec.{field}: ")));
     }

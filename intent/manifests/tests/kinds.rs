@@ -70,5 +70,5 @@ fn hooks_of_helm_run_only_if_they_belong_to_the_installation() {
     assert_eq!(hook("post-install,post-upgrade").intent.workloads.len(), 2);
     let tested = hook("test");
     assert_eq!(tested.intent.workloads.len(), 1);
-    assert!(notes(&tested).contains("Pod hook: left out: Helm uses it only for 'test'"));
+    assert!(notes(&tested).contains("Pod hook: left out: Helm uses this object only for the hook 'test'"));
 }

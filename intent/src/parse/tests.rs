@@ -200,7 +200,7 @@ fn unknown_keys_are_refused_with_the_nearest_known_one() {
     refused(
         "wasm:",
         "command: [sh]\n      wasm:",
-        "spec.workloads[0].command (line 8, column 16): a component has no command: use 'args'",
+        "spec.workloads[0].command (line 8, column 16): a WebAssembly component has no command: use 'args'",
     );
     refused(
         "spec:\n",

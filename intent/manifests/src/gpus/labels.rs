@@ -136,7 +136,7 @@ fn one_of(fact: Fact, values: &[String]) -> Result<Vec<GpuFilter>, String> {
         }
         Fact::Driver => match values {
             [value] => GpuFilter::Driver(Bounds::Match(version(value)?)),
-            _ => return Err("alternatives are not supported: keep one version".to_owned()),
+            _ => return Err("only one driver version can be selected: remove the others".to_owned()),
         },
         Fact::Replicas => match span(values, number)? {
             (_, ..=1) => GpuFilter::Share(WordTest::NotIn(vec![Share::TimeSliced.name().to_owned()])),
@@ -149,7 +149,7 @@ fn one_of(fact: Fact, values: &[String]) -> Result<Vec<GpuFilter>, String> {
 
 /// Returns the conditions for a label whose number is above or below a value.
 fn beyond(fact: Fact, is_above: bool, values: &[String]) -> Result<Vec<GpuFilter>, String> {
-    let [value] = values else { return Err("Gt and Lt need one value".to_owned()) };
+    let [value] = values else { return Err("the operators Gt and Lt need exactly one value".to_owned()) };
     let value = number(value)?;
     let (next, last) = (value.saturating_add(1), value.saturating_sub(1));
     let versions = match is_above {
@@ -162,7 +162,9 @@ fn beyond(fact: Fact, is_above: bool, values: &[String]) -> Result<Vec<GpuFilter
         Fact::ComputeMajor => vec![GpuFilter::Compute(versions)],
         Fact::DriverMajor => vec![GpuFilter::Driver(versions)],
         Fact::Replicas | Fact::Machine | Fact::ComputeMinor => Vec::new(),
-        Fact::Model | Fact::Family | Fact::Driver => return Err("this label is not numeric: use In".to_owned()),
+        Fact::Model | Fact::Family | Fact::Driver => {
+            return Err("this label is not numeric: use the operator In".to_owned());
+        }
     })
 }
 
