@@ -282,7 +282,10 @@ pub(crate) fn places_of_kept(Intent { kept, .. }: &Intent) -> Vec<String> {
         let left = now.until(*until).rounded();
         let (workload, node) = (workload.cell(), short_node_id(node));
         match (becomes_overdue, *until <= now) {
-            (true, true) => format!("the data of {workload} on {node} is overdue: its provider may delete it"),
+            (true, true) => format!(
+                "the retention period for the data of {workload} on {node} has ended: its provider \
+                 may delete the data"
+            ),
             (true, false) => format!(
                 "the data of {workload} was left on {node}, and becomes overdue in {left}, \
                  after which its provider may delete it"

@@ -200,7 +200,11 @@ impl Client {
     ) -> anyhow::Result<reqwest::Upgraded> {
         let request = self.request(Method::GET, path);
         let request = headers.into_iter().fold(request, |request, (name, value)| request.header(name, value));
-        Self::accepted(request).await?.upgrade().await.context("the daemon did not upgrade the connection")
+        Self::accepted(request)
+            .await?
+            .upgrade()
+            .await
+            .context("the daemon did not upgrade the HTTP connection to a two-way stream")
     }
 
     async fn accepted(request: RequestBuilder) -> anyhow::Result<reqwest::Response> {

@@ -306,7 +306,7 @@ fn verify(global: &Global, file: &Path) -> anyhow::Result<()> {
         bytes.with_context(|| format!("cannot decode decision {}", number + 1))
     });
     let decisions: Vec<Signed<Decision>> = decisions.collect::<anyhow::Result<_>>()?;
-    let (first, others) = decisions.split_first().context("the record has no decisions")?;
+    let (first, others) = decisions.split_first().context("the file contains no federation decisions")?;
     let mut chronicle = DecisionLog::begin(first).map_err(|flaw| invalid_decision(1, &flaw))?;
     for (number, decision) in others.iter().enumerate() {
         chronicle.append(decision).map_err(|flaw| invalid_decision(number + 2, &flaw))?;

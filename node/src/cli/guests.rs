@@ -18,7 +18,7 @@ pub(super) fn summary(lending: &LendingStatus) -> impl Iterator<Item = String> {
         .map(|(names, notice)| format!("hosts {names}: `tombolo lend --pause` takes the machine back within {notice}"));
     let hours = lending.hours.as_deref().map(|text| format!("the machine is lent {}", hours(text)));
     let withheld = Some(lending.withheld.0).filter(|amounts| *amounts != Resources::default());
-    let withheld = withheld.map(|it| format!("kept for programs outside Tombolo: {}", capacity(&it, &[])));
+    let withheld = withheld.map(|it| format!("capacity reserved for programs outside Tombolo: {}", capacity(&it, &[])));
     [closure(lending), hours, running, leaving(lending), staying(lending), withheld].into_iter().flatten()
 }
 

@@ -147,7 +147,10 @@ impl FromStr for Selection {
             Some(first.trim().parse().ok()?..=last.trim().parse().ok()?).filter(|range| !range.is_empty())
         };
         let ranges = tasks.split(',').map(range).collect::<Option<_>>();
-        Ok(Self { name: name.to_owned(), ranges: ranges.ok_or("tasks are numbers and ranges, such as 17,230-240")? })
+        Ok(Self {
+            name: name.to_owned(),
+            ranges: ranges.ok_or("specify tasks as numbers and ranges, such as 17,230-240")?,
+        })
     }
 }
 

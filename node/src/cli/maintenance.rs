@@ -65,7 +65,7 @@ fn notes(report: &audit::Report) -> Vec<String> {
     }
     if report.dropped > 0 {
         notes.push(format!(
-            "never active, and since removed from one party's ledger: {}",
+            "{} never became active, and can no longer be found in one party's ledger",
             count(report.dropped, "contract")
         ));
     }

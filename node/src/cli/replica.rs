@@ -37,7 +37,9 @@ impl ReplicaArgs {
 }
 
 async fn replica_of_task(client: &Client, name: &str, task: &str) -> anyhow::Result<String> {
-    let task: u32 = task.parse().map_err(|_| WrongUsage(format!("'{task}' is not a task number: use NAME/17")))?;
+    let task: u32 = task.parse().map_err(|_| {
+        WrongUsage(format!("'{task}' is not a task number: write the job's name and a number, such as NAME/17"))
+    })?;
     let intent: Intent = client.read(intents::path(name)?).await?;
     let tasks = intent.tasks.with_context(|| format!("{name} has no tasks"))?;
     let running = tasks.running.into_iter().find(|running| running.task == task);

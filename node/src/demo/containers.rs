@@ -63,7 +63,9 @@ async fn run_shop(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcom
         let is_whole = ["web", "api", "store"].iter().all(|tier| fetched.contains(tier));
         let reason = match (is_whole, restored) {
             (true, true) => None,
-            (false, _) => Some(format!("the page does not contain all tiers: {fetched}")),
+            (false, _) => {
+                Some(format!("the demo's web page does not show all three tiers of the application: {fetched}"))
+            }
             (true, false) => Some("some resources were not released".to_owned()),
         };
         let steps =

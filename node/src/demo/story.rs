@@ -164,7 +164,9 @@ impl Story<'_> {
             let (id, digest, partition, price) =
                 (short_id(&ours.id), short_id(&ours.digest), ours.partition, ours.price.cell());
             printer.print_detail("contract", &format!("{pair}: {partition} for {price}"))?;
-            printer.verbose().print_detail("", &format!("{id}… has the digest {digest}… at both"))?;
+            printer
+                .verbose()
+                .print_detail("", &format!("buyer and seller both store contract {id}… with the digest {digest}…"))?;
         }
         ensure!(backing.is_none(), "the last contract must not be backed by another one: {backing:?}");
         for (index, node) in parties.iter().enumerate() {

@@ -65,7 +65,10 @@ impl PrivateDisk {
             .spawn()
             .context("cannot run unshare")?;
         let (input, output) = (holder.stdin.take(), holder.stdout.take());
-        let (input, output) = input.zip(output).context("the holder process has no input or output")?;
+        let (input, output) = input.zip(output).context(
+            "cannot open the standard input and output of the `unshare` process that keeps the \
+             temporary disk mounted",
+        )?;
         let mut line = String::new();
         let read = timeout(TIMEOUT, BufReader::new(output).read_line(&mut line)).await;
         if !matches!(read, Ok(Ok(1..))) {
@@ -74,7 +77,7 @@ impl PrivateDisk {
                 failed.map_err(|_| anyhow!("timed out waiting for unshare"))?.context("cannot wait for unshare")?;
             bail!("{}", String::from_utf8_lossy(&output.stderr).trim());
         }
-        let pid = holder.id().context("the holder process has ended")?;
+        let pid = holder.id().context("the `unshare` process that keeps the temporary disk mounted has exited")?;
         let mut enter: Vec<OsString> =
             ["nsenter", "--target", &pid.to_string(), "--mount"].into_iter().map(OsString::from).collect();
         if !is_root {

@@ -361,8 +361,8 @@ impl Node {
         }
         let ready = super::parse(&line)?;
         let text = |name: &str| ready.get(name).and_then(Value::as_str).map(str::to_owned);
-        self.id = text("id").context("the ready line has no id")?;
-        let api = text("api").context("the ready line has no API address")?;
+        self.id = text("id").context("the line that the daemon prints when it is ready contains no node id")?;
+        let api = text("api").context("the line that the daemon prints when it is ready contains no API address")?;
         let addresses = ready.get("addresses").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
         self.addresses = addresses.iter().filter_map(Value::as_str).map(str::to_owned).collect();
         let token = daemon::text::read(&self.dir.join("api.token"), daemon::text::SECRET)

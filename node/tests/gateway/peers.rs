@@ -35,7 +35,7 @@ async fn a_stranger_asks_and_is_served_after_the_approval() {
     let taken = alpha.get("/v1/partners").await.unwrap()[0]["key"].clone();
     assert_eq!(delta.call(&alpha, &ca, register, &format!("{{\"federationId\":{taken}}}")).await.0, 200);
     let approval = alpha.command(&["partner", "approve", "delta.example", "--name", "delta"]).await.unwrap();
-    refused(&approval, 1, &["the federation id of a known domain"]);
+    refused(&approval, 1, &["already belongs to a known domain"]);
     alpha.expect(&["partner", "reject", "delta.example"]).await.unwrap();
     assert_eq!(delta.call(&alpha, &ca, register, "").await.1["message"], "Already registered as rejected");
 

@@ -47,7 +47,7 @@ pub(super) fn pack(
                     waiting.push((entry.path(), name.join(entry.file_name())));
                 }
             } else if !kind.is_file() && !kind.is_symlink() {
-                leave_out(&path, "it is a special file");
+                leave_out(&path, "it is a special file, such as a socket, pipe or device");
                 return Ok(());
             }
             if name.as_os_str().is_empty() { Ok(()) } else { archive.append_path_with_name(&path, &name) }

@@ -87,7 +87,7 @@ fn write(entry: &mut Entry<'_>, top: Option<&Path>, root: &Path) -> io::Result<O
             let Some(first) = first.filter(is_file) else { return Ok(Some(LEADS_OUT)) };
             make_way().and_then(|()| fs::hard_link(first, &path))?;
         }
-        Kind::Special => return Ok(Some("it is a special file")),
+        Kind::Special => return Ok(Some("it is a special file, such as a socket, pipe or device")),
     }
     Ok(None)
 }

@@ -55,7 +55,8 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
             checks
         }
         Err(error) => {
-            let remedy = "check that `kubectl get nodes` works for the user of the daemon, and `runtime.kube-context`";
+            let remedy = "check that `kubectl get nodes` works for the daemon's user, and that \
+                 `runtime.kube-context` is correct";
             vec![Check::failed(ID, format!("cannot use the cluster: {error}"), remedy)]
         }
     }

@@ -55,7 +55,8 @@ pub(super) async fn checks(global: &Global, config: Option<&Config>) -> Vec<Chec
     let (status, partners, peers, zones, virtual_nodes, flavours): Tables = match read {
         Ok(read) => read,
         Err(error) if error.is::<NoDaemon>() => {
-            let start = format!("start it: `{}`; if it ends again, its log says why", start_command(global));
+            let start =
+                format!("start it: `{}`; if it exits again, check its log for the reason", start_command(global));
             let mut checks = vec![Check::failed("daemon", "no daemon is running", start)];
             if let Some(config) = config {
                 checks.extend(config.listen.iter().filter_map(|address| port(address)));
@@ -171,7 +172,7 @@ fn overload(status: &Status) -> Check {
     match status.refused_requests.max(status.turned_away) {
         0 => Check::ok("overload", "no request was refused"),
         count => {
-            let found = format!("{count} requests were refused since the start, because the queue was full");
+            let found = format!("{count} requests were refused since the daemon started, because its queue was full");
             Check::warning("overload", found, "add a supernode, or run this one on a faster machine")
         }
     }
@@ -214,7 +215,7 @@ fn isolation(flavours: &[Flavour]) -> Check {
 
 /// Checks whether each zone has nodes, and the capacity that partners are guaranteed.
 fn zones(zones: &[Value]) -> Vec<Check> {
-    let remedy = "start its missing nodes (`tombolo domain members`), or change the zone";
+    let remedy = "start the zone's missing nodes (see `tombolo domain members`), or change the zone";
     let warnings = zones.iter().filter_map(|zone| zone["warning"].as_str());
     warnings.map(|warning| Check::warning("zones", warning, remedy)).collect()
 }
@@ -222,7 +223,7 @@ fn zones(zones: &[Value]) -> Vec<Check> {
 fn virtual_node(node: &VirtualNode) -> Check {
     let phase = node.phase.to_lowercase();
     let why = node.reason.as_deref().unwrap_or("its provider doesn't answer yet");
-    let found = format!("a virtual node for cpu {} is {phase}: {why}", node.resources.0.cpu);
+    let found = format!("a virtual node with {} CPU cores is {phase}: {why}", node.resources.0.cpu);
     Check::warning("virtual-nodes", found, "`tombolo candidates` lists the known offers")
 }
 

@@ -34,9 +34,9 @@ fn disk(facts: &EngineFacts) -> Check {
     } else if !applies_disk_weights() {
         "the BFQ scheduler: `echo bfq | sudo tee /sys/block/DISK/queue/scheduler`"
     } else {
-        return Check::ok(ID, "guests have the lowest priority on disks that use BFQ or io.cost");
+        return Check::ok(ID, "borrowers' workloads have the lowest priority on disks that use BFQ or io.cost");
     };
-    Check::skipped(ID, format!("a low disk priority for guests needs {obstacle}"))
+    Check::skipped(ID, format!("giving borrowers' workloads a low disk priority needs {obstacle}"))
 }
 
 fn applies_disk_weights() -> bool {
@@ -51,7 +51,7 @@ fn outside_use(facts: &EngineFacts, config: &Config) -> Check {
     if !config.runtime.count_outside_use {
         Check::skipped(ID, "runtime.count-outside-use is off")
     } else if facts.has_visible_groups {
-        Check::ok(ID, "capacity that other programs are using is withheld from guests that can be preempted")
+        Check::ok(ID, "capacity that other programs are using is not offered to borrowers' preemptible workloads")
     } else {
         Check::skipped(ID, "a node inside a container can't measure what other programs are using")
     }

@@ -85,7 +85,7 @@ fn open_files() -> Check {
     match open_files::raise() {
         Some(files) if files < FILES => {
             let remedy = format!("raise the limit to {FILES}: `ulimit -n`, or LimitNOFILE of the systemd unit");
-            Check::warning("open-files", format!("this user may open {files} files"), remedy)
+            Check::warning("open-files", format!("this user can have at most {files} files open at once"), remedy)
         }
         _ => Check::ok("open-files", "the limit suffices"),
     }
@@ -93,7 +93,7 @@ fn open_files() -> Check {
 
 fn disk(data: &DataDir, floor: u64) -> Check {
     const ID: &str = "disk-space";
-    let remedy = "free space, or lower storage.floor-mib in config.toml";
+    let remedy = "free up disk space, or lower storage.floor-mib in config.toml";
     match ledger::commit::free_space(data.path()) {
         Ok(free) if free / MIB < floor => {
             let found =
@@ -126,7 +126,11 @@ fn speed(data: &DataDir) -> Check {
             Check::warning(ID, found, "move the data directory to a faster disk")
         }
         Ok(time) => Check::ok(ID, format!("storing 4 KiB takes {} ms", time.as_millis())),
-        Err(error) => Check::failed(ID, format!("cannot write a file: {error}"), "free space, or check the disk"),
+        Err(error) => Check::failed(
+            ID,
+            format!("cannot write a file: {error}"),
+            "free up disk space, or check the disk for errors",
+        ),
     }
 }
 

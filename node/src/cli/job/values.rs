@@ -33,9 +33,11 @@ pub(super) fn read(
     let mut reader = Reader { base, files, names, notes: Vec::new() };
     let mut values = Values::default();
     for source in sources {
-        values.lists.extend(reader.lists(source).with_context(|| format!("cannot use '{source}' for each task"))?);
+        values.lists.extend(
+            reader.lists(source).with_context(|| format!("cannot use '{source}' as the source of task values"))?,
+        );
         let count = values.count();
-        ensure!(count > 0, "cannot use '{source}' for each task: it has no values");
+        ensure!(count > 0, "cannot use '{source}' as the source of task values: it has no values");
         ensure!(
             count <= MAX_TASKS.into(),
             "{count} tasks exceed the limit of {MAX_TASKS}: divide them among several jobs"

@@ -130,7 +130,10 @@ pub(super) fn note_sent(Sent { files, variables, .. }: &Sent) {
     let files = (!files.is_empty()).then(|| cells::count(files.len(), "file"));
     let parts: Vec<_> = files.into_iter().chain(variables.iter().map(|name| format!("${name}"))).collect();
     if !parts.is_empty() {
-        terminal::eprint_line(&format!("note: providers get {}; `--dry-run` lists them", parts.join(", ").cell()));
+        terminal::eprint_line(&format!(
+            "note: providers will receive {}; `--dry-run` lists what is sent",
+            parts.join(", ").cell()
+        ));
     }
 }
 

@@ -69,7 +69,7 @@ fn print_relations(Component { workload, local, after, .. }: &Component) -> anyh
     let name = workload.name.cell();
     for (local, port) in workload.ports.iter().filter_map(|port| Some((local.get(&port.name)?, port))) {
         let protocol = if port.protocol.is_tcp() { "" } else { "/udp" };
-        terminal::print_line(&format!("  port {local}{protocol} of this machine leads to {name}:{}", port.port))?;
+        terminal::print_line(&format!("port {local}{protocol} of this machine is forwarded to {name}:{}", port.port))?;
     }
     after.keys().try_for_each(|first| Ok(terminal::print_line(&format!("  {name} starts after {}", first.cell()))?))
 }

@@ -33,7 +33,8 @@ pub(crate) const STATUS: Table<Status> = Table {
     note: |it| {
         let size = if it.kept_bytes > 0 { format!(", {}", size(it.kept_bytes)) } else { String::new() };
         let kept = count(it.kept, "ended allocation");
-        let kept = (it.kept > 0).then(|| format!("keeps the data of {kept}{size}: `tombolo allocations --state kept`"));
+        let kept =
+            (it.kept > 0).then(|| format!("keeps the data of {kept}{size}: see `tombolo allocations --state kept`"));
         let lending = it.lending.iter().flat_map(guests::summary);
         let lines = it.gpus.iter().enumerate().map(gpus::own).chain(lending).chain(kept).chain(jobs(it));
         lines.reduce(|above, line| format!("{above}\n{line}"))
