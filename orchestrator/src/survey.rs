@@ -124,7 +124,10 @@ impl Obstacle {
                 other => format!("{name} doesn't support '{other}', which this job needs"),
             },
             Self::OtherArchitecture { needed, offered } => {
-                format!("the image isn't built for {name}, which is {offered} ({})", rebuild_remedy(needed, offered))
+                format!(
+                    "the image isn't built for {name}, whose architecture is {offered} ({})",
+                    rebuild_remedy(needed, offered)
+                )
             }
             Self::Excluded => format!("{name} has no offer that meets the job's conditions"),
             Self::NoOffer(Access::Open) => format!("{name} is offering nothing right now (it may be draining)"),
@@ -220,7 +223,8 @@ impl Diagnosis {
 impl fmt::Display for Diagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let named = self.named.iter().map(|(name, obstacle)| obstacle.sentence(name));
-        let others = (self.unnamed > 0).then(|| format!("{} more can't run the job either", self.unnamed));
+        let others =
+            (self.unnamed > 0).then(|| format!("{} more of the providers can't run the job either", self.unnamed));
         let obstacles = named.chain(others).collect::<Vec<_>>().join("; ");
         match &self.local_build {
             Some(build) => f.write_str(&build.explain(obstacles)),

@@ -75,7 +75,7 @@ impl IntentState {
         if let Some(blocked) = parts.iter().find(|it| it.is_blocked(&self.set)) {
             let timeout = if blocked.target.is_some() || blocked.stands_by { OUTAGE_TIMEOUT } else { SEARCH_TIMEOUT };
             let is_late = cx.now.since(*blocked_since.get_or_insert(cx.now)) >= timeout;
-            let why = blocked.obstacle.as_deref().unwrap_or("a provider does not respond");
+            let why = blocked.obstacle.as_deref().unwrap_or("a provider involved in the move does not respond");
             return if is_late { Err(Refusal::new(Code::Timeout, why)) } else { Ok(()) };
         }
         *blocked_since = None;

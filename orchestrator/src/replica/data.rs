@@ -410,7 +410,7 @@ impl Placer {
         let mut waits = format!("waits for the provider that has its {awaited}: {cause}");
         let mut why = format!("waits for its {awaited} on node {}{left}: {obstacle}", node.short());
         if data.is_overdue(cx.now) {
-            waits += ". The data is overdue, so the provider may delete it";
+            waits += ". The data's retention period has ended, so the provider may delete it";
         }
         if has_own_data && has_outlook && !data.is_claimed {
             why += &format!(". To run it elsewhere, use `tombolo move {} --to DOMAIN`", set.intent.name);

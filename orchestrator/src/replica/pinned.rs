@@ -16,7 +16,7 @@ impl ReplicaSet {
     pub(crate) fn refusal_to_leave(&self, index: usize) -> Option<Refusal> {
         let build =
             self.local_build(index).filter(|_| matches!(self.replicas[index].state, State::LookingUp { .. }))?;
-        Some(Refusal::new(Code::Unavailable, build.explain("this node has no room")))
+        Some(Refusal::new(Code::Unavailable, build.explain("this node doesn't have enough free capacity")))
     }
 
     /// Makes the next search of a replica skip its present offer, unless it has nowhere else to go.

@@ -271,8 +271,11 @@ impl Part {
             ToOrchestrator::Failed { ref refusal, .. } => {
                 self.target.take_if(|it| matches!(it.place, DataPlace::Local(_)) && refusal.code() == Code::NotFound);
                 self.stands_by |= refusal.is_standby();
-                let problem =
-                    if refusal.is_standby() { "no room yet for" } else { "no suitable provider has accepted" };
+                let problem = if refusal.is_standby() {
+                    "no room yet for"
+                } else {
+                    "no suitable provider has accepted the workload"
+                };
                 return self.lose_target(cx, format!("{problem} '{}': {}", self.heir, refusal.text()));
             }
             ToOrchestrator::Ended { ref text, .. } => {
@@ -282,7 +285,7 @@ impl Part {
         };
         let Some((place, terms)) = place.zip(terms).filter(|(_, terms)| terms.kept_for > Span::ZERO) else {
             cx.emit(Effect::Rear(ToRear::Avoid { request }));
-            return self.lose_target(cx, "the new provider doesn't keep data after a contract".to_owned());
+            return self.lose_target(cx, "the new provider doesn't keep data after a contract ends".to_owned());
         };
         cx.mark_changed();
         let is_same_offer = |from: DataPlace| match (from, place) {

@@ -130,7 +130,7 @@ impl Placer {
                 if let Some(old) = set.replaced.iter().find(|it| it.origin == replica.origin && it.left.is_none()) =>
             {
                 let meanwhile = if old.has_notice {
-                    "it keeps running until its notice ends"
+                    "it keeps running until the provider's notice period ends"
                 } else {
                     "its previous version is still running"
                 };
