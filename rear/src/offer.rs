@@ -104,14 +104,15 @@ impl Offer {
                     return Some(format!("has a minimum of {resource} {min}, which exceeds its total of {whole}"));
                 }
                 if step > whole {
-                    return Some(format!("has steps of {resource} {step}, which exceeds its total of {whole}"));
+                    return Some(format!("has a step size of {resource} {step}, which exceeds its total of {whole}"));
                 }
             }
         }
         let counts = self.policies.aggregatable?;
         (counts.min_count == 0 || counts.min_count > counts.max_count).then(|| {
             format!(
-                "may be taken {} to {} times: the minimum must be at least 1, and at most the maximum",
+                "allows buyers to combine {} to {} instances: the minimum must be at least 1 and \
+                     must not exceed the maximum",
                 counts.min_count, counts.max_count
             )
         })

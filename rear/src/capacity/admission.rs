@@ -42,7 +42,10 @@ impl Capacity {
             || offered.properties.is_from_cluster()
             || running.count() >= MAX_EXTRA_COLLECTORS
         {
-            return Err(Refusal::new(Code::Unavailable, "the provider has no room to send the results right now"));
+            return Err(Refusal::new(
+                Code::Unavailable,
+                "the provider has no free capacity to send the job's results right now",
+            ));
         }
         Ok(())
     }

@@ -156,7 +156,7 @@ impl Manager {
         let closure = closure.map(|(closed, lender)| closed.sentence(lender, cx.now)).or_else(|| {
             let offer = &lent.first().filter(|_| search.data.is_some() && search.silent == 0)?.flavour;
             let is_taken = terms(offer).notice.is_some() && offer.available.holds(&search.selector.need()).is_err();
-            is_taken.then(|| format!("{} has no room to lend right now", offer.domain.name))
+            is_taken.then(|| format!("{} has no free capacity to lend right now", offer.domain.name))
         });
         let mut targets = self.own_machines(search, own);
         if search.standby.scope == Scope::All && search.options.siblings.is_zero() {
