@@ -132,10 +132,8 @@ impl NodeChecks {
             let before = self.books.insert(book.flavour, book.clone());
             let amounts = |it: &Account| (it.base, it.taken, it.available);
             if before.is_some_and(|before| before.epoch == book.epoch && amounts(&before) != amounts(&book)) {
-                let detail = format!(
-                    "flavour {} changed without a new epoch; it is still at epoch {}",
-                    book.flavour, book.epoch
-                );
+                let detail =
+                    format!("flavour {} changed, but its version number (epoch) is still {}", book.flavour, book.epoch);
                 return failed("epoch", node, detail);
             }
         }

@@ -110,7 +110,7 @@ fn invalid_options_are_refused_with_their_line() {
         ("notice", "change-every", "line 5, lending[0].change-every: requires 'notice'"),
         ("notice", "pause = { after = '0s', lasts = '1s' }, notice", "line 5, lending[0].pause.after: "),
         ("who = \"ben\"", "who = 'bem'", "line 5, lending[0].who: unknown domain"),
-        ("price = 0", "price = 1", "line 5, lending[0].notice: paying guests"),
+        ("price = 0", "price = 1", "line 5, lending[0].notice: paying borrowers"),
         ("file", "speed = 0\nfile", "line 7, replay.speed: "),
     ] {
         let what = Scenario::read_with_options("test", &text.replace(from, to)).unwrap_err().what;

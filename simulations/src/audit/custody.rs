@@ -98,7 +98,11 @@ impl Custody {
             Output::Runtime(RuntimeCommand::Stop { instance, keep: Keep::Nothing(_), .. }) => {
                 let objections = self.owners.of(&instance.workload).map(|it| self.objection(world, node, instance, it));
                 let Some(objection) = objections.reduce(Option::and).flatten() else { return Ok(()) };
-                failed("data", node, format!("{instance} loses its data without a command: {objection}"))
+                failed(
+                    "data",
+                    node,
+                    format!("the data of {instance} is being deleted although no user asked for that: {objection}"),
+                )
             }
             _ => Ok(()),
         }
@@ -122,9 +126,13 @@ impl Custody {
         let Terms { kept_for, becomes_overdue } = self.told.get(&(node, instance.allocation)).copied().unwrap_or(own);
         let unused = world.now().since(*self.used.get(&(node, instance.clone()))?);
         if unused.plus(SLACK) < kept_for {
-            return Some(format!("it was used {unused} ago, and its owner was promised {kept_for}"));
+            return Some(format!(
+                "it was last used {unused} ago, and its owner was promised that it would be kept for {kept_for}"
+            ));
         }
-        (is_wanted && becomes_overdue).then(|| "its owner was told that it becomes overdue instead".to_owned())
+        (is_wanted && becomes_overdue).then(|| {
+            "its owner was told that it would be marked as overdue, not deleted, after the retention period".to_owned()
+        })
     }
 
     /// Checks the databases that run for their customers: none has only a copy without its data.
@@ -166,7 +174,7 @@ impl Custody {
                     }
                     Some((at, _)) if sweeps > EMPTY_SWEEPS || volumes.iter().any(|(node, _)| node == at) => {
                         let detail = format!(
-                            "{} runs without its data, which it has written at {}",
+                            "workload {} is running without the data that it wrote earlier on node {}",
                             workload.name,
                             world.name(*at)
                         );
@@ -195,7 +203,7 @@ impl Custody {
     pub(super) fn check_quiet(world: &World) -> Checked {
         for node in (0..world.count()).filter(|node| !world.is_gone(*node)) {
             if let Some(volume) = world.volumes(node).next() {
-                return failed("leftover", node, format!("the volume of {volume} is left at the end"));
+                return failed("leftover", node, format!("the volume of {volume} still exists at the end of the run"));
             }
         }
         Ok(())

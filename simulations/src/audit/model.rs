@@ -147,7 +147,8 @@ impl Model {
                 let most = least + sum(&mut { ended }, resource) + sum(&mut { local }, resource);
                 if taken < least || taken > most {
                     let detail = format!(
-                        "flavour {}: allocated {resource} is {}; the promises add up to {least} to {most} billionths",
+                        "flavour {}: allocated {resource} is {}, but the auditor expects between \
+                             {least} and {most} (in billionths of a unit)",
                         book.flavour,
                         book.taken.of(resource),
                     );
@@ -196,7 +197,10 @@ impl Model {
         for node in 0..world.count() {
             let live_promise = self.nodes[node as usize].values().find(|it| it.ended.is_none());
             if let Some(promise) = live_promise.filter(|_| world.managers(node).is_some()) {
-                let detail = format!("{} of flavour {} is still promised", promise.part, promise.flavour);
+                let detail = format!(
+                    "{} of flavour {} is still reserved or sold at the end of the run",
+                    promise.part, promise.flavour
+                );
                 return failed("reference model", node, detail);
             }
         }

@@ -70,7 +70,11 @@ impl Notices {
             && *grace > world.now().until(deadline.at).plus(SLACK)
             && deadline.ahead == world.clock_ahead(node)
         {
-            return failed("owner", node, format!("{instance} gets {grace} to stop, which is longer than its notice"));
+            return failed(
+                "owner",
+                node,
+                format!("{instance} was given {grace} to stop, which is longer than the rest of its notice period"),
+            );
         }
         Ok(())
     }
@@ -86,7 +90,11 @@ impl Notices {
                 deadline.at = deadline.at.max(world.now());
             }
             if world.now() > deadline.at + SLACK {
-                return failed("owner", node, format!("guest {id} still has its capacity {SLACK} after its deadline"));
+                return failed(
+                    "owner",
+                    node,
+                    format!("the borrower's allocation {id} still holds capacity {SLACK} after its deadline to leave"),
+                );
             }
         }
         Ok(())
@@ -98,14 +106,30 @@ pub(super) fn check_notices(world: &World, node: NodeNo, managers: &Managers, ch
     for (Allocation { id, contract, .. }, cause, deadline) in &changes.noticed {
         let Some(contract) = contract.and_then(|it| managers.contract.contract(&it)) else { continue };
         let Some(signed) = contract.notice else {
-            return failed("notice", node, format!("guest {id} was given notice, although its contract is firm"));
+            return failed(
+                "notice",
+                node,
+                format!(
+                    "the borrower's allocation {id} was told to leave, although its contract does not allow preemption"
+                ),
+            );
         };
         let given = world.clock(node).until(*deadline);
         if *cause == NoticeCause::Turn && world.runs_task(node, *id) {
-            return failed("turns", node, format!("the turn of guest {id} ends while it is running a task"));
+            return failed(
+                "turns",
+                node,
+                format!("allocation {id} was told to make way for another borrower while it was running a task"),
+            );
         }
         if *cause != NoticeCause::Turn && given != signed {
-            return failed("notice", node, format!("guest {id} has {given} to leave, but its contract says {signed}"));
+            return failed(
+                "notice",
+                node,
+                format!(
+                    "the borrower's allocation {id} was given {given} to leave, but its contract specifies {signed}"
+                ),
+            );
         }
     }
     Ok(())
@@ -120,12 +144,23 @@ pub(super) fn check_closed(world: &World, node: NodeNo, managers: &Managers, cha
         return Ok(());
     }
     if let Some(guest) = changes.arrived.first() {
-        return failed("pause", node, format!("guest {} was admitted while the machine is not lent", guest.id));
+        return failed(
+            "pause",
+            node,
+            format!("the borrower's allocation {} was accepted while the machine was not being lent", guest.id),
+        );
     }
     let stays = |it: &&Allocation| it.status != Status::Released && it.guest.is_some_and(|it| it.leaving.is_none());
     // After a jump of its clock, a node may handle other events before its timers.
     match managers.rear.guests().find(stays).filter(|_| world.jumped(node) < now) {
-        Some(guest) => failed("pause", node, format!("guest {} may stay although the machine is not lent", guest.id)),
+        Some(guest) => failed(
+            "pause",
+            node,
+            format!(
+                "the borrower's allocation {} was not told to leave, although the machine is not being lent",
+                guest.id
+            ),
+        ),
         None => Ok(()),
     }
 }

@@ -71,7 +71,7 @@ fn check_received(world: &World, receiver: NodeNo, sender: NodeNo) -> Checked {
     };
     if theirs.theirs() != Some(ours.statement()) {
         let detail = format!(
-            "the last statement is {:?}, but {} has received {:?}",
+            "this node's latest partnership state is {:?}, but its partner {} has received {:?}",
             ours.statement(),
             world.name(sender),
             theirs.theirs()

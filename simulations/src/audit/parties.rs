@@ -189,8 +189,11 @@ impl Parties {
             } else {
                 ("the backing one", "the sold contract")
             };
-            let detail =
-                format!("of two joined contracts, {ended} has ended, but {remaining} is live: contract {}", front.id);
+            let detail = format!(
+                "resold contract {} and the contract that backs it must end together, but \
+                     {ended} has ended and {remaining} is live",
+                front.id
+            );
             return failed("invariant 4", node, detail);
         }
         // The two ends are by different clocks.

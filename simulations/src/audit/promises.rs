@@ -136,7 +136,7 @@ impl Promises {
                 _ => continue,
             };
             if let Some(before) = before.filter(|before| *before != now) {
-                let detail = format!("two different promises for one order: {before} and {now}");
+                let detail = format!("the node made two different commitments for the same order: {before} and {now}");
                 return failed("idempotency", node, detail);
             }
             if before.is_none() {
@@ -144,7 +144,11 @@ impl Promises {
             }
             // A customer can always come back to its data, if only to delete it.
             if before.is_none() && world.is_full(node) && !returns {
-                return failed("full disk", node, format!("promise {now} was made although the disk is full"));
+                return failed(
+                    "full disk",
+                    node,
+                    format!("the node made a new commitment to a buyer ({now}) although its disk is full"),
+                );
             }
         }
         Ok(())
@@ -241,7 +245,11 @@ impl Promises {
         if is_durable {
             Ok(())
         } else {
-            failed("save, then speak", node, format!("sent before its rows were on the disk: {:?}", response.answer))
+            failed(
+                "save, then speak",
+                node,
+                format!("the node sent a response before saving its records to disk: {:?}", response.answer),
+            )
         }
     }
 }

@@ -47,7 +47,9 @@ impl Schedules {
                 let calendar = Calendar::new(&view.schedule.times, None).ok();
                 let missed = calendar.and_then(|it| it.latest(view.since, world.clock(node) - SLACK));
                 let problem = match missed {
-                    Some(at) if going == 0 => format!("intent {intent} has no run for the time {}", at.0),
+                    Some(at) if going == 0 => {
+                        format!("intent {intent} missed the run that was scheduled for timestamp {}", at.0)
+                    }
                     _ if view.runs.len() > 2 * kept => format!("intent {intent} keeps {} runs", view.runs.len()),
                     _ => continue,
                 };
@@ -68,7 +70,11 @@ pub(super) fn check_quiet(world: &World) -> Checked {
         let Some(managers) = world.managers(node) else { continue };
         for (_, link) in managers.federation.interconnect().links() {
             if link.web().is_some() && link.has_begun() && world.received_by_http(node) != Some(link.statement()) {
-                return failed("borders", node, format!("partner {} lacks the last statement", link.name()));
+                return failed(
+                    "borders",
+                    node,
+                    format!("partner {} has not received this node's latest partnership state", link.name()),
+                );
             }
         }
         for (_, subscription) in managers.library.subscriptions() {
@@ -81,7 +87,11 @@ pub(super) fn check_quiet(world: &World) -> Checked {
                 let name = format!("{}/{item}", world.plan().domain_of(publisher));
                 let copy = name.parse().ok().zip(release.claimed());
                 if copy.is_none_or(|(name, release)| managers.library.revision(&name, &release.revision).is_none()) {
-                    return failed("library", node, format!("the subscription lacks a revision of {name}"));
+                    return failed(
+                        "library",
+                        node,
+                        format!("the library subscription has not received one of the revisions of {name}"),
+                    );
                 }
             }
         }

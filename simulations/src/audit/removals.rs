@@ -43,8 +43,10 @@ impl Removals {
         for removed in self.known(world, node, managers) {
             let id = world.id(removed);
             if let Some(what) = batch.outputs.iter().find_map(|output| dealing_with(output, &id)) {
-                let detail =
-                    format!("the node {what} {}, although it knows that this node was removed", world.name(removed));
+                let detail = format!(
+                    "the node {what} {}, although it knows that the latter was removed from its domain",
+                    world.name(removed)
+                );
                 return failed("removal", node, detail);
             }
             let dealt = |table| matches!(table, Table::Contracts | Table::Reservations | Table::Renewals);

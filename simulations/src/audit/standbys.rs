@@ -71,7 +71,9 @@ impl Standbys {
             return failed(
                 "turns",
                 offer.node,
-                format!("domain {next} has displaced {before}, whose turn comes first"),
+                format!(
+                    "domain {next} has taken the place of domain {before}, which should get the lent capacity first"
+                ),
             );
         }
         Ok(())
@@ -94,7 +96,7 @@ impl Offer<'_> {
             return failed(
                 "standby",
                 self.node,
-                format!("guest {} got capacity that was reserved for another order", guest.id),
+                format!("the borrower's allocation {} got capacity that was reserved for another order", guest.id),
             );
         }
         Ok(())
@@ -109,7 +111,9 @@ impl Offer<'_> {
             return failed(
                 "preemption",
                 self.node,
-                format!("too few guests were preempted for the owners: {shortage}"),
+                format!(
+                    "too few borrowers' workloads were preempted to make room for the owner's workloads: {shortage}"
+                ),
             );
         }
         let taken = sum(self.staying.iter().map(|it| it.resources).chain([wanted]));

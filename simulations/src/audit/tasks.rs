@@ -145,7 +145,11 @@ impl Tasks {
         };
         let served = self.served.iter().filter(|((at, _), of)| *at == node && **of == id).count();
         if served.max(running.len()) > job.at_once {
-            let detail = format!("job {id} has {served} workers and runs {} tasks, not {}", running.len(), job.at_once);
+            let detail = format!(
+                "job {id} has {served} workers and runs {} tasks, but at most {} may run at once",
+                running.len(),
+                job.at_once
+            );
             return failed("slots", node, detail);
         }
         let (least, most) = (job.confirmed.len(), job.reported.len());
@@ -160,13 +164,14 @@ impl Tasks {
             return failed(
                 "tasks",
                 node,
-                format!("task {} of job {id} has failed, but was only interrupted", lost.task),
+                format!("task {} of job {id} is counted as failed, but was only interrupted", lost.task),
             );
         }
         if job.has_workers && succeeded + given_up == count {
             let stored: BTreeSet<_> = world.task_ends(node, id).iter().filter_map(success).collect();
             if stored.len() < succeeded as usize {
-                let detail = format!("job {id} has {} results for {succeeded} successes", stored.len());
+                let detail =
+                    format!("job {id} has stored {} results, but {succeeded} tasks have succeeded", stored.len());
                 return failed("tasks", node, detail);
             }
         }
@@ -190,7 +195,7 @@ impl Tasks {
         let before = job.confirmed.len();
         for task in tasks {
             if !job.confirmed.insert(task) && !may_repeat {
-                return failed("tasks", node, format!("job {id} has stored a second success of task {task}"));
+                return failed("tasks", node, format!("job {id} has recorded task {task} as successful twice"));
             }
         }
         // Reading the disk takes long, so each doubling does it.
@@ -201,7 +206,7 @@ impl Tasks {
         let stored = world.reborn(node, false).ok().and_then(|agent| agent.managers().orchestrator.tasks(&id));
         let stored = stored.map_or(0, |tasks| tasks.succeeded as usize);
         if stored < confirmed {
-            let detail = format!("job {id} has confirmed {confirmed} successes, but its rows have {stored}");
+            let detail = format!("job {id} has confirmed {confirmed} successful tasks, but has saved {stored} to disk");
             return failed("save, then speak", node, detail);
         }
         Ok(())

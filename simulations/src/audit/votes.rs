@@ -65,8 +65,10 @@ pub(super) fn check_quiet(world: &World) -> Checked {
                 governances.iter().filter(|(node, ..)| group.contains(&world.domain(*node))).cloned().collect();
             let Some((informed, governance, membership)) = most_informed(&inside) else { continue };
             if membership_from_log(governance, &id).as_ref() != Some(&membership) {
-                let detail =
-                    format!("federation {id}: the decision log leads to another membership than the stored one");
+                let detail = format!(
+                    "federation {id}: the membership computed from the decision log differs from \
+                         the stored membership"
+                );
                 return failed("invariant 7", informed, detail);
             }
             let nodes = (0..world.count()).filter(|node| group.contains(&world.domain(*node)));

@@ -85,8 +85,10 @@ impl Costs {
             if delay > self.bound && violation.is_none() {
                 let (bound, at_ms) = (self.bound, intent.at.plus(usual).plus(self.bound).0);
                 let how = if intent.ran_after.is_some() { "ran" } else { "had not run" };
-                let detail =
-                    format!("intent-{number} {how} {delay} later than among honest nodes; the limit is {bound}");
+                let detail = format!(
+                    "intent-{number} {how} {delay} later than in a run with only honest nodes; \
+                         the limit is {bound}"
+                );
                 violation = Some(Violation { what: "delay".to_owned(), at_ms, node: String::new(), detail });
             }
         }
@@ -97,8 +99,12 @@ impl Costs {
 impl fmt::Display for Costs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { compared, delayed, delayed_late, longest_delay, bound, .. } = self;
-        write!(f, "{delayed} of {compared} honest intents were delayed, {delayed_late} in the second half")?;
-        write!(f, "; by {longest_delay} at most, of {bound} allowed")
+        write!(
+            f,
+            "{delayed} of {compared} intents of honest nodes were delayed, {delayed_late} in the \
+             second half of the run"
+        )?;
+        write!(f, "; the longest delay was {longest_delay}, and the limit is {bound}")
     }
 }
 

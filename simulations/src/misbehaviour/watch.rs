@@ -115,11 +115,15 @@ impl Watch {
         let violation = self.nodes.iter().find_map(|it| {
             let is_doubted = it.costs.rating.is_some_and(|rating| rating < 0.5);
             let detail = if it.cheats_buyers && it.orders.0 >= ENOUGH_EVIDENCE && it.tried_last_by.is_empty() {
-                format!("it got {} orders and delivered none, but no honest node tries it last", it.orders.0)
+                format!(
+                    "this dishonest node got {} orders and fulfilled none, but no honest node ranks \
+                     it last among providers",
+                    it.orders.0
+                )
             } else if it.cheats_buyers && it.orders.1 >= ENOUGH_EVIDENCE && !is_doubted {
-                format!("it got {} orders and delivered none, but its rating never fell", it.orders.1)
+                format!("this dishonest node got {} orders and fulfilled none, but its rating never fell", it.orders.1)
             } else if it.hoards && it.unused.0 >= ENOUGH_EVIDENCE && !is_doubted {
-                "it held capacity and bought none, but its rating never fell".to_owned()
+                "this dishonest node reserved capacity and bought none, but its rating never fell".to_owned()
             } else {
                 return None;
             };

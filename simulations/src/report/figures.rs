@@ -59,14 +59,14 @@ pub(super) fn figures(outcome: &Outcome) -> Result<Vec<Figure>, PlotError> {
 
 fn to_running(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let title = "Time to running";
-    let note = "from submission until all replicas run, by time of submission".to_owned();
+    let note = "how long intents took until all their replicas ran, plotted by when they were submitted".to_owned();
     let axis = Axis { label: text::seconds, most: None, by_factors: true };
     percentiles(measures, title, note, &measures.to_running, [50, 95, 99], axis)
 }
 
 fn price(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let title = "Price paid";
-    let note = "per core and hour, by time of the contract".to_owned();
+    let note = "the price of one CPU core for one hour, plotted by when the contract was made".to_owned();
     percentiles(measures, title, note, &measures.prices, [10, 50, 90], Axis::linear(text::euros))
 }
 
@@ -119,7 +119,12 @@ fn intents(measures: &Measures) -> Result<Option<Figure>, PlotError> {
         return Ok(None);
     }
     let svg = over_time(measures, title, Axis::linear(text::number), lines)?;
-    Ok(Some(Figure { title, note: "submitted per minute, by outcome".to_owned(), legend, svg }))
+    Ok(Some(Figure {
+        title,
+        note: "the number of intents submitted per minute, split by outcome".to_owned(),
+        legend,
+        svg,
+    }))
 }
 
 /// Returns counts by bucket as rates per minute, over enough buckets that single intents cause no peaks.
@@ -136,18 +141,25 @@ fn per_minute(measures: &Measures, counts: &[f64]) -> Vec<(f64, f64)> {
 
 fn utilisation(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let axis = Axis { label: text::percent, most: Some(1.0), by_factors: false };
-    let note = "allocated share of the offered processors".to_owned();
+    let note = "the share of all offered CPU cores that is allocated".to_owned();
     one_curve(measures, "Utilisation", note, "utilisation", axis, Colour::Blue)
 }
 
 fn contracts(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let axis = Axis::linear(text::number);
-    one_curve(measures, "Contracts", "in use at the same time".to_owned(), "contracts", axis, Colour::Blue)
+    one_curve(
+        measures,
+        "Contracts",
+        "the number of contracts in use at the same time".to_owned(),
+        "contracts",
+        axis,
+        Colour::Blue,
+    )
 }
 
 fn interrupted(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let axis = Axis::linear(text::number);
-    let note = "intents that have run, and wait to run again".to_owned();
+    let note = "the number of intents that were interrupted and are waiting to run again".to_owned();
     one_curve(measures, "Outages", note, "interrupted", axis, Colour::Red)
 }
 
@@ -176,7 +188,12 @@ fn traffic(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let lines = vec![curve(measures, Colour::Blue, &all, false), curve(measures, Colour::Orange, &lists, false)];
     let svg = over_time(measures, title, Axis::linear(text::number), lines)?;
     let legend = vec![(Colour::Blue, "all".to_owned()), (Colour::Orange, "LIST_FLAVOURS".to_owned())];
-    Ok(Some(Figure { title, note: "per second, between all nodes".to_owned(), legend, svg }))
+    Ok(Some(Figure {
+        title,
+        note: "the number of messages that all nodes together send per second".to_owned(),
+        legend,
+        svg,
+    }))
 }
 
 fn over_time(measures: &Measures, title: &str, axis: Axis, lines: Vec<Line>) -> Result<String, PlotError> {
@@ -222,7 +239,8 @@ fn messages(outcome: &Outcome) -> Result<Option<Figure>, PlotError> {
     let per_intent = 1.0 / to_f64(outcome.intents.total.max(1));
     let counts =
         outcome.measures.messages.iter().map(|(name, (count, _))| (name.as_str(), to_f64(*count) * per_intent));
-    let note = "by kind, including messages that no intent caused".to_owned();
+    let note = "the number of messages of each kind, including background traffic, divided by the number of intents"
+        .to_owned();
     by_name("Messages per intent", note, counts, text::number, Colour::Blue)
 }
 
@@ -235,12 +253,18 @@ fn bytes(outcome: &Outcome) -> Result<Option<Figure>, PlotError> {
 
 fn refusals(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let counts = measures.refusals.iter().map(|(name, count)| (name.as_str(), to_f64(*count)));
-    by_name("Why intents never ran", "by the last reason".to_owned(), counts, text::number, Colour::Orange)
+    by_name(
+        "Why intents never ran",
+        "the number of intents, grouped by the last reason given".to_owned(),
+        counts,
+        text::number,
+        Colour::Orange,
+    )
 }
 
 fn answers_refused(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let counts = measures.answers_refused.iter().map(|(name, count)| (name.as_str(), to_f64(*count)));
-    let note = "refusals between nodes; most were followed by another attempt".to_owned();
+    let note = "the number of requests that nodes refused, by reason; most were followed by another attempt".to_owned();
     by_name("Refusals between nodes", note, counts, text::number, Colour::Orange)
 }
 
@@ -272,7 +296,10 @@ fn by_name<'a>(
 fn served(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let title = "Fairness across domains";
     let Some(fairness) = measures.fairness().filter(|_| measures.domains.len() > 1) else { return Ok(None) };
-    let note = format!("share of each domain's intents that ran; Jain's index {}", text::three(fairness));
+    let note = format!(
+        "the share of each domain's intents that ran; Jain's fairness index is {} (1 means equal shares)",
+        text::three(fairness)
+    );
     let mut shares: Vec<_> = measures.domains.iter().filter(|it| it.intents > 0).collect();
     let share = |it: &crate::outcome::DomainMeasures| crate::measure::ratio(it.ran, it.intents);
     shares.sort_by(|one, other| share(other).total_cmp(&share(one)));
@@ -315,7 +342,11 @@ fn spread<T>(all: &[T]) -> Vec<&T> {
 }
 
 fn cut_note(note: String, domains: usize) -> String {
-    if domains <= MOST_DOMAINS { note } else { format!("{note}; a selection of {MOST_DOMAINS} of {domains} domains") }
+    if domains <= MOST_DOMAINS {
+        note
+    } else {
+        format!("{note}; only {MOST_DOMAINS} of the {domains} domains are shown")
+    }
 }
 
 fn topology(measures: &Measures) -> Result<Option<Figure>, PlotError> {
@@ -330,7 +361,7 @@ fn topology(measures: &Measures) -> Result<Option<Figure>, PlotError> {
         1 => "1 pair of partners".to_owned(),
         pairs => format!("{pairs} pairs of partners"),
     };
-    let note = format!("{} domains, sized by their number of nodes; {pairs}", places.len());
+    let note = format!("{} domains, drawn larger the more nodes they have; lines connect {pairs}", places.len());
     let svg = plots::ring(title, &places, &measures.partners)?;
     Ok(Some(Figure { title, note, legend: Vec::new(), svg }))
 }
@@ -347,9 +378,13 @@ fn faults(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     if rows.is_empty() {
         return Ok(None);
     }
-    let shaded =
-        if measures.faults.len() > MOST_BANDS { "too many to show behind the curves" } else { "shaded in the curves" };
-    let note = format!("{} faults with their times and durations; {shaded}", measures.faults.len());
+    let shaded = if measures.faults.len() > MOST_BANDS {
+        "there are too many to mark in the other charts"
+    } else {
+        "these periods are shaded in the other charts"
+    };
+    let note =
+        format!("when each of the {} simulated faults began and how long it lasted; {shaded}", measures.faults.len());
     let svg = plots::strip(title, seconds(measures), &rows)?;
     Ok(Some(Figure { title, note, legend: Vec::new(), svg }))
 }

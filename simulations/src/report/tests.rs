@@ -223,6 +223,6 @@ fn report_of_hundreds_of_domains_is_small() {
     };
     run.measures.faults = (0..500).map(fault).collect();
     let (page, _) = written(&[run], None, "tombolo sim many");
-    assert!(page.contains("24 of 300 domains") && page.contains("too many to show"));
+    assert!(page.contains("24 of the 300 domains") && page.contains("too many to mark"));
     assert!(page.len() < 10 << 20, "{} bytes", page.len());
 }

@@ -27,7 +27,12 @@ pub(super) fn check(conditions: &Conditions, age: Span, intents: &Tally, measure
     }
     let within = conditions.within.zip(measures.to_running().p95);
     if let Some((within, p95)) = within.filter(|(within, p95)| p95 > within) {
-        violations.push(violation("hold.within", format!("95 % of the intents ran within {p95}, not within {within}")));
+        violations.push(violation(
+            "hold.within",
+            format!(
+                "the 95th percentile of the time until an intent ran is {p95}, but the scenario allows at most {within}"
+            ),
+        ));
     }
     violations
 }

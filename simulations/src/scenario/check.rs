@@ -127,7 +127,7 @@ impl Scenario {
         if let Some(notice) = &lending.notice {
             within("notice", notice, Span::ZERO, rear::MAX_NOTICE)?;
             ensure(self.domains.iter().any(|it| it.price.least == 0), "notice", || {
-                "paying guests can't be preempted: set 'price = 0' for the domains that lend".to_owned()
+                "paying borrowers can't be preempted: set 'price = 0' for the domains that lend".to_owned()
             })?;
         } else {
             ensure(lending.change_every.is_none(), "change-every", || "requires 'notice'".to_owned())?;
@@ -195,7 +195,9 @@ impl Scenario {
 
     fn check_load(&self, load: &Load) -> Checked {
         let rate = load.per_second * load.pattern.most();
-        ensure(load.per_second >= 0.0, "per-second", || format!("{} is not a valid rate", load.per_second))?;
+        ensure(load.per_second >= 0.0, "per-second", || {
+            format!("{} is not a valid rate: use a number that is 0 or greater", load.per_second)
+        })?;
         ensure(rate <= MAX_RATE, "per-second", || {
             format!("{rate} intents per second exceed the maximum of {MAX_RATE}")
         })?;
@@ -207,7 +209,7 @@ impl Scenario {
             self.check_name("from", from)?;
         }
         ensure(self.has_source(load), "from", || {
-            "no ordinary node matches that could submit these intents".to_owned()
+            "the selected domains have no ordinary node that could submit these intents".to_owned()
         })?;
         let least = Quantity::millis(1);
         within("cpu", &load.cpu, least, MOST)?;
@@ -264,7 +266,9 @@ impl Scenario {
             }
             FaultKind::Remove => {
                 ensure(self.removes(&fault.who), "who", || {
-                    "only issuers match, and an issuer cannot remove itself".to_owned()
+                    "this selects only issuers (nodes that admit and remove members), and an \
+                         issuer cannot remove itself: select other nodes"
+                        .to_owned()
                 })?;
             }
         }
@@ -366,7 +370,7 @@ impl DomainSpec {
         within("memory", &self.memory, LEAST_MEMORY, MOST)?;
         within("price", &self.price, 0, MAX_MONEY)?;
         ensure(self.exposes || !self.resells, "resells", || {
-            "'resells' requires 'exposes', as partners see resold offers".to_owned()
+            "'resells' requires 'exposes = true', because reselling shows offers to partners".to_owned()
         })
     }
 }
@@ -398,7 +402,9 @@ impl Pattern {
             Self::Burst { at, lasts, times } => {
                 at_most("burst.at", *at, MAX_LENGTH)?;
                 at_most("burst.lasts", *lasts, MAX_LENGTH)?;
-                ensure(*times >= 0.0 && times.is_finite(), "burst.times", || format!("{times} is not a valid factor"))
+                ensure(*times >= 0.0 && times.is_finite(), "burst.times", || {
+                    format!("{times} is not a valid factor: use a finite number that is 0 or greater")
+                })
             }
             Self::Hotspot { share: of } => share("hotspot.share", *of),
             Self::Diurnal { day } => within("diurnal.day", &Range::just(*day), Span::millis(1), MAX_LENGTH),

@@ -138,7 +138,10 @@ fn errors_name_line_and_key() {
             load.replace("second = 1\n", "second = 1e9\n"),
             "line 7, load[0].per-second: 1000000000 intents per second exceed the maximum of 100000",
         ),
-        (load.replace("second = 1\n", "second = nan\n"), "line 7, load[0].per-second: NaN is not a valid rate"),
+        (
+            load.replace("second = 1\n", "second = nan\n"),
+            "line 7, load[0].per-second: NaN is not a valid rate: use a number that is 0 or greater",
+        ),
         (
             load.replace("second = 1\n", "second = 90000\n"),
             "line 6, load: 54000000 intents in the whole run exceed the maximum of 5000000",
@@ -178,7 +181,8 @@ fn errors_name_line_and_key() {
         (crash.replace("crash", "partition") + "at = \"1m\"", "line 6, faults[0].who: the only domain "),
         (
             "[[faults]]\nkind = \"remove\"\nat = \"1m\"\nwho = \"a/s1\"".to_owned(),
-            "line 9, faults[0].who: only issuers match, and an issuer cannot remove itself",
+            "line 9, faults[0].who: this selects only issuers (nodes that admit and remove members), \
+             and an issuer cannot remove itself: select other nodes",
         ),
         ("[hold]\nrunning = 2".to_owned(), "line 7, hold.running: 2 is not a share from 0 to 1"),
         ("name = \"b\"".to_owned(), "line 6: duplicate key"),

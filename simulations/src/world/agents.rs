@@ -57,7 +57,7 @@ impl World {
         let is_repeated = self.last_wake.0 == now && self.last_wake.1 == node;
         self.last_wake = (now, node, if is_repeated { self.last_wake.2 + 1 } else { 0 });
         if self.last_wake.2 > MAX_WAKES {
-            let detail = format!("the agent wakes up endlessly at the same time: {reason:?}");
+            let detail = format!("the node's timer keeps firing without simulated time advancing: {reason:?}");
             return self.record_violation("liveness", node, detail);
         }
         self.apply_batch(node, "wake", batch);

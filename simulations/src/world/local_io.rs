@@ -31,7 +31,7 @@ impl World {
             }
             Output::Reply { ticket, response } => {
                 let Some((waiter, conn)) = self.node_mut(node).take_waiter(ticket) else {
-                    let detail = format!("second response to a request: {:?}", response.answer);
+                    let detail = format!("the node responded twice to the same request: {:?}", response.answer);
                     return self.record_violation("answers", node, detail);
                 };
                 let response = self.maybe_lie(node, *response);
@@ -77,7 +77,11 @@ impl World {
             }
             Output::Respond { ticket, result } => match self.node_mut(node).running.commands.remove(&ticket) {
                 Some(setup) => self.handle_response(setup, result),
-                None => self.record_violation("answers", node, format!("second response to a command: {result:?}")),
+                None => self.record_violation(
+                    "answers",
+                    node,
+                    format!("the node responded twice to the same command: {result:?}"),
+                ),
             },
             // A seller fails to send one account of three.
             Output::FetchAccount(AccountRequest { request, .. }) => {

@@ -74,7 +74,9 @@ impl FaultSchedule {
                 FaultAct::Line { nodes, line, lasts } => {
                     if (line.lost, line.twice, line.late, line.bandwidth) != (0, 0, 0, 0) {
                         left_out.push(
-                            "packet loss, duplication, reordering and bandwidth limits: hidden by TCP".to_owned(),
+                            "packet loss, duplication, reordering and bandwidth limits: they \
+                                 have no effect on the simulated TCP connections"
+                                .to_owned(),
                         );
                     }
                     changes.push((at, ScheduledChange::SetLatency(nodes.clone(), Some(line.latency))));
@@ -126,9 +128,11 @@ impl FaultSchedule {
                         (after(lasts), ScheduledChange::SetSyncTime(*node, None)),
                     ]);
                 }
-                FaultAct::Lie { .. } => left_out.push("lies: all nodes here are honest".to_owned()),
+                FaultAct::Lie { .. } => {
+                    left_out.push("lies: this simulator can't make nodes send false information".to_owned())
+                }
                 FaultAct::Reprice { .. } | FaultAct::Withdraw { .. } => {
-                    left_out.push("changes of offers: they concern only the agent".to_owned());
+                    left_out.push("changes of offers: use `tombolo sim` to simulate them".to_owned());
                 }
                 FaultAct::Deal { .. }
                 | FaultAct::Propose { .. }

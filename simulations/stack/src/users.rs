@@ -138,7 +138,8 @@ async fn fetch(url: &str) -> anyhow::Result<String> {
     let mut response = Vec::new();
     stream.read_to_end(&mut response).await?;
     let response = String::from_utf8(response)?;
-    let (head, page) = response.split_once("\r\n\r\n").context("the response has no end of headers")?;
+    let (head, page) =
+        response.split_once("\r\n\r\n").context("the HTTP response ended before its headers were complete")?;
     anyhow::ensure!(head.starts_with("HTTP/1.1 200"), "{head}");
     Ok(page.trim_end().to_owned())
 }

@@ -38,7 +38,7 @@ impl Bar {
     /// Creates a spinner for shrinking, whose duration is unknown.
     pub(super) fn shrinking() -> Self {
         let bar = ProgressBar::new_spinner();
-        bar.set_style(style("{spinner} found a failure; looking for a smaller one, {elapsed}"));
+        bar.set_style(style("{spinner} found a failure; looking for a smaller run that reproduces it, {elapsed}"));
         bar.enable_steady_tick(TICK);
         Self(bar)
     }

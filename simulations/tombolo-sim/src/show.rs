@@ -81,7 +81,14 @@ pub(super) fn outcome(outcome: &Outcome) -> io::Result<()> {
     row("intents", &format!("{}: {}", thousands(tally.total), parts.join(", ")))?;
     row("to running", &percentiles(figures.to_running))?;
     if let Some((count, mean)) = measures.interruptions() {
-        row("outages", &format!("{} of running intents, {} on average", thousands(whole(count)), seconds(mean)))?;
+        row(
+            "outages",
+            &format!(
+                "{} interruptions of running intents, lasting {} on average",
+                thousands(whole(count)),
+                seconds(mean)
+            ),
+        )?;
     }
     let each = format!("{:.1} per intent, {}", figures.messages_per_intent, bytes(figures.bytes_per_intent));
     row("messages", &format!("{each}; {:.1} LISTs", figures.lists_per_intent))?;
@@ -147,7 +154,13 @@ pub(super) fn shrunk(scenario: &Scenario, seed: u64, shrunk: &Shrunk) -> io::Res
         let node = plan.nodes.get(arrival.node as usize).map_or("?", |node| node.name.as_str());
         let (number, at, replicas) = (arrival.number, short(arrival.at), arrival.replicas);
         let lives = short(arrival.lives);
-        row("intent", &format!("{number} after {at} at {}, {replicas} replicas, runs for {lives}", clean(node)))?;
+        row(
+            "intent",
+            &format!(
+                "{number} is submitted after {at} on node {}, has {replicas} replicas, and runs for {lives}",
+                clean(node)
+            ),
+        )?;
     }
     Ok(())
 }
@@ -194,7 +207,7 @@ fn describe_fault(plan: &Plan, act: &simulations::plan::FaultAct) -> String {
         FaultAct::FullDisk { node, lasts } => format!("the disk of {} is full for {}", one(node), short(*lasts)),
         FaultAct::SlowDisk { node, lasts, .. } => format!("the disk of {} is slow for {}", one(node), short(*lasts)),
         FaultAct::LostDisk { node, back_after } => {
-            format!("{} loses its disk, back after {}", one(node), short(*back_after))
+            format!("{} loses all data on its disk, and restarts after {}", one(node), short(*back_after))
         }
         FaultAct::Lie { node, percent, lasts } => {
             format!("{} lies {percent} % of the time for {}", one(node), short(*lasts))

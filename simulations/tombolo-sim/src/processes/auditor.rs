@@ -192,7 +192,8 @@ impl Auditor {
                     self.report(1, node, at, format!("flavour {}: {resource} {taken} taken of {base}", flavour.id));
                 } else if available.checked_add(taken).is_none_or(|sum| sum > base) {
                     let what = format!(
-                        "flavour {}: {resource} {available} available of {base}, of which {taken} are taken",
+                        "flavour {}: the available {resource} ({available}) plus the allocated \
+                             amount ({taken}) exceeds the total of {base}",
                         flavour.id
                     );
                     self.report(1, node, at, what);
@@ -210,7 +211,8 @@ impl Auditor {
             if terms(&first_contract) != terms(contract) || first_contract.backed_by != contract.backed_by {
                 let other = self.name(first);
                 let what = format!(
-                    "contract {}: {} here, {} at {other}, or its subject differs",
+                    "the copies of contract {} differ in their terms or digests: the digest is \
+                         {} here and {} at {other}",
                     contract.id, contract.digest, first_contract.digest
                 );
                 self.report(4, node, at, what);

@@ -46,7 +46,11 @@ impl DaemonCluster {
     /// # Errors
     /// If there are too many nodes, or one can't be created or does not connect to the others.
     pub(crate) async fn build(exe: &Path, plan: &Plan, small: impl Fn(usize) -> bool) -> anyhow::Result<Self> {
-        ensure!(plan.nodes.len() <= MOST, "{} daemons are too many for one machine: at most {MOST}", plan.nodes.len());
+        ensure!(
+            plan.nodes.len() <= MOST,
+            "{} daemons are too many for one machine: use --nodes to run at most {MOST}",
+            plan.nodes.len()
+        );
         let sandbox = Sandbox::new(exe).context("cannot create a temporary directory")?;
         let mut domains: Vec<Vec<PlannedNode<'_>>> = plan.domains.iter().map(|_| Vec::new()).collect();
         for (number, node) in plan.nodes.iter().enumerate() {

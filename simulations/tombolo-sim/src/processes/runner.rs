@@ -87,7 +87,7 @@ impl Processes {
         let plan_run = PlanRun { plan, observer: &observer, supervisors: &supervisors, quiet: self.release_timeout };
         let is_complete = tokio::select! {
             is_complete = plan_run.all(actions, watch) => is_complete,
-            () = observer.watch_all() => anyhow::bail!("the daemons are no longer observed"),
+            () = observer.watch_all() => anyhow::bail!("the simulator's task that monitors the daemons has stopped"),
         };
         // Check once more, for findings since the last check.
         observer.check_all().await;
