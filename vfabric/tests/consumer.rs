@@ -448,7 +448,10 @@ fn the_end_of_a_refused_replica_leaves_the_running_one_of_the_same_name() {
     let (request, mut test) = (kernel::RequestId(8), running());
     let second =
         ToVfabric::Deploy { options: Default::default(), request, on: THERE, workload: Box::new(workload("web")) };
-    let refused = ["status 8 Failed: another replica 'web' is deployed in the same place", "last lines 8 0"];
+    let refused = [
+        "status 8 Failed: another replica named 'web' is already deployed on the same allocation or contract",
+        "last lines 8 0",
+    ];
     let keep = DELETE;
     test.on(Input::Manager(second), &refused)
         .on(

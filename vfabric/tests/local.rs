@@ -106,7 +106,13 @@ fn duplicate_replica_name_fails() {
         on: HERE,
         workload: Box::new(workload("web")),
     });
-    running().on(input, &["status 8 Failed: another replica 'web' is deployed in the same place", "last lines 8 0"]);
+    running().on(
+        input,
+        &[
+            "status 8 Failed: another replica named 'web' is already deployed on the same allocation or contract",
+            "last lines 8 0",
+        ],
+    );
 }
 
 #[test]

@@ -464,7 +464,11 @@ fn lost_instance_counts_as_failed() {
     let mut test = ManagerTest::hosting();
     test.on(
         gone("web"),
-        &["send Status web Failed: the runtime lost the workload", "store web", "read the end of web"],
+        &[
+            "send Status web Failed: the runtime no longer has any record of the workload",
+            "store web",
+            "read the end of web",
+        ],
     )
     .receives(undeploy_request("web"), &["stop web in 10s"])
     .on(gone("web"), &["reply 3 done", "delete web"]);

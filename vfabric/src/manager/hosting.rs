@@ -192,7 +192,7 @@ impl Manager {
             // Nobody stopped it, so its owner sees it as a failed replica. Before its first status, the report answers a repeated
             // order to stop its predecessor.
             if hosted.status.as_ref().is_some_and(|status| !status.has_ended()) {
-                let reason = Reason::new(Cause::Lost, "the runtime lost the workload");
+                let reason = Reason::new(Cause::Lost, "the runtime no longer has any record of the workload");
                 self.instance_status(cx, instance, Status::Failed { reason });
             }
             return;

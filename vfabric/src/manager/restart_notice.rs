@@ -106,7 +106,10 @@ impl Manager {
         // Each notice causes a request, and another for each replica. The sender repeats it anyway, and must not set
         // the pace.
         if reopens && peering.restart_request_at.is_some_and(|at| now < at + self.config.first_retry) {
-            return Err(Refusal::new(rear_proto::Code::Overloaded, "the same notice arrived a moment ago"));
+            return Err(Refusal::new(
+                rear_proto::Code::Overloaded,
+                "the same restart notification was already received a moment ago",
+            ));
         }
         cx.emit(response(ticket, plain(FabricResponse::Done)));
         if reopens {
