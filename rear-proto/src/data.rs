@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kernel::Key;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    extensions::fabric_request::{ALLOWANCE, DATA_FLAGS},
+    extensions::fabric_request::{ALLOWANCE, DATA_FLAGS, STOP_ORDER},
     wire::extensions::Extensions,
     workload::LogLine,
 };
@@ -50,6 +51,30 @@ pub struct DataOptions {
     /// Whether set-user-ID programs should work in new containers. This is for workloads that only name an image, and so can't
     /// use [`request_sudo`](crate::pod::Container::request_sudo).
     pub wants_sudo: bool,
+    /// Set if it depends on other workloads, or they depend on it.
+    pub stop_order: Option<StopOrder>,
+}
+
+/// The position of a workload in the shutdown of its application.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StopOrder {
+    /// The same for all workloads of the application, whichever contracts they have.
+    pub application: Key,
+    /// Of the workloads that stop together, those with a lower rank end first.
+    pub rank: u8,
+}
+
+impl StopOrder {
+    /// Creates a position.
+    pub const fn new(application: Key, rank: u8) -> Self {
+        Self { application, rank }
+    }
+
+    /// Returns whether this workload should end before the other one is asked to stop.
+    pub fn precedes(self, other: Self) -> bool {
+        self.application == other.application && self.rank < other.rank
+    }
 }
 
 /// What a driver needs to know about a pod, besides its specification.
@@ -65,6 +90,9 @@ pub struct PodOptions {
     pub earlier_log: Vec<LogLine>,
     /// Whether it yields to all other programs of the machine.
     pub is_guest: bool,
+    /// Whether it has outlived an earlier run of the node, and is about to be stopped. The driver only restores its network, and
+    /// starts nothing.
+    pub only_reconnects: bool,
 }
 
 /// A driver's report on the data of a pod.
@@ -115,12 +143,13 @@ impl DataOptions {
             [1, 2, 4, 8, 16].map(|flag| flags & flag != 0);
         let lifetimes = if is_docker { Lifetimes::Docker } else { Lifetimes::Kubernetes };
         let allowance = ALLOWANCE.read(extensions).unwrap_or_default();
-        Self { lifetimes, allowance, resumes, expects_data, renews_images, wants_sudo }
+        let stop_order = STOP_ORDER.read(extensions);
+        Self { lifetimes, allowance, resumes, expects_data, renews_images, wants_sudo, stop_order }
     }
 
     /// Adds the options to the extensions of a Deploy.
     pub fn write(self, extensions: &mut Extensions) {
-        let Self { lifetimes, allowance, resumes, expects_data, renews_images, wants_sudo } = self;
+        let Self { lifetimes, allowance, resumes, expects_data, renews_images, wants_sudo, stop_order } = self;
         let flags = [
             (1, lifetimes == Lifetimes::Docker),
             (2, resumes),
@@ -134,6 +163,9 @@ impl DataOptions {
         }
         if allowance > 0 {
             ALLOWANCE.write(extensions, &allowance);
+        }
+        if let Some(order) = &stop_order {
+            STOP_ORDER.write(extensions, order);
         }
     }
 }
@@ -166,6 +198,7 @@ mod tests {
             (DataOptions { renews_images: true, resumes: true, ..none }, Some((29, vec![10]))),
             (DataOptions { wants_sudo: true, ..none }, Some((29, vec![16]))),
             (DataOptions { allowance: 7, ..none }, Some((30, vec![0, 0, 0, 0, 0, 0, 0, 7]))),
+            (DataOptions { stop_order: Some(StopOrder::new(Key([2; 16]), 2)), ..none }, Some((35, vec![2; 17]))),
         ] {
             let mut extensions = Extensions::new();
             options.write(&mut extensions);

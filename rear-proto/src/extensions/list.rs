@@ -18,7 +18,7 @@ use super::{
 use crate::{
     cause::Cause,
     contract::{Contract, Order, Reserved},
-    data::VolumeState,
+    data::{StopOrder, VolumeState},
     fabric::{FabricRequestMessage, FabricResponseMessage},
     flavour::{Domain, Epoch, Party},
     lending::NoticeCause,
@@ -238,6 +238,9 @@ extensions! {
         /// In a Status message, announces that the provider is taking its capacity back. The value is the time that the
         /// workload has left, followed by the number of a reason in `rear-proto/src/lending.rs`.
         NOTICE: (Span, NoticeCause) = 34, encoded();
+        /// In a Deploy message, identifies the workload's application (16 bytes), and gives the workload's rank in it (1
+        /// byte). A provider that stops several workloads of an application lets those with a lower rank end first.
+        STOP_ORDER: StopOrder = 35, encoded();
     }
     deployed: FabricResponseMessage, "`Deployed`" {
         /// The message's version, in the same format as extension 1 of a request in a channel.

@@ -85,6 +85,8 @@ pub trait Driver: Send + Sync {
         let mut required = options.data;
         // A provider is free to withhold this.
         required.wants_sudo = false;
+        // The node decides when each pod stops.
+        required.stop_order = None;
         if required != DataOptions::default() || !options.volumes.is_empty() {
             return Err(StartError::Invalid("this node has no container engine that keeps data".to_owned()));
         }
