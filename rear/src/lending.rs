@@ -15,6 +15,8 @@ pub const LENDING_KEY: &[u8] = b"lending";
 pub const FIRM_PROPERTY: &str = "firm";
 /// An owner who would wait longer than this can just as well lend without a notice.
 pub const MAX_NOTICE: Span = Span::secs(3600);
+/// Every weekly period begins within this time, even if the clocks skip it once.
+const LOOKAHEAD: Span = Span::secs(15 * 24 * 3600);
 
 /// The terms for workloads of other domains.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,15 +80,23 @@ impl Lending {
         self.hours.as_ref()?.next_close(now)
     }
 
-    /// Returns why nothing is lent now. Sales stop one notice before the hours end, since a guest would have to leave at once.
+    /// Returns why nothing is lent now.
     pub(crate) fn closed(&self, now: Time) -> Option<Closed> {
-        let reopens = |at: Time| {
-            let end = self.hours_end(at).filter(|end| *end <= at + self.notice.unwrap_or_default())?;
-            Some(self.hours.as_ref()?.next_open(end))
-        };
-        match self.pause {
-            Some(Pause { until }) => Some(Closed::new(NoticeCause::Pause, until.map(|at| reopens(at).unwrap_or(at)))),
-            None => reopens(now).map(|at| Closed::new(NoticeCause::Hours, Some(at))),
+        if let Some(Pause { until }) = self.pause {
+            return Some(Closed::new(NoticeCause::Pause, until.and_then(|at| self.next_sale(at))));
         }
+        let next = self.next_sale(now);
+        (next != Some(now)).then_some(Closed::new(NoticeCause::Hours, next))
+    }
+
+    /// Returns when the hours next admit a guest; `None` if no period is longer than the notice. Sales stop one notice before a
+    /// period ends, since a guest would have to leave at once.
+    fn next_sale(&self, from: Time) -> Option<Time> {
+        let Some(hours) = &self.hours else { return Some(from) };
+        let notice = self.notice.unwrap_or_default();
+        let following = |at: &Time| Some(hours.next_open(hours.next_close(*at)?)).filter(|next| next > at);
+        std::iter::successors(Some(from), following)
+            .take_while(|at| at.since(from) <= LOOKAHEAD)
+            .find(|at| hours.next_close(*at).is_none_or(|end| end > *at + notice))
     }
 }

@@ -89,15 +89,23 @@ impl Capacity {
 
     /// Returns the capacity that would be free without guests, and without the allocations that are being cleared.
     pub(super) fn without_guests(&self, offered: &Flavour) -> Resources {
-        let passing = sum(self.parts_of(&offered.id).filter(|it| it.is_preemptible()).map(|it| self.occupied(it)));
+        let passing = sum(self.parts_of(&offered.id).filter(|it| it.is_preemptible()).map(|it| self.reclaimable(it)));
         let firm = self.used(&offered.id).saturating_sub(&passing);
         offered.available.saturating_add(&passing).min(&offered.base.saturating_sub(&firm))
     }
 
-    /// Returns the capacity that an allocation keeps from others. An unused sale that yields counts as available already.
-    pub(super) fn occupied(&self, allocation: &Allocation) -> Resources {
+    /// Returns the capacity that others gain when an allocation ends. An unused sale that yields counts as available already.
+    ///
+    /// A slot's files go once its results are fetched. Any other guest keeps its volumes, and is assured of their storage.
+    pub(super) fn reclaimable(&self, allocation: &Allocation) -> Resources {
         let yields = allocation.role.flavour().is_some_and(|flavour| self.unused.yields(&allocation.id, &flavour));
-        if yields { Resources::default() } else { allocation.resources }
+        if yields {
+            Resources::default()
+        } else if allocation.is_slot || allocation.status == Status::Released {
+            allocation.resources
+        } else {
+            Resources { storage: Quantity::ZERO, ..allocation.resources }
+        }
     }
 
     /// Returns the part of an offer that is not lent because of outside programs.

@@ -110,7 +110,13 @@ impl Capacity {
 
     /// Notes that a worker for tasks has started. It doesn't know what an earlier one was told.
     pub(crate) fn note_slot(&mut self, cx: &mut Context<'_>, id: AllocationId) {
+        let gains_storage = |it: &&Allocation| it.guest.is_some() && !it.is_slot && !it.resources.storage.is_zero();
+        let flavour = self.allocations.get(&id).filter(gains_storage).and_then(|it| it.role.flavour());
         self.update(cx, &id, |it| it.is_slot = !it.is_local());
+        if let Some(flavour) = flavour {
+            // The offer now shows the slot's storage as preemptible.
+            self.changed(cx, flavour);
+        }
         if let Some(is_idle) = self.guests.yielding.get_mut(&id) {
             *is_idle = false;
             cx.emit(Effect::Vfabric(ToVfabric::Yield { allocation: id, on: true }));
@@ -190,7 +196,7 @@ impl Capacity {
         } else {
             allocation.devices.iter().any(|gpu| self.is_used_outside(gpu)).then_some(NoticeCause::OutsideUse)
         };
-        let part = self.occupied(allocation);
+        let part = self.reclaimable(allocation);
         Some(Occupant { id, domain: guest.domain, part, since: guest.since, activity, must_leave })
     }
 

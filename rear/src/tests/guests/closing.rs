@@ -87,6 +87,16 @@ fn machine_is_free_when_the_hours_end() {
 }
 
 #[test]
+fn periods_within_the_notice_are_not_announced() {
+    // It is 22:13:20.
+    let mut n = lent(&[]);
+    for (hours, wait) in [("22:14-22:15, 22:20-22:22", Some(400)), ("22:14-22:15", None)] {
+        n.lend(LendingChange::Hours(Some(hours.parse().unwrap())));
+        assert_eq!(n.shown_terms().closed.unwrap().until, wait.map(|wait| n.now + Span::secs(wait)));
+    }
+}
+
+#[test]
 fn pause_admits_visits_and_collectors_but_no_work() {
     let mut n = lent(&["1"]);
     n.start_server(2, MIRA, cores("500m"));

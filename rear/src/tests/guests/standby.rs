@@ -145,3 +145,17 @@ fn an_owners_workload_may_grow_into_the_room_of_guests() {
         assert_eq!(n.tell(ToRear::Probe { request: request(2), on, selector, term: NOTICE, ceiling: None }), expected);
     }
 }
+
+#[test]
+fn only_slots_are_preempted_for_storage() {
+    let part = Resources { storage: kernel::Quantity::bytes(2 << 30), ..cores("1") };
+    let mut config = config();
+    config.offers[0].base.storage = kernel::Quantity::bytes(5 << 30);
+    let mut n = Node::new(config);
+    n.start_slot(1, MIRA, part);
+    n.start_server(2, MIRA, part);
+    assert_eq!(n.shown_terms().preemptible.storage, part.storage);
+    assert_eq!(n.order_as(10, OWNER, part), "Standby Notice(1,Owner)");
+    assert_eq!(n.order_as(11, OWNER, part), DENIED);
+    assert_eq!(n.order_as(12, OWNER, cores("3")), "Standby Notice(2,Owner)");
+}
