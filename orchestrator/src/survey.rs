@@ -70,6 +70,8 @@ enum Obstacle {
         resource: Resource,
         may_be_limit: bool,
     },
+    /// It is a lent machine of this domain, whose storage would not suffice even after a preemption.
+    StorageInUse,
     /// It has paused lending or is outside its hours, as this sentence says.
     Closed(String),
     OverLimit(Shortage),
@@ -87,7 +89,7 @@ impl Obstacle {
     /// Returns how little it tells the user, from 0.
     const fn rank(&self) -> u8 {
         match self {
-            Self::Full { .. } | Self::Closed(_) => 0,
+            Self::Full { .. } | Self::StorageInUse | Self::Closed(_) => 0,
             Self::OverLimit(_) => 1,
             Self::TooSmall(_) => 2,
             Self::NoOffer(Access::Offline | Access::Draining | Access::Suspended) => 3,
@@ -103,6 +105,10 @@ impl Obstacle {
                 let limit = if *may_be_limit { ", or the loan's limit is reached" } else { "" };
                 format!("{name} is full{limit} (not enough free {})", noun(*resource))
             }
+            Self::StorageInUse => format!(
+                "{name} doesn't have enough free storage, and borrowers' volumes can't be preempted (request less with \
+                 --disk, or see `tombolo explain` for how to free some)"
+            ),
             Self::Closed(sentence) => sentence.clone(),
             Self::OverLimit(Shortage { resource, wanted, available }) => format!(
                 "the job can never fit the loan from {name}: a task needs {}, but the limit is \
@@ -160,6 +166,12 @@ impl Offer {
         self.check_idle(selector).ok()
     }
 
+    /// Returns whether it has guests, and would lack the storage for a workload even if they were preempted.
+    pub fn lacks_storage_despite_preemption(&self, selector: &Selector) -> bool {
+        LendingTerms::read(&self.flavour.properties).youngest.is_some()
+            && self.flavour.without_guests().available.storage < selector.need().storage
+    }
+
     fn check_idle(&self, selector: &Selector) -> Result<Resources, Obstacle> {
         self.mismatch(selector).map_or(Ok(()), Err)?;
         let idle = Flavour { available: self.flavour.base, ..self.flavour.clone() };
@@ -174,6 +186,9 @@ impl Offer {
         let need = self.check_idle(selector)?;
         if let Some(closed) = LendingTerms::read(&self.flavour.properties).closed.filter(|_| !provider.is_of_domain) {
             return Err(Obstacle::Closed(closed.sentence(&provider.name, now)));
+        }
+        if provider.is_of_domain && self.lacks_storage_despite_preemption(selector) {
+            return Err(Obstacle::StorageInUse);
         }
         self.flavour.available.holds(&need).map_err(|Shortage { resource, .. }| Obstacle::Full {
             resource,
@@ -214,7 +229,10 @@ impl Diagnosis {
     /// Returns whether waiting won't help unless somebody changes the job or a provider.
     pub fn is_permanent(&self) -> bool {
         let may_pass = |obstacle: &Obstacle| {
-            matches!(obstacle, Obstacle::Full { .. } | Obstacle::Closed(_) | Obstacle::NoOffer(_))
+            matches!(
+                obstacle,
+                Obstacle::Full { .. } | Obstacle::StorageInUse | Obstacle::Closed(_) | Obstacle::NoOffer(_)
+            )
         };
         self.unnamed == 0 && !self.named.iter().any(|(_, obstacle)| may_pass(obstacle))
     }

@@ -259,6 +259,14 @@ fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<Str
     if offer.is_lent && LendingTerms::read(&offer.terms.flavour.properties).closed.is_some() {
         return Some(format!("{start} when {} lends again", offer.place));
     }
+    if !offer.is_lent && offer.terms.lacks_storage_despite_preemption(selector) {
+        return Some(format!(
+            "free storage on {}, since borrowers' volumes can't be preempted: `tombolo allocations` there shows what uses \
+             it. Ask a borrower to shrink, move or delete a volume, or raise the offer's `storage` in config.toml and \
+             restart the node",
+            offer.place
+        ));
+    }
     Some(format!("{start} when other workloads have released enough capacity of {}", offer.place))
 }
 
