@@ -236,8 +236,28 @@ async fn a_pause_frees_the_machine_and_outlasts_a_restart() {
     ben.run(&["lend", "--notice", "none"]).await;
     ben.run(&["lend", "--resume"]).await;
     while ben.active_contracts().await.is_empty() {}
-    let paused = ben.run(&["lend", "--pause"]).await;
-    assert!(paused.contains("1 workload of mira will keep running") && !paused.contains("yours"), "{paused}");
+    let paused = ben.0.command(&["lend", "--pause"]).await.unwrap();
+    assert!(paused.code == Some(1) && paused.stderr.contains("1 workload of mira will keep running"), "{paused:?}");
+    assert_eq!(ben.status().await["lending"]["paused"], true);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_members_firm_loan_stays_firm_after_its_guests_have_left() {
+    let sandbox = support::sandbox();
+    let [head, member, mira] = ["head", "member", "mira"].map(|name| Machine::new(&sandbox, name));
+    head.first(&["lend"]).await;
+    member.first(&["join", &head.run(&["domain", "invite"]).await]).await;
+    let status = member.status().await;
+    let id = text(&status, "id");
+    refused(&head.0.command(&["lend", "--node", id, "--pause"]).await.unwrap(), 2, &["without --node"]);
+    mira.first(&["join", &head.run(&["lend", "--node", id, "--to", "mira"]).await]).await;
+    mira.run(&["submit", "--wait", page(&sandbox, "page").to_str().unwrap()]).await;
+    mira.run(&["delete", "page", "--wait"]).await;
+    while !rows(&member.status().await["lending"]["guests"]).is_empty() {}
+    member.run(&["node", "stop"]).await;
+    refused(&member.0.command(&["lend", "--pause"]).await.unwrap(), 3, &["may still be running"]);
+    refused(&member.0.command(&["lend"]).await.unwrap(), 1, &["only a supernode"]);
+    assert_eq!(member.status().await["lending"]["notice"], Value::Null);
 }
 
 #[tokio::test(flavor = "multi_thread")]

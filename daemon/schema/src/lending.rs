@@ -10,7 +10,7 @@ use super::{Amounts, EnumValue};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LendingStatus {
-    /// Whether the machine is lent, hosts workloads from other domains (guests), or has a notice period set.
+    /// Whether the machine is lent, has hosted workloads from other domains (guests), or has a notice period set.
     pub lent: bool,
     /// How long new, non-paying guests get to leave when the owner needs the machine; `null` if they can't be
     /// preempted.
@@ -19,10 +19,12 @@ pub struct LendingStatus {
     pub hours: Option<String>,
     /// Whether the owner has paused lending.
     pub paused: bool,
+    /// When the pause ends, in milliseconds since 1970; `null` if there is no pause, or if it has no end.
+    pub paused_until: Option<Time>,
     /// Whether the machine refuses new guests, because of a pause or the lending hours.
     pub closed: bool,
-    /// When lending resumes, in milliseconds since 1970; `null` if the machine already accepts guests, or if the pause
-    /// has no end.
+    /// When lending resumes, in milliseconds since 1970; `null` if the machine already accepts guests, if the pause
+    /// has no end, or if no period of the lending hours is longer than the notice.
     pub resumes_at: Option<Time>,
     /// The capacity that isn't lent because programs outside Tombolo are using it.
     pub withheld: Amounts,

@@ -25,13 +25,21 @@ pub fn status(managers: &Managers, now: Time, me: NodeId) -> LendingStatus {
     let closed = managers.rear.closed();
     let has_loan = || federation::loan_zone(&me).parse().is_ok_and(|zone| !managers.federation.loans(&zone).is_empty());
     LendingStatus {
-        lent: terms.is_notice_chosen || !guests.is_empty() || has_loan(),
+        lent: terms.is_notice_chosen || !guests.is_empty() || has_loan() || has_hosted_guests(managers),
         notice: terms.notice,
         hours: terms.hours.as_ref().map(ToString::to_string),
         paused: terms.pause.is_some(),
+        paused_until: terms.pause.and_then(|pause| pause.until),
         closed: closed.is_some(),
         resumes_at: closed.and_then(|closed| closed.until),
         withheld: Amounts(managers.rear.withheld()),
         guests,
     }
+}
+
+/// Returns whether other domains have used this machine. That is all an ordinary member knows of its supernode's loans.
+fn has_hosted_guests(managers: &Managers) -> bool {
+    let own: Vec<_> = managers.rear.flavours().filter(|it| !it.base.cpu.is_zero()).map(|it| it.id).collect();
+    managers.rear.kept().any(|it| it.share().is_some())
+        || managers.contract.contracts().any(|it| own.contains(&it.flavour) && managers.contract.is_abroad(&it.id))
 }

@@ -10,17 +10,19 @@ use std::{
 };
 
 use anyhow::{Context as _, bail, ensure};
-use daemon::data_dir::DataDir;
+use daemon::{api::schema::Status, data_dir::DataDir};
 use ledger::{DirLock, LockError};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{sleep, timeout};
 
-use super::{Global, client::Client, system, terminal};
+use super::{Global, client::Client, guests, system, terminal};
 
 /// Longest wait for a daemon to start or to end: a large ledger takes many seconds to read.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two looks at it, which people don't notice.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+/// Longest wait for the status before a stop, which must also work if the daemon hangs.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Size from which a log replaces the previous one: weeks of a busy node.
 const MAX_LOG: u64 = 16 << 20;
 /// Time between two checks of that size.
@@ -65,7 +67,12 @@ pub(super) async fn stop_command(global: &Global) -> anyhow::Result<()> {
     let Some(process) = find(&own_node(global, "stop")?)? else {
         return Ok(terminal::print_line("the daemon is not running")?);
     };
+    let status = timeout(STATUS_TIMEOUT, async { Client::find(global)?.read::<Vec<Status>>("/v1/status").await }).await;
+    let lending = status.ok().and_then(|status| status.ok()?.pop()?.lending);
     stop(&global.own_data_dir(), process).await?;
+    if let Some(warning) = lending.and_then(|it| guests::unattended(&it, &global.command("tombolo node start"))) {
+        terminal::eprint_line(&format!("note: {warning}"));
+    }
     Ok(terminal::print_line("the daemon has stopped")?)
 }
 

@@ -32,12 +32,22 @@ pub(super) fn closure(lending: &LendingStatus) -> Option<String> {
     if lending.paused {
         return Some(format!("lending is paused {}", end_of_pause(lending)));
     }
-    lending.resumes_at.map(|time| format!("the machine is outside its lending hours until {}", time_of_day(time)))
+    lending.closed.then(|| match lending.resumes_at {
+        Some(time) => format!("the machine is outside its lending hours until {}", time_of_day(time)),
+        None => {
+            "the machine is never lent, because no period of its lending hours is longer than the notice: change them \
+                 with `tombolo lend --hours` or `--notice`"
+                .to_owned()
+        }
+    })
 }
 
 pub(super) fn end_of_pause(lending: &LendingStatus) -> String {
-    let time = lending.resumes_at.map(|time| format!("until {}, or ", time_of_day(time)));
-    format!("{}until you run `tombolo lend --resume`", time.unwrap_or_default())
+    let time = lending.paused_until.map(|time| format!("until {}, or ", time_of_day(time)));
+    let later = lending.resumes_at.filter(|time| Some(*time) != lending.paused_until);
+    let hours = later
+        .map(|time| format!("; after the pause, the machine is outside its lending hours until {}", time_of_day(time)));
+    format!("{}until you run `tombolo lend --resume`{}", time.unwrap_or_default(), hours.unwrap_or_default())
 }
 
 /// Names the guests that have been given notice.
@@ -53,6 +63,15 @@ pub(super) fn staying(lending: &LendingStatus) -> Option<String> {
     Some(format!(
         "{names} will keep running, because contracts without a notice can't be preempted: `tombolo node drain` stops \
          all workloads"
+    ))
+}
+
+/// Warns that a stopped daemon can't preempt its guests. `start` is the command that starts it.
+pub(super) fn unattended(lending: &LendingStatus, start: &str) -> Option<String> {
+    let names = named(lending.guests.iter().filter(|guest| guest.notice.is_some()))?;
+    Some(format!(
+        "the machine was hosting {names}. Containers keep running without the daemon, even after their notice ends: to \
+         stop them, run `{start}`, and then `tombolo lend --pause`"
     ))
 }
 

@@ -112,6 +112,9 @@ fn external_addresses(text: &str) -> Result<[String; 2], String> {
 
 /// Runs `tombolo lend`.
 pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> {
+    if let Some(node) = &args.node {
+        args.availability.refuse_for(node)?;
+    }
     if args.stop {
         return stop(global, args).await;
     }
@@ -133,7 +136,7 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
         if !is_lent {
             terminal::eprint_line("note: if this machine has no borrower yet, run `tombolo lend` to invite one");
         }
-        args.availability.apply(&node.client()?, &mut node.status).await?;
+        args.availability.apply(&mut node).await?;
         node.apply(None).await?;
         return if global.json() {
             terminal::print_json(&node.status.lending)
@@ -158,7 +161,7 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     }
     node.apply(settings).await?;
     if is_this_machine {
-        args.availability.apply(&node.client()?, &mut node.status).await?;
+        args.availability.apply(&mut node).await?;
     }
     if !node.can_be_supernode() {
         if is_this_machine {

@@ -8,11 +8,18 @@ use daemon::{
     api::schema::{Flavour, LendingStatus, LendingTermsBody, PauseBody, Status},
     clock,
 };
-use jiff::{Zoned, civil, tz::TimeZone};
+use jiff::{SignedDuration, Zoned, civil, tz::TimeZone};
 use kernel::Span;
 use rear::{Hours, MAX_NOTICE};
 
-use crate::cli::{Global, cells, client::Client, guests, response, terminal};
+use crate::cli::{
+    Global, cells,
+    client::Client,
+    exit::{NoDaemon, WrongUsage},
+    guests, response,
+    setup::ReadyNode,
+    system, terminal,
+};
 
 /// Enough for most tasks to save a checkpoint, and short enough for an owner to wait for.
 const DEFAULT_NOTICE: &str = "2m";
@@ -21,17 +28,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time after a guest's deadline in which even a busy engine has removed its containers.
 const REMOVAL_TIMEOUT: Span = Span::secs(60);
 const OLD_DAEMON: &str = "the running daemon is too old for notices, lending hours and pauses: restart it";
+const NOT_FREED: &str = "borrowers' containers may still be running";
 /// The options that can't be combined with a pause or its end.
-const OTHERS: [&str; 13] = [
-    "to", "limit", "ttl", "node", "stop", "notice", "hours", "price", "reach", "registry", "address", "domain",
-    "listen",
-];
+const OTHERS: [&str; 12] =
+    ["to", "limit", "ttl", "stop", "notice", "hours", "price", "reach", "registry", "address", "domain", "listen"];
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Getting this machine back (applies to all borrowers)")]
 pub(super) struct AvailabilityArgs {
-    /// Take the machine back, and wait until the borrowers' workloads have left. TIME is a duration such as 3h, or a
-    /// time of day such as 18:00 [default: until --resume]
+    /// Take the machine back, and wait until the borrowers' workloads have left; fails if some can't be preempted.
+    /// TIME is a duration such as 3h, or a time of day such as 18:00 [default: until --resume]
     #[arg(long, value_name = "TIME", value_parser = pause_length, conflicts_with_all = OTHERS)]
     pub(super) pause: Option<Option<Span>>,
     /// End a pause
@@ -39,11 +45,11 @@ pub(super) struct AvailabilityArgs {
     pub(super) resume: bool,
     /// How long borrowers' workloads get to leave when you need the machine: 0s to 1h, or 'none' to never preempt them.
     /// Only applies to new workloads on a free loan [default: unchanged, initially 2m]
-    #[arg(long, value_name = "SPAN", value_parser = notice, conflicts_with_all = ["node", "stop"])]
+    #[arg(long, value_name = "SPAN", value_parser = notice, conflicts_with = "stop")]
     notice: Option<String>,
     /// Only lend at these local times, such as '19:00-08:00, Sat-Sun', or 'always' [default: unchanged, initially
     /// always]
-    #[arg(long, value_name = "HOURS", value_parser = hours, conflicts_with_all = ["node", "stop"])]
+    #[arg(long, value_name = "HOURS", value_parser = hours, conflicts_with = "stop")]
     hours: Option<String>,
 }
 
@@ -52,24 +58,60 @@ impl AvailabilityArgs {
         self.notice.is_some() || self.hours.is_some()
     }
 
-    /// Stores the notice and the hours, and updates `status`. Only a machine's first loan gets the default notice.
-    pub(super) async fn apply(&self, client: &Client, status: &mut Status) -> anyhow::Result<()> {
-        let is_first = status.lending.as_ref().is_some_and(|lending| !lending.lent);
+    /// Refuses these options for another node, since each machine stores its own terms.
+    pub(super) fn refuse_for(&self, node: &str) -> Result<(), WrongUsage> {
+        if self.pause.is_none() && !self.resume && !self.has_terms() {
+            return Ok(());
+        }
+        Err(WrongUsage(format!(
+            "--pause, --resume, --notice and --hours only apply to the machine on which you run them: use them on {node}, \
+             without --node"
+        )))
+    }
+
+    /// Stores the notice and the hours, and updates the node's status. Only a machine's first loan gets the default notice.
+    pub(super) async fn apply(&self, node: &mut ReadyNode<'_>) -> anyhow::Result<()> {
+        let is_first = node.status.lending.as_ref().is_some_and(|lending| !lending.lent);
         if is_first || self.has_terms() {
-            ensure!(status.lending.is_some(), OLD_DAEMON);
+            ensure!(node.status.lending.is_some(), OLD_DAEMON);
             let notice = self.notice.clone().or_else(|| is_first.then(|| DEFAULT_NOTICE.to_owned()));
             let body = LendingTermsBody { notice, hours: self.hours.clone() };
-            status.lending = response::read(&client.post("/v1/loans/terms", &body).await?)?;
+            node.status.lending = response::read(&node.client()?.post("/v1/loans/terms", &body).await?)?;
+        }
+        if is_first && self.notice.is_none() && !node.can_be_supernode() {
+            terminal::eprint_line(&format!(
+                "note: this machine now has a notice of {DEFAULT_NOTICE}, which also applies if your supernode has already \
+                 lent it: pass --notice none to never preempt borrowers"
+            ));
         }
         Ok(())
     }
 }
 
-/// Pauses lending, and waits until all guests that can be preempted have left.
+/// Pauses lending, and only succeeds once the machine has no guests.
 pub(super) async fn pause(global: &Global, duration: Option<Span>) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    read(&client).await?;
-    require_machine(&client).await?;
+    let client = Client::find(global).context(NOT_FREED)?;
+    let lending = preempt_all(&client, duration).await.map_err(|error| match error.downcast_ref::<NoDaemon>() {
+        Some(cause) => {
+            let start = system::start_command(global);
+            NoDaemon(format!("{NOT_FREED}: {cause}: start it with `{start}`, and repeat this command")).into()
+        }
+        None => error,
+    })?;
+    let end = guests::end_of_pause(&lending);
+    let staying = guests::staying(&lending);
+    match staying {
+        _ if global.json() => terminal::print_json(&lending)?,
+        Some(_) => terminal::print_line(&format!("lending is paused {end}"))?,
+        None => terminal::print_line(&format!("the machine is yours {end}"))?,
+    }
+    staying.map_or(Ok(()), |staying| Err(anyhow::anyhow!(staying)))
+}
+
+/// Starts a pause, and waits until all guests that can be preempted have left.
+async fn preempt_all(client: &Client, duration: Option<Span>) -> anyhow::Result<LendingStatus> {
+    read(client).await?;
+    require_machine(client).await?;
     let mut lending: LendingStatus = response::read(&client.post("/v1/loans/pause", &PauseBody { duration }).await?)?;
     if let Some(leaving) = guests::leaving(&lending) {
         terminal::eprint_line(&leaving);
@@ -79,7 +121,7 @@ pub(super) async fn pause(global: &Global, duration: Option<Span>) -> anyhow::Re
     let left = async {
         while lending.paused && lending.guests.iter().any(|guest| guest.notice.is_some()) {
             tokio::time::sleep(POLL_INTERVAL).await;
-            lending = read(&client).await?;
+            lending = read(client).await?;
         }
         anyhow::Ok(())
     };
@@ -87,14 +129,7 @@ pub(super) async fn pause(global: &Global, duration: Option<Span>) -> anyhow::Re
         "lending is paused, but some workloads could not be stopped: run `tombolo doctor` to check the container engine",
     )??;
     ensure!(lending.paused, "the pause ended before the machine was free: pause it again, for longer");
-    if global.json() {
-        return terminal::print_json(&lending);
-    }
-    let end = guests::end_of_pause(&lending);
-    Ok(terminal::print_line(&match guests::staying(&lending) {
-        Some(staying) => format!("lending is paused {end}\n{staying}"),
-        None => format!("the machine is yours {end}"),
-    })?)
+    Ok(lending)
 }
 
 pub(super) async fn resume(global: &Global) -> anyhow::Result<()> {
@@ -122,8 +157,18 @@ async fn read(client: &Client) -> anyhow::Result<LendingStatus> {
 }
 
 fn notice(text: &str) -> Result<String, String> {
-    let is_valid = text == "none" || text.parse::<Span>().is_ok_and(|span| span <= MAX_NOTICE);
-    is_valid.then(|| text.to_owned()).ok_or_else(|| format!("write a duration from 0s to {MAX_NOTICE}, or none"))
+    if text.eq_ignore_ascii_case("none") {
+        return Ok("none".to_owned());
+    }
+    let notice = duration(text).filter(|span| *span <= MAX_NOTICE);
+    notice.map(|span| span.to_string()).ok_or_else(|| format!("write a duration from 0s to {MAX_NOTICE}, or none"))
+}
+
+/// Parses a duration, including everyday spellings such as `0`, `1.5h` and `30min`.
+fn duration(text: &str) -> Option<Span> {
+    // `18:00:00` means a time of day, not 18 hours.
+    let spelled = || text.parse::<SignedDuration>().ok().filter(|_| !text.contains(':'))?.try_into().ok();
+    if text == "0" { Some(Span::ZERO) } else { text.parse().ok().or_else(|| spelled().map(Span::from_std)) }
 }
 
 /// Checks lending hours, and adds the local time zone if they have none.
@@ -141,13 +186,13 @@ fn hours(text: &str) -> anyhow::Result<String> {
 }
 
 fn pause_length(text: &str) -> Result<Span, &'static str> {
-    let length = text.parse().ok().or_else(|| until(text, &cells::local(clock::wall())));
+    let length = duration(text).or_else(|| until(text, &cells::local(clock::wall())));
     length.filter(|length| *length > Span::ZERO).ok_or("write a duration like 3h, or a time of day like 18:00")
 }
 
 /// Returns how long it is until the clocks next show a time of day.
 fn until(text: &str, now: &Zoned) -> Option<Span> {
-    let time = civil::Time::strptime("%H:%M", text).ok()?;
+    let time = if text == "24:00" { civil::Time::midnight() } else { civil::Time::strptime("%H:%M", text).ok()? };
     let day = if time > now.time() { now.date() } else { now.date().tomorrow().ok()? };
     let end = now.with().date(day).time(time).build().ok()?;
     now.duration_until(&end).try_into().ok().map(Span::from_std)
@@ -164,5 +209,14 @@ mod tests {
         assert_eq!(until("18:00", &now), "30m".parse().ok());
         assert_eq!(until("8:00", &now), "13h30m".parse().ok());
         assert_eq!(until("18", &now), None);
+        assert_eq!(until("24:00", &now), "6h30m".parse().ok());
+    }
+
+    #[test]
+    fn durations_have_everyday_spellings() {
+        for (text, meant) in [("1.5h", "90m"), ("30min", "30m"), ("2 hours", "2h"), ("2d", "48h"), ("0", "0s")] {
+            assert_eq!(duration(text), meant.parse().ok(), "{text}");
+        }
+        assert_eq!(["18", "-1h", "18:00:00"].map(duration), [None; 3]);
     }
 }
