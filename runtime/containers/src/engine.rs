@@ -310,7 +310,7 @@ impl Engine {
 
     /// Asks a container to stop, and kills it after the grace period.
     pub(super) async fn stop(&self, name: &str, grace: Duration) -> Result<(), Error> {
-        let seconds = i32::try_from(grace.as_secs()).unwrap_or(i32::MAX);
+        let seconds = i32::try_from(grace.as_millis().div_ceil(1000)).unwrap_or(i32::MAX);
         let options = StopContainerOptionsBuilder::default().t(seconds).build();
         let docker = self.docker.clone().with_timeout(self.docker.timeout().saturating_add(grace));
         unless_missing(docker.stop_container(name, Some(options)).await)

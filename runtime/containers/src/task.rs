@@ -21,6 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::board::{Board, State, status};
 use super::current::CurrentRuns;
 use super::disk::Excess;
+use super::engine::Admission;
 use super::errors::lost;
 use super::member::Member;
 use super::names::PodNames;
@@ -35,6 +36,8 @@ use super::{interruptions, pod_folder, settings};
 
 /// How long a node that shuts down waits for pods that are stopping. They then have the rest of their grace period without it.
 pub(super) const CLOSING_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long restoring the network of a pod may delay its stop. It takes a few calls on this machine.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The task of one pod.
 pub(super) struct PodTask {
@@ -45,6 +48,8 @@ pub(super) struct PodTask {
     pub(super) library: Arc<dyn Library>,
     pub(super) backoff: Backoff,
     pub(super) current: Arc<CurrentRuns>,
+    /// Whether the pod is from an earlier run of the node, and only needs its network until it is stopped.
+    pub(super) only_reconnects: bool,
     /// Carries the pod's outgoing connections. It outlives a run, because programs need them to shut down cleanly.
     pub(super) connections: Mutex<Option<AbortOnDropHandle<()>>>,
 }
@@ -56,6 +61,9 @@ impl PodTask {
         for container in spec.pod.all_containers() {
             engine.images.hold(&container.image).await;
         }
+        if self.only_reconnects && tokio::time::timeout(RECONNECT_TIMEOUT, self.reconnect()).await.is_err() {
+            tracing::warn!(id = spec.id, "cannot restore the network of a pod in time for its shutdown");
+        }
         let ended = tokio::select! {
             biased;
             () = lifecycle.stop_requested() => None,
@@ -64,7 +72,7 @@ impl PodTask {
                 creations.wait().await;
                 return lifecycle.report(Status::Stopped).await;
             }
-            status = self.run() => Some(status),
+            status = self.run(), if !self.only_reconnects => Some(status),
         };
         // The engine completes pending creations: a container created after its removal would stay.
         creations.close();
@@ -76,6 +84,18 @@ impl PodTask {
         lifecycle.report(Status::Stopped).await;
     }
 
+    /// Carries the connections of a pod that is still running from an earlier run of the node.
+    async fn reconnect(&self) {
+        let Workload { spec, engine, folder, logs, .. } = &*self.workload;
+        drop(engine.admission.subscribe().wait_for(|it| *it > Admission::None).await);
+        let mut names =
+            PodNames::new(Arc::clone(spec), Arc::clone(&self.network), folder.clone(), Arc::clone(logs)).await;
+        match names.publish().await {
+            Ok(()) => *self.connections.lock() = Some(AbortOnDropHandle::new(tokio::spawn(names.follow()))),
+            Err(error) => tracing::debug!(id = spec.id, %error, "cannot restore the network of a pod"),
+        }
+    }
+
     /// Stops a pod that has `ended` by itself, or whose stop was requested.
     async fn finish(&self, ended: Option<Status>) {
         let Workload { lifecycle, engine, spec, folder, left, reading, .. } = &*self.workload;
@@ -84,11 +104,11 @@ impl PodTask {
             tokio::select! {
                 biased;
                 () = lifecycle.closing() => return,
-                () = self.stop() => lifecycle.report(status.clone()).await,
+                () = self.workload.stop() => lifecycle.report(status.clone()).await,
             }
         } else {
             pod_folder::forget_start(folder).await;
-            self.stop().await;
+            Box::pin(self.workload.stop_with_output()).await;
         }
         self.connections.lock().take();
         self.workload.keep_written_files().await;
@@ -437,7 +457,7 @@ impl PodTask {
         pod_folder::forget_start(folder).await;
         if parts.has_data() {
             // Its programs may still be saving.
-            self.stop().await;
+            self.workload.stop().await;
             for name in &parts.running {
                 engine.stop(name, Duration::ZERO).await?;
             }
@@ -451,26 +471,6 @@ impl PodTask {
         let settings = engine.namespace_settings(spec, &claims.of(&spec.id).await, server);
         let has_stayed = self.workload.remove_outdated(parts, &members.all(), &settings).await?;
         Ok((!has_stayed).then_some(settings))
-    }
-
-    /// Asks all containers to stop, and waits at most for the grace period, which may become shorter meanwhile.
-    async fn stop(&self) {
-        let Workload { spec, engine, lifecycle, .. } = &*self.workload;
-        // Paused programs could not react. After a failure, the release tries again.
-        let _ = engine.resume(&spec.id).await;
-        let mut order = lifecycle.stop_order();
-        loop {
-            let own = self.workload.grace;
-            // A worker may use all of a notice.
-            let longest = if self.workload.spec.pod.has_worker() { Duration::MAX } else { own };
-            let grace = order.borrow_and_update().map_or(own, |ordered| ordered.min(longest));
-            let containers =
-                spec.pod.all_containers().map(|container| super::supervisor::stop(&self.workload, container, grace));
-            tokio::select! {
-                _ = join_all(containers) => return,
-                _ = order.changed() => {}
-            }
-        }
     }
 
     /// Removes everything of the pod except its data.

@@ -87,7 +87,7 @@ pub trait Driver: Send + Sync {
         required.wants_sudo = false;
         // The node decides when each pod stops.
         required.stop_order = None;
-        if required != DataOptions::default() || !options.volumes.is_empty() {
+        if required != DataOptions::default() || !options.volumes.is_empty() || options.only_reconnects {
             return Err(StartError::Invalid("this node has no container engine that keeps data".to_owned()));
         }
         self.start_pod(pod).await

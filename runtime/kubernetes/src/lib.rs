@@ -433,6 +433,9 @@ impl Driver for Kubernetes {
     }
 
     async fn start_pod_with(&self, pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
+        if options.only_reconnects {
+            return Err(StartError::Invalid("a pod in a cluster can't be reconnected without starting it".to_owned()));
+        }
         // A contract made by hand has not asked for the runtime.
         if pod.pod.needs_compose() {
             let text = "a Kubernetes cluster doesn't support the 'compose' runtime, which this pod needs: use a provider \

@@ -1,0 +1,68 @@
+//! Stops the containers of a pod. Sidecars stop last, because the others may need them to save their work.
+
+use std::time::Duration;
+
+use driver::clock::now;
+use futures::future::join_all;
+use tokio_util::sync::CancellationToken;
+
+use super::supervisor;
+use super::workload::Workload;
+
+impl Workload {
+    /// Asks all containers to stop, and waits at most for the grace period, which may become shorter meanwhile.
+    pub(super) async fn stop(&self) {
+        // Paused programs could not react. After a failure, the release tries again.
+        let _ = self.engine.resume(&self.spec.id).await;
+        let mut order = self.lifecycle.stop_order();
+        // A worker may use all of a notice.
+        let longest = if self.spec.pod.has_worker() { Duration::MAX } else { self.grace };
+        loop {
+            let grace = order.borrow_and_update().map_or(self.grace, |ordered| ordered.min(longest));
+            tokio::select! {
+                () = self.stop_within(grace) => return,
+                _ = order.changed() => {}
+            }
+        }
+    }
+
+    /// Stops containers that no longer have a supervisor, and copies their remaining output to the log.
+    pub(super) async fn stop_with_output(&self) {
+        let ended = &CancellationToken::new();
+        let mut copies = Vec::new();
+        // The output of a task is part of its result.
+        for container in self.spec.pod.all_containers().filter(|it| !it.worker) {
+            let name = self.name_of(container);
+            if self.engine.runs(&name).await {
+                let after = self.end_of_output(&name).await;
+                let prefix = self.log_prefix(&container.name);
+                copies.push(async move { self.copy_output(&name, &prefix, after, ended).await });
+            }
+        }
+        let stopping = async {
+            self.stop().await;
+            ended.cancel();
+        };
+        tokio::join!(stopping, join_all(copies));
+    }
+
+    /// Leaves sidecars at least half of the grace period.
+    async fn stop_within(&self, grace: Duration) {
+        let since = now();
+        let others_ended = CancellationToken::new();
+        let others = async {
+            self.stop_containers(false, grace).await;
+            others_ended.cancel();
+        };
+        let sidecars = async {
+            let _ = tokio::time::timeout(grace / 2, others_ended.cancelled()).await;
+            self.stop_containers(true, grace.saturating_sub(now() - since)).await;
+        };
+        tokio::join!(others, sidecars);
+    }
+
+    async fn stop_containers(&self, sidecars: bool, grace: Duration) {
+        let containers = self.spec.pod.all_containers().filter(|it| it.sidecar == sidecars);
+        join_all(containers.map(|container| supervisor::stop(self, container, grace))).await;
+    }
+}
