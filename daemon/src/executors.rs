@@ -105,6 +105,9 @@ impl Executor for Executors {
             Output::Runtime(RuntimeCommand::Adjust { instance, options }) => self.workloads.adjust(instance, options),
             Output::Runtime(RuntimeCommand::Hold { instance, key, grace }) => self.workloads.hold(instance, key, grace),
             Output::Runtime(RuntimeCommand::Resume { instance }) => self.workloads.resume(&instance),
+            Output::Runtime(RuntimeCommand::Reconnect { instance, workload, options }) => {
+                self.workloads.reconnect(instance, *workload, *options);
+            }
             Output::Runtime(RuntimeCommand::RestorePriority { instance }) => self.workloads.restore_priority(&instance),
             Output::Runtime(RuntimeCommand::Stop { instance, grace, keep }) => {
                 if self.sold.close(&instance, keep.deletion()) {

@@ -153,6 +153,7 @@ impl RunningNode {
             let maps = StoredMaps { rows: &rows, signer: &signer, agent: &agent_handle };
             let sold_accounts = maps.open(Prefix::ACCOUNTS)?;
             let public_ports = PublicPorts::new(config.expose, maps.open(Prefix::OPEN_PORTS)?, agent_handle.clone());
+            let saved_services = maps.open(Prefix::SERVICES)?;
             let fluidos = maps.open(Prefix::FLUIDOS)?;
             let cluster = platform.cluster.map(|it| Provider::open(it, &config.runtime, &maps)).transpose()?;
             drop(rows);
@@ -203,7 +204,7 @@ impl RunningNode {
                 epoch,
             );
             tunnels.join_networks(agent_handle.clone(), id);
-            platform.network.0.connect(agent_handle.clone(), tunnels.clone(), Arc::clone(&driver));
+            platform.network.0.connect(agent_handle.clone(), tunnels.clone(), Arc::clone(&driver), saved_services);
             let expose = Expose::new(
                 platform.port_binder,
                 public_ports.clone(),

@@ -203,6 +203,14 @@ impl WorkloadExecutor {
         });
     }
 
+    /// Restores the network of a guest's pod. If that fails, the pod stops without it.
+    pub fn reconnect(&mut self, instance: Instance, workload: Workload, options: PodOptions) {
+        let within = workload.resources;
+        if let Ok(pod) = pod::pod(&instance, workload, within, true, &self.policy, self.names.domain.clone()) {
+            self.start_with(instance, None, async move |driver| driver.start_pod_with(pod, options).await);
+        }
+    }
+
     /// Changes the options of an instance.
     pub fn adjust(&mut self, instance: Instance, options: DataOptions) {
         let (driver, id) = (Arc::clone(&self.driver), instance.to_string());

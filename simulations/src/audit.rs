@@ -192,7 +192,7 @@ impl Auditor {
                 self.borders.check_output(world, *node, output)?;
                 self.votes.check_output(world, *node, output)?;
                 self.tasks.check_output(world, *node, output)?;
-                self.lenders.get(node).map_or(Ok(()), |(notices, _)| notices.check_output(world, *node, output))?;
+                self.lenders.get_mut(node).map_or(Ok(()), |(notices, _)| notices.check_output(world, *node, output))?;
             }
             WorldEvent::Submitted { node, intent, taken, .. } => {
                 if *taken {

@@ -99,6 +99,8 @@ pub(crate) struct HostedWorkload {
     pub(crate) waiting: Vec<Ticket>,
     /// Set while it is being stopped: the Undeploys that wait for its end.
     pub(crate) stopping: Option<Vec<Ticket>>,
+    /// Whether it has been given time beyond its notice. That happens only once, however often this node restarts.
+    pub(crate) had_extra_time: bool,
     /// The parts of it that stay after that.
     pub(crate) keep: Keep,
     pub(crate) data: HostedData,
@@ -200,6 +202,10 @@ impl HostedWorkload {
     pub(crate) fn may_have_data(&self) -> bool {
         let HostedData { options, volumes, .. } = &self.data;
         options.lifetimes == Lifetimes::Docker || !volumes.is_empty() || declares_data(&self.workload)
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.hold == Some(Hold::Idle)
     }
 
     /// Returns whether it must not be started a second time.

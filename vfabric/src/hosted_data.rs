@@ -32,7 +32,9 @@ pub(crate) struct HostedData {
 impl HostedData {
     pub(crate) fn restored(record: &WorkloadRecord) -> Self {
         let mut options = DataOptions::default();
-        (options.lifetimes, options.resumes) = (record.lifetimes, record.resumes);
+        options.lifetimes = record.lifetimes;
+        options.resumes = record.resumes;
+        options.stop_order = record.stop_order;
         Self {
             options,
             granted: None,

@@ -44,6 +44,7 @@ mod pending_requests;
 mod record;
 mod replicas;
 mod responses;
+mod shutdown;
 mod timers;
 mod version_clock;
 mod view;

@@ -4,7 +4,7 @@
 //! `serve` handles the customers' requests, `hosting` runs workloads (this node's own too), `status_reports` reports
 //! their status to the customers, and `restart_notice` reports a restart. `data` follows the data of running workloads, and
 //! `dormant` has that of the others. `vacating` stops workloads before their contracts end, and `turns` holds back tasks.
-//! At both, `ended` stores ended workloads, and `logs` reads logs.
+//! `stop_order` makes dependencies stop last. At both, `ended` stores ended workloads, and `logs` reads logs.
 
 mod data;
 mod dormant;
@@ -16,6 +16,7 @@ mod replica;
 mod restart_notice;
 mod serve;
 mod status_reports;
+mod stop_order;
 mod stopping;
 mod turns;
 mod vacating;
@@ -31,8 +32,8 @@ use rear_proto::{
 };
 
 use self::{
-    dormant::Dormant, logs::Reader, restart_notice::RestartNotice, serve::ContractLookup, stopping::StoppingReplica,
-    volume_streams::VolumeStreams,
+    dormant::Dormant, logs::Reader, restart_notice::RestartNotice, serve::ContractLookup, stop_order::QueuedStop,
+    stopping::StoppingReplica, volume_streams::VolumeStreams,
 };
 use crate::{
     config::Config,
@@ -75,6 +76,8 @@ pub struct Manager {
     pub(crate) restart_notices: BTreeMap<ContractId, RestartNotice>,
     /// At the provider: the allocations whose guests have to leave.
     notices: BTreeMap<AllocationId, Notice>,
+    /// The instances that stop once their dependents have ended.
+    queued_stops: BTreeMap<Instance, QueuedStop>,
     /// Stored workloads that this node does not run.
     pub(crate) dormant: BTreeMap<Instance, Dormant>,
     volume_streams: BTreeMap<Instance, VolumeStreams>,
@@ -99,6 +102,7 @@ impl Manager {
             allocations: BTreeMap::new(),
             restart_notices: BTreeMap::new(),
             notices: BTreeMap::new(),
+            queued_stops: BTreeMap::new(),
             dormant: BTreeMap::new(),
             volume_streams: BTreeMap::new(),
         }
@@ -165,6 +169,7 @@ impl Manager {
             Timer::EmptyLog { inquiry, next } => self.logs_read(cx, inquiry, Vec::new(), next),
             Timer::Vacate(allocation) => self.report_vacated(cx, allocation),
             Timer::Notice(allocation) => self.continue_vacating(cx, allocation),
+            Timer::QueuedStop(instance) => self.continue_stop(cx, &instance),
             Timer::Stuck(allocation) => self.stuck_due(cx, allocation),
         }
     }
@@ -234,6 +239,7 @@ impl kernel::Manager for Manager {
         self.timers.rebase(set);
         self.peerings.rebase(set);
         self.notices.rebase(set);
+        self.queued_stops.rebase(set);
         self.stopping_replicas.rebase(set);
         self.hosted_allocations.rebase(set);
     }

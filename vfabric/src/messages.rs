@@ -191,6 +191,8 @@ pub enum RuntimeCommand {
         abroad: bool,
         options: Box<PodOptions>,
     },
+    /// Restores the network of a guest that has outlived the previous run of this node, so that it can save its work. A `Stop` follows.
+    Reconnect { instance: Instance, workload: Box<Workload>, options: Box<PodOptions> },
     /// Changes the options of an instance, which keeps running.
     Adjust { instance: Instance, options: DataOptions },
     /// Keeps a worker from starting tasks, until it is resumed or stopped.

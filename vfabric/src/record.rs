@@ -9,7 +9,7 @@ use kernel::AllocationId;
 use manager_messages::Keep;
 use rear_proto::{
     Record, RecordError, Table,
-    data::Lifetimes,
+    data::{Lifetimes, StopOrder},
     record::stored::{LogLine, Status, Workload},
     wire::codec,
     workload::{self, Cause, Reason},
@@ -42,6 +42,9 @@ pub(crate) struct WorkloadRecord {
     pub(crate) resumes: bool,
     /// The persistent volumes that exist, by their keys.
     pub(crate) usage: BTreeMap<String, VolumeRecord>,
+    pub(crate) stop_order: Option<StopOrder>,
+    /// Whether it has been given time beyond its notice.
+    pub(crate) had_extra_time: bool,
 }
 
 /// The last measurement of a volume, and its limit.
@@ -52,7 +55,7 @@ pub(crate) struct VolumeRecord {
 }
 
 impl Record for WorkloadRecord {
-    const VERSION: u16 = 5;
+    const VERSION: u16 = 6;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         let added = [
@@ -60,9 +63,10 @@ impl Record for WorkloadRecord {
             codec::encode(&(None::<u64>, false)),
             codec::encode(&(false, BTreeSet::<String>::new(), Lifetimes::Kubernetes, false)),
             codec::encode(&BTreeMap::<String, VolumeRecord>::new()),
+            codec::encode(&(None::<StopOrder>, false)),
         ];
         let lacking = match version {
-            1..=4 => added[usize::from(version) - 1..].concat(),
+            1..=5 => added[usize::from(version) - 1..].concat(),
             _ => return Err(format!("unknown version {version}")),
         };
         codec::decode(&[bytes, &lacking].concat()).map_err(|error| error.to_string())
@@ -95,6 +99,8 @@ impl WorkloadRecord {
             lifetimes: Lifetimes::Docker,
             resumes: false,
             usage: BTreeMap::new(),
+            stop_order: None,
+            had_extra_time: false,
         }
     }
 

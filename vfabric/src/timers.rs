@@ -32,6 +32,8 @@ pub(crate) enum Timer {
     Vacate(AllocationId),
     /// Stop the next workload of an allocation that has been given notice.
     Notice(AllocationId),
+    /// Check whether a stopping instance still has to wait for its dependents.
+    QueuedStop(Instance),
 }
 
 impl kernel::TimerKey for Timer {
@@ -46,6 +48,7 @@ impl kernel::TimerKey for Timer {
             Self::Stuck(_) => "stuck",
             Self::Vacate(_) => "vacate",
             Self::Notice(_) => "notice",
+            Self::QueuedStop(_) => "stop order",
         }
     }
 }

@@ -11,3 +11,4 @@ mod notices;
 mod pair;
 mod provider;
 mod restarts;
+mod stop_order;

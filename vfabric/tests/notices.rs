@@ -1,7 +1,7 @@
 //! Guests that have been given notice, or that yield to another borrower.
 
 use kernel::{Key, Quantity, Resources, Span};
-use manager_messages::{COLLECTOR_CPU, FoundContract, Notice, ToVfabric};
+use manager_messages::{COLLECTOR_CPU, FoundContract, Keep, Notice, ToRear, ToVfabric};
 use rear_proto::{
     fabric::{FabricRequest, FabricResponse},
     lending::NoticeCause,
@@ -195,8 +195,19 @@ fn drain_cuts_a_notice_down_to_the_grace_period() {
 }
 
 #[test]
-fn guest_gets_a_moment_to_save_if_this_node_has_missed_the_deadline() {
+fn guest_gets_its_grace_period_if_this_node_has_missed_the_deadline() {
     let mut test = under_notice(workload("web"));
     test.now = test.now + PERIOD.times(2);
-    test.on(clear(), &["stop web in 3s"]);
+    test.on(clear(), &["stop web in 10s"]);
+}
+
+#[test]
+fn preempted_job_without_data_leaves_nothing_behind() {
+    let image = Image::Oci("job".to_owned());
+    let mut test = under_notice(Workload { image, restart: Restart::OnFailure, ports: Vec::new(), ..workload("web") });
+    test.advance(Span::secs(30));
+    test.effects_of(Input::Runtime(RuntimeEvent::LastLines { instance: instance("web"), lines: vec![line(4)] }));
+    test.effects_of(gone("web"));
+    test.effects_of(Input::Manager(ToVfabric::Clear { allocation: ALLOCATION, keep: Keep::All }));
+    assert!(test.effects.iter().any(|it| matches!(it, Effect::Rear(ToRear::Cleared { left: None, .. }))));
 }

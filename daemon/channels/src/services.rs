@@ -1,5 +1,7 @@
 //! The network of workloads: connects each one to the services of its intent.
 
+mod saved;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -7,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use daemon_host::host::AgentHandle;
+use daemon_host::{host::AgentHandle, stored::StoredMap};
 use futures::{FutureExt as _, future::BoxFuture};
 use kernel::{ContractId, Key};
 use network::networks::Replica;
@@ -18,6 +20,7 @@ use runtime::{Driver, MorePorts, Name, NamedPort, Names, Network, Stream};
 use tokio::sync::watch;
 use vfabric::messages::Instance;
 
+pub use self::saved::SavedServices;
 use crate::tunnel::{
     Tunnels,
     messages::ServicePort,
@@ -40,12 +43,15 @@ pub struct ServiceNetwork {
     /// The services of each workload, by the driver's id of the workload.
     workloads: Mutex<BTreeMap<String, Known>>,
     rotation: Rotation,
+    /// Keeps an older list from being stored after a newer one.
+    saving: tokio::sync::Mutex<()>,
 }
 
 struct Parts {
     agent: AgentHandle,
     tunnels: Tunnels,
     driver: Arc<dyn Driver>,
+    saved: StoredMap<String, SavedServices>,
 }
 
 /// The latest list of services; `None` until it is known.
@@ -77,13 +83,41 @@ enum User {
 
 impl ServiceNetwork {
     /// Provides the parts of the started node.
-    pub fn connect(&self, agent: AgentHandle, tunnels: Tunnels, driver: Arc<dyn Driver>) {
-        let _ = self.parts.set(Parts { agent, tunnels, driver });
+    pub fn connect(
+        &self,
+        agent: AgentHandle,
+        tunnels: Tunnels,
+        driver: Arc<dyn Driver>,
+        saved: StoredMap<String, SavedServices>,
+    ) {
+        let _ = self.parts.set(Parts { agent, tunnels, driver, saved });
+    }
+
+    fn known(&self, id: &str) -> Option<Arc<KnownServices>> {
+        self.workloads.lock().get(id).and_then(|known| known.borrow().clone())
+    }
+
+    /// Stores each change in the services of a customer's workload; never ends.
+    async fn save_changes(&self, id: &str, mut known: Known) {
+        while let Some(parts) = self.parts.get()
+            && known.changed().await.is_ok()
+            && let Some(User::Customer(_, instance)) = parts.user_of(id).await
+        {
+            let _turn = self.saving.lock().await;
+            self.save(parts, instance).await;
+        }
+        std::future::pending().await
     }
 
     /// Follows the services of one workload for ever.
     async fn follow(&self, id: &str, known: &watch::Sender<Option<Arc<KnownServices>>>) {
         let Some(parts) = self.parts.get() else { return };
+        if let Some(saved) = parts.saved.get(&id.to_owned())
+            && parts.is_terminating(id).await
+        {
+            known.send_replace(Some(Arc::new(saved.into())));
+            return std::future::pending().await;
+        }
         let mut pause = PAUSES.0;
         // A workload without names is replaced when its intent gets the first ones.
         while known.borrow().as_ref().is_none_or(|known| !known.list.services.is_empty()) {
@@ -101,7 +135,7 @@ impl ServiceNetwork {
                     }
                 }
                 Some(User::Customer(contract, Instance { workload, .. })) => {
-                    let has_learned = Self::follow_customer(parts, contract, &workload, known).await;
+                    let has_learned = Self::follow_customer(parts, id, contract, &workload, known).await;
                     pause = if has_learned { PAUSES.0 } else { pause };
                 }
             }
@@ -114,6 +148,7 @@ impl ServiceNetwork {
     /// Follows the services of a customer's workload until the connection ends; returns whether it learned any.
     async fn follow_customer(
         parts: &Parts,
+        id: &str,
         contract: ContractId,
         workload: &str,
         known: &watch::Sender<Option<Arc<KnownServices>>>,
@@ -125,6 +160,10 @@ impl ServiceNetwork {
         };
         let store = |list: ServiceList| {
             let storing = async move {
+                // The customer may already count the siblings that stop after it as gone.
+                if parts.is_terminating(id).await && known.borrow().is_some() {
+                    return;
+                }
                 let more = MoreList::of(&list);
                 let here = parts.find_here(contract, &list, &more).await;
                 known.send_replace(Some(Arc::new(KnownServices { list, more, here })));
@@ -156,6 +195,18 @@ async fn for_latest<'a, T: Clone>(
 }
 
 impl Parts {
+    async fn is_terminating(&self, id: &str) -> bool {
+        let Some(instance) = Instance::parse(id) else { return false };
+        self.agent.read(move |managers, _| managers.vfabric.is_terminating(&instance)).await.unwrap_or_default()
+    }
+
+    async fn connect(&self, protocol: Protocol, instance: &str, port: u16) -> Option<Box<dyn Stream>> {
+        match protocol {
+            Protocol::Tcp => self.driver.connect(instance, port).await.ok(),
+            Protocol::Udp => self.driver.connect_udp(instance, port).await.ok(),
+        }
+    }
+
     async fn user_of(&self, id: &str) -> Option<User> {
         let instance = Instance::parse(id)?;
         let of = instance.clone();
@@ -220,6 +271,7 @@ impl Network for WorkloadNetwork {
             };
             tokio::select! {
                 () = network.follow(&id, &sender) => {}
+                () = network.save_changes(&id, sender.subscribe()) => {}
                 () = copying => {}
                 () = output.closed() => {}
             }
@@ -240,7 +292,7 @@ impl Network for WorkloadNetwork {
     }
 
     fn more_ports(&self, id: &str, name: &str) -> MorePorts {
-        let known = self.known(id);
+        let known = self.0.known(id);
         let more = known.as_ref().and_then(|known| known.more.0.get(name));
         more.map_or_else(MorePorts::default, |ListedMore { udp, all }| MorePorts {
             address: all.as_ref().map(|all| all.address.into()),
@@ -250,34 +302,39 @@ impl Network for WorkloadNetwork {
 }
 
 impl WorkloadNetwork {
-    fn known(&self, id: &str) -> Option<Arc<KnownServices>> {
-        self.0.workloads.lock().get(id).and_then(|known| known.borrow().clone())
-    }
-
     async fn open_with(&self, protocol: Protocol, id: &str, name: &str, port: u16) -> io::Result<Box<dyn Stream>> {
         let refused = |refusal: Refusal| io::Error::new(io::ErrorKind::ConnectionRefused, refusal.to_string());
         let parts = self.0.parts.get().ok_or(io::ErrorKind::NotConnected)?;
         let mut to = ServicePort { service: name.to_owned(), port, backend: None };
         match parts.user_of(id).await.ok_or(io::ErrorKind::NotConnected)? {
             User::Own(Instance { allocation, workload }) => {
+                // A guest from before a restart has no contract here, but may have saved siblings.
+                if let Some(known) = self.0.known(id)
+                    && let Some(backends) = known.backends(name, protocol, port)
+                    && let Some((instance, port)) =
+                        backends.iter().find_map(|it| Some((known.here.get(&it.token)?, it.port)))
+                {
+                    return Ok(parts
+                        .connect(protocol, instance, port)
+                        .await
+                        .ok_or(io::ErrorKind::ConnectionRefused)?);
+                }
                 let from = Replica { on: Placement::Local(allocation), workload };
                 parts.tunnels.open_own_service(from, protocol, &to).await.map_err(refused)
             }
             User::Customer(contract, Instance { workload, .. }) => {
-                let known = self.known(id).ok_or(io::ErrorKind::NotConnected)?;
+                let known = self.0.known(id).ok_or(io::ErrorKind::NotConnected)?;
                 let backends = known.backends(name, protocol, port).unwrap_or_default();
                 let backend = self.0.rotation.next(&backends).ok_or(io::ErrorKind::ConnectionRefused)?;
                 let ListedBackend { token, port } = *backend;
-                let instance = match known.here.get(&token) {
-                    Some(instance) => Some(instance.clone()),
+                let saved = || parts.saved.get(&id.to_owned())?.instance_of(token);
+                let instance = match known.here.get(&token).cloned().or_else(saved) {
+                    Some(instance) => Some(instance),
                     // The list may have arrived before the replica itself.
                     None => parts.find_here(contract, &known.list, &known.more).await.remove(&token),
                 };
                 if let Some(instance) = &instance
-                    && let Ok(stream) = match protocol {
-                        Protocol::Tcp => parts.driver.connect(instance, port).await,
-                        Protocol::Udp => parts.driver.connect_udp(instance, port).await,
-                    }
+                    && let Some(stream) = parts.connect(protocol, instance, port).await
                 {
                     return Ok(stream);
                 }

@@ -32,6 +32,8 @@ impl Prefix {
     pub const FLUIDOS: Self = Self("executor/fluidos/");
     /// The ports that the user has opened to other machines, by intent.
     pub const OPEN_PORTS: Self = Self("executor/open-ports/");
+    /// The services that each instance with a stop order can reach on this node.
+    pub const SERVICES: Self = Self("executor/services/");
     /// The digest of each imported file of an earlier version, by name.
     pub const IMPORTED: Self = Self("executor/imported/");
 

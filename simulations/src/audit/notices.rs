@@ -28,6 +28,16 @@ struct Deadline {
     ahead: i64,
     /// Whether it would survive a crash.
     is_stored: bool,
+    period: Span,
+    /// The last moment at which the node couldn't act on time.
+    absent_at: Option<Time>,
+}
+
+impl Deadline {
+    fn note_absence(&mut self, now: Time) {
+        self.at = self.at.max(now);
+        self.absent_at = Some(now);
+    }
 }
 
 /// What an event has changed about a node's guests.
@@ -42,7 +52,7 @@ impl Notices {
     pub(super) fn record_start(&mut self, world: &World, node: NodeNo, managers: &Managers) {
         self.guests.retain(|_, deadline| deadline.is_some_and(|it| it.is_stored));
         self.update(world, node, managers);
-        self.guests.values_mut().flatten().for_each(|deadline| deadline.at = deadline.at.max(world.now()));
+        self.guests.values_mut().flatten().for_each(|deadline| deadline.note_absence(world.now()));
     }
 
     pub(super) fn update<'a>(&mut self, world: &World, node: NodeNo, managers: &'a Managers) -> Changes<'a> {
@@ -56,20 +66,28 @@ impl Notices {
                 // A clock that was set back a little stands still until it has caught up.
                 let ahead = world.clock_ahead(node);
                 let at = world.now().max(Time(notice.deadline.0.saturating_add_signed(-ahead)));
-                Some(Deadline { at, ahead, is_stored: false })
+                Some(Deadline {
+                    at,
+                    ahead,
+                    is_stored: false,
+                    period: notice.deadline.since(notice.given),
+                    absent_at: None,
+                })
             });
             self.guests.insert(allocation.id, deadline);
         }
         changes
     }
 
-    /// Checks that the grace period of a workload doesn't outlast its notice.
-    pub(super) fn check_output(&self, world: &World, node: NodeNo, output: &Output) -> Checked {
-        if let Output::Runtime(RuntimeCommand::Stop { instance, grace, .. }) = output
-            && let Some(Some(deadline)) = self.guests.get(&instance.allocation)
-            && *grace > world.now().until(deadline.at).plus(SLACK)
-            && deadline.ahead == world.clock_ahead(node)
-        {
+    /// Checks that the grace period of a workload doesn't outlast its notice, unless the node is making up for its own absence.
+    pub(super) fn check_output(&mut self, world: &World, node: NodeNo, output: &Output) -> Checked {
+        let Output::Runtime(RuntimeCommand::Stop { instance, grace, .. }) = output else { return Ok(()) };
+        let Some(Some(deadline)) = self.guests.get_mut(&instance.allocation) else { return Ok(()) };
+        let has_jumped = deadline.ahead != world.clock_ahead(node);
+        if has_jumped || deadline.absent_at.is_some_and(|at| world.now() <= at + SLACK) {
+            deadline.at = deadline.at.max(world.now() + deadline.period.min(*grace));
+        }
+        if *grace > world.now().until(deadline.at).plus(SLACK) && !has_jumped {
             return failed(
                 "owner",
                 node,
@@ -84,10 +102,13 @@ impl Notices {
         for (id, deadline) in self.guests.iter_mut().filter_map(|(id, it)| Some((id, it.as_mut()?))) {
             deadline.is_stored |= world.is_synced(node);
             let ahead = world.clock_ahead(node);
+            if ahead > deadline.ahead {
+                deadline.absent_at = Some(world.now());
+            }
             let set_back = std::mem::replace(&mut deadline.ahead, ahead).saturating_sub(ahead);
             deadline.at = deadline.at + Span(set_back.try_into().unwrap_or(0));
             if world.is_asleep(node) || !world.is_synced(node) {
-                deadline.at = deadline.at.max(world.now());
+                deadline.note_absence(world.now());
             }
             if world.now() > deadline.at + SLACK {
                 return failed(

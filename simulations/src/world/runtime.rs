@@ -50,7 +50,7 @@ impl World {
             }
             RuntimeCommand::Hold { instance, .. } => self.hold_worker(node, &instance, true),
             RuntimeCommand::Resume { instance } => self.hold_worker(node, &instance, false),
-            RuntimeCommand::RestorePriority { .. } => {}
+            RuntimeCommand::RestorePriority { .. } | RuntimeCommand::Reconnect { .. } => {}
             RuntimeCommand::ReadLogs { inquiry, from, .. } => {
                 let read = RuntimeEvent::LogsRead { inquiry, lines: Vec::new(), next: from };
                 self.send_local(node, 1, 5, Event::Runtime(read));

@@ -31,7 +31,9 @@ impl Manager {
     pub(crate) fn change_options(&mut self, cx: &mut Context<'_>, instance: &Instance, options: DataOptions) {
         let Some(hosted) = self.hosted(instance).filter(|hosted| !hosted.log.is_closed()) else { return };
         let before = std::mem::replace(&mut hosted.data.options, options);
-        if (before.lifetimes, before.resumes) != (options.lifetimes, options.resumes) {
+        if (before.lifetimes, before.resumes) != (options.lifetimes, options.resumes)
+            || hosted.stored && before.stop_order != options.stop_order
+        {
             self.store_instance(cx, instance);
         }
         self.adjust(cx, instance.allocation);

@@ -14,7 +14,7 @@ use kernel::{AllocationId, Quantity, Resources};
 use manager_messages::{Keep, LeftData, ToRear};
 use rear_proto::{
     Row, Table,
-    data::{DataReport, Lifetimes},
+    data::{DataReport, Lifetimes, PodOptions},
     workload::{CONTAINERS, Restart, Status, Workload},
 };
 
@@ -23,7 +23,7 @@ use crate::{
     hosted_allocation::{AllocationUser, HostedAllocation, HostedWorkload},
     hosted_data::{HostedData, declares_data},
     last_lines::LogTail,
-    messages::{Context, Effect, Instance},
+    messages::{Context, Effect, Instance, RuntimeCommand},
     record::{self, WorkloadRecord},
 };
 
@@ -83,11 +83,25 @@ impl Dormant {
         !self.is_down && !is_stopped && (data.is_some() || is_live_pod())
     }
 
+    /// Returns the command that lets its containers reach their siblings again; `None` if it has no containers.
+    fn reconnection(&self, instance: &Instance) -> Option<Effect> {
+        let HostedWorkload { workload, data, .. } = self.clone().hosted();
+        let mut options = Box::<PodOptions>::default();
+        options.data = data.options;
+        options.volumes = data.volumes;
+        options.earlier_log = data.unread_log;
+        options.is_guest = true;
+        options.only_reconnects = true;
+        let is_pod = workload.image.runtime() == CONTAINERS;
+        is_pod.then(|| Effect::Runtime(RuntimeCommand::Reconnect { instance: instance.clone(), workload, options }))
+    }
+
     /// Returns the workload, to have it stopped.
     pub(super) fn hosted(self) -> HostedWorkload {
         let (keep, data) = (self.record.keep(), HostedData::restored(&self.record));
-        let WorkloadRecord { workload, end, lines, cause, .. } = self.record;
+        let WorkloadRecord { workload, end, lines, cause, had_extra_time, .. } = self.record;
         let mut hosted = HostedWorkload::new(Box::new(workload.into()));
+        hosted.had_extra_time = had_extra_time;
         if let Some(end) = end {
             hosted.status = Some(Status::from(end).with_cause(cause));
             hosted.log = LogTail::Read(lines.into_iter().map(Into::into).collect());
@@ -113,6 +127,12 @@ impl Manager {
         if dormant.may_run()
             || dormant.record.data.is_some() && (keep.deletion().is_some() || drops_containers || !dormant.is_down)
         {
+            if dormant.may_run()
+                && dormant.record.stop_order.is_some()
+                && self.notices.contains_key(&instance.allocation)
+            {
+                cx.emit_all(dormant.reconnection(instance));
+            }
             let user = || HostedAllocation::new(AllocationUser::Own);
             let hosted_allocation = self.hosted_allocations.entry(instance.allocation).or_insert_with(user);
             hosted_allocation.workloads.insert(instance.workload.clone(), dormant.hosted());

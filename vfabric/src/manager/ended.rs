@@ -124,8 +124,13 @@ impl Manager {
 
     /// Keeps the end of the log of an instance that was stopped with its contract, for the owner's return.
     pub(crate) fn keep_unread_log(&mut self, instance: &Instance, lines: Vec<LogLine>) {
+        let is_preempted = self.notices.contains_key(&instance.allocation);
         let is_unread = |hosted: &&mut HostedWorkload| hosted.stopping.is_some() && hosted.keep == Keep::All;
         let Some(hosted) = self.hosted(instance).filter(is_unread).filter(|_| !lines.is_empty()) else { return };
+        // It starts over under any contract, so nobody would come back for the log.
+        if is_preempted && !hosted.log.is_closed() && !hosted.runs_once() && !hosted.may_have_data() {
+            return;
+        }
         hosted.data.unread_log = Part::END.of(lines);
         if hosted.runs_once() && !hosted.log.is_closed() {
             let text = "its contract ended while it ran, and 'restart: never' prevents running it again";
@@ -228,6 +233,8 @@ impl HostedWorkload {
             lifetimes: self.data.options.lifetimes,
             resumes: self.data.options.resumes,
             usage: self.data.usage.clone(),
+            stop_order: self.data.options.stop_order,
+            had_extra_time: self.had_extra_time,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Runs instances on this node: starts and stops them, and handles the runtime's reports.
 
 use kernel::{
-    AllocationId, ContractId, Digest, RequestId, Span,
+    AllocationId, ContractId, Digest, RequestId, Span, Time,
     planted::{self, Bug},
 };
 use manager_messages::{Keep, ToRear};
@@ -15,7 +15,7 @@ use rear_proto::{
 
 use super::{Manager, dormant::Dormant, ended, stopping::report_last_use};
 use crate::{
-    config::{Config, SHORTEST_GUEST_GRACE},
+    config::Config,
     data_status::DataStatus,
     hosted_allocation::{AllocationUser, ClearingState, HostedWorkload},
     hosted_data::HostedData,
@@ -100,19 +100,12 @@ impl Manager {
         if self.hosted(instance).is_none() && !self.wake_dormant(cx, instance, keep) {
             return false;
         }
-        let Some(allocation) = self.hosted_allocations.get_mut(&instance.allocation) else { return false };
-        let longest = self.config.longest_grace(allocation.notice_period());
-        let Some(hosted) = allocation.workloads.get_mut(&instance.workload) else { return false };
+        let Some(hosted) = self.hosted(instance) else { return false };
+        let may_run = hosted.keep == Keep::All && !hosted.log.is_closed();
         hosted.keep = hosted.keep.min(keep);
         if hosted.stopping.is_none() {
             hosted.stopping = Some(Vec::new());
-            let keep = hosted.keep;
-            let notice = self.notices.get(&instance.allocation);
-            let grace = match notice.map(|it| cx.now.until(it.deadline).max(SHORTEST_GUEST_GRACE)) {
-                Some(left) if hosted.hold.is_some() && keep.deletion().is_none() => left,
-                left => hosted.grace(&self.config).min(left.unwrap_or(longest)),
-            };
-            cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance: instance.clone(), grace, keep }));
+            self.begin_stop(cx, instance, may_run);
         }
         true
     }
@@ -234,6 +227,7 @@ impl Manager {
                 None => {}
             }
         }
+        self.continue_stops_after(cx, instance);
         self.expect_changes(cx, instance);
         self.report_written(cx, instance.allocation);
         self.remove_if_empty(cx, instance.allocation);
@@ -244,6 +238,7 @@ impl Manager {
         for request in self.replicas.on(Placement::Local(allocation)) {
             self.drop_replica(cx, request);
         }
+        self.send_queued_undeploys(cx, Placement::Local(allocation), None);
         self.end_vacating(allocation);
         self.clear_dormant(cx, allocation, keep);
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else {
@@ -253,14 +248,19 @@ impl Manager {
         };
         if hosted_allocation.clearing.is_none() {
             hosted_allocation.clearing = Some(ClearingState { since: cx.now, stuck: false });
-            let graces = hosted_allocation.workloads.values().map(|hosted| hosted.grace(&self.config));
-            let beyond_usual = graces.max().unwrap_or(Span::ZERO).minus(self.config.usual_grace());
-            let at = cx.now + self.config.stuck_after.plus(beyond_usual);
-            self.timers.set(Timer::Stuck(allocation), at);
+            self.expect_clearing(cx.now, allocation);
             self.refuse_waiting(cx, allocation);
         }
         self.stop_all(cx, allocation, keep);
         self.remove_if_empty(cx, allocation);
+    }
+
+    /// Sets the time at which an allocation that is being cleared counts as stuck.
+    pub(super) fn expect_clearing(&mut self, now: Time, id: AllocationId) {
+        let Some(allocation) = self.hosted_allocations.get(&id).filter(|it| it.clearing.is_some()) else { return };
+        let graces = allocation.workloads.values().map(|hosted| hosted.grace(&self.config));
+        let beyond_usual = graces.max().unwrap_or(Span::ZERO).minus(self.config.usual_grace());
+        self.timers.set(Timer::Stuck(id), now + self.config.stuck_after.plus(beyond_usual));
     }
 
     pub(crate) fn stop_all(&mut self, cx: &mut Context<'_>, allocation: AllocationId, keep: Keep) {
@@ -293,6 +293,9 @@ impl Manager {
 
     /// Handles a runtime that takes too long: orders it again to stop the workloads, and marks them for the operator.
     pub(crate) fn stuck_due(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
+        if self.queued_stops.keys().any(|it| it.allocation == allocation) {
+            return self.expect_clearing(cx.now, allocation);
+        }
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return };
         let Some(clearing) = &mut hosted_allocation.clearing else { return };
         clearing.stuck = true;
@@ -332,6 +335,7 @@ impl HostedWorkload {
             deploy_version: None,
             waiting: Vec::new(),
             stopping: None,
+            had_extra_time: false,
             keep: Keep::All,
             data: HostedData::default(),
             hold: None,

@@ -20,7 +20,7 @@ use rear_proto::{
     workload::{Cause, Image, Reason, Restart, Status, Workload},
 };
 
-use super::Manager;
+use super::{Manager, stopping::ORDER_INTERVAL};
 use crate::{
     data_status::DataStatus,
     last_lines::{LogTail, Part, TailReader},
@@ -72,6 +72,7 @@ impl Manager {
             cx.emit(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines: Vec::new() }));
             return;
         }
+        self.send_queued_undeploys(cx, on, Some(&workload.name));
         let latest_version = match on {
             Placement::Remote(contract) => self.peerings.get(&contract).and_then(|peering| peering.latest_version),
             Placement::Local(_) => None,
@@ -106,6 +107,9 @@ impl Manager {
 
     /// Deploys a replica where it should run, if that is possible now.
     pub(crate) fn send_deploy(&mut self, cx: &mut Context<'_>, request: RequestId) {
+        if self.awaits_dependency(request) {
+            return self.timers.set(Timer::Replica(request), cx.now + ORDER_INTERVAL);
+        }
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         if replica.log.is_closed() {
             // It has ended; only its last log lines may be missing.

@@ -1,5 +1,7 @@
 //! Stops replicas, here or at the remote party of a contract. The request is repeated until the replica has stopped,
 //! but the orchestrator waits only until the replica counts as unreachable.
+//!
+//! A dependency is only asked to stop when the dependents that stop with it have ended, wherever they run.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +9,7 @@ use kernel::{ContractId, RequestId, Span, Time};
 use manager_messages::{Keep, ToOrchestrator};
 use rear_proto::{
     Code, Epoch, Trace,
+    data::StopOrder,
     extensions::{
         Extended as _, deployed,
         fabric_request::{KEEP_DATA, VERSION, WANTED},
@@ -21,11 +24,14 @@ use crate::{
     messages::{Context, Effect, Instance},
     peerings::Phase,
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
+    shutdown::GATHERING,
     timers::{Timer, Tries},
 };
 
 /// How much longer than its grace period a workload may take to stop, before it counts as unreachable.
 const BEYOND_GRACE: Span = Span::secs(5);
+/// How often a replica checks whether those that it waits for have ended. This adds little to the time that a container takes to stop.
+pub(super) const ORDER_INTERVAL: Span = Span::millis(200);
 
 /// A replica that is being stopped.
 #[derive(Debug)]
@@ -42,6 +48,9 @@ pub(crate) struct StoppingReplica {
     /// takes up room that another one may need.
     reported: bool,
     attempt: Tries,
+    order: Option<StopOrder>,
+    /// Set while it waits for its dependents: the time that it may then take to stop.
+    queued: Option<Span>,
 }
 
 kernel::rebase!(StoppingReplica: until);
@@ -76,13 +85,51 @@ impl Manager {
         workload: String,
         keep: Keep,
     ) {
-        let until = cx.now + self.expected_grace(request).plus(BEYOND_GRACE);
+        let timeout = self.expected_grace(request).plus(BEYOND_GRACE);
+        let until = cx.now + timeout;
+        let order = self.replicas.get(&request).and_then(|it| it.options.stop_order);
+        let queued = order.is_some_and(|it| it.rank > 0).then_some(timeout);
         self.drop_replica(cx, request);
         self.forget_stopping(request);
         let undeploy_version = self.versions.next();
-        let replica =
-            StoppingReplica { on, workload, keep, undeploy_version, until, reported: false, attempt: Tries::default() };
+        let replica = StoppingReplica {
+            on,
+            workload,
+            keep,
+            undeploy_version,
+            until,
+            reported: false,
+            attempt: Tries::default(),
+            order,
+            queued,
+        };
         self.stopping_replicas.insert(request, replica);
+        self.send_undeploy(cx, request);
+    }
+
+    /// Returns the positions of the stopping replicas that the orchestrator is waiting for.
+    fn stopping_orders(&self) -> impl Iterator<Item = StopOrder> {
+        self.stopping_replicas.values().filter(|it| !it.reported).filter_map(|it| it.order)
+    }
+
+    /// Returns whether a new replica would start beside a dependency that is about to go away, as during a restart.
+    pub(super) fn awaits_dependency(&self, request: RequestId) -> bool {
+        let order = self.replicas.get(&request).filter(|it| it.status.is_none()).and_then(|it| it.options.stop_order);
+        order.is_some_and(|own| self.stopping_orders().any(|other| own.precedes(other)))
+    }
+
+    /// Stops the replicas in a place, or those with this name, without waiting any longer for their dependents.
+    pub(super) fn send_queued_undeploys(&mut self, cx: &mut Context<'_>, on: Placement, name: Option<&str>) {
+        let is_meant = |it: &StoppingReplica| it.on == on && name.is_none_or(|name| it.workload == name);
+        for request in Vec::from_iter(self.stopping_replicas.iter().filter(|(_, it)| is_meant(it)).map(|(id, _)| *id)) {
+            self.send_queued_undeploy(cx, request);
+        }
+    }
+
+    fn send_queued_undeploy(&mut self, cx: &mut Context<'_>, request: RequestId) {
+        let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
+        let Some(timeout) = replica.queued.take() else { return };
+        replica.until = cx.now + timeout;
         self.send_undeploy(cx, request);
     }
 
@@ -113,6 +160,9 @@ impl Manager {
     /// Stops a replica here, or sends an Undeploy to its provider.
     pub(crate) fn send_undeploy(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
+        if replica.queued.is_some() {
+            return self.timers.set(Timer::RetryUndeploy(request), cx.now + GATHERING);
+        }
         self.pending_requests.forget(replica.attempt.pending.take());
         let (on, workload, keep) = (replica.on, replica.workload.clone(), replica.keep);
         let (undeploy_version, until) = (replica.undeploy_version, replica.until);
@@ -194,6 +244,12 @@ impl Manager {
 
     pub(crate) fn undeploy_due(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
+        if let Some(own) = replica.order.filter(|_| replica.queued.is_some()) {
+            if self.stopping_orders().any(|other| other.precedes(own)) {
+                return self.timers.set(Timer::RetryUndeploy(request), cx.now + ORDER_INTERVAL);
+            }
+            return self.send_queued_undeploy(cx, request);
+        }
         if cx.now >= replica.until && !replica.reported {
             replica.reported = true;
             cx.emit(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed: false }));
@@ -219,6 +275,14 @@ impl Manager {
     /// Returns whether a replica with this name is being stopped, and its provider has not confirmed the end.
     pub fn is_stopping(&self, workload: &str) -> bool {
         self.stopping_replicas.values().any(|replica| replica.workload == workload)
+    }
+
+    /// Returns whether one of this node's replicas is wanted in a place, or hasn't finished stopping there.
+    pub fn may_run_at(&self, on: Placement, workload: &str) -> bool {
+        let is_terminating = |allocation| self.is_terminating(&Instance { allocation, workload: workload.to_owned() });
+        self.replicas.named(on, workload).is_some()
+            || !self.stopping_with_name(on, workload).is_empty()
+            || matches!(on, Placement::Local(allocation) if is_terminating(allocation))
     }
 
     /// Returns the requests of the stopping replicas with this name in one place.

@@ -1,6 +1,7 @@
 //! Stops the workloads of an allocation while its contract still lasts, so that their customer can fetch the last results.
 //!
-//! Without a notice, workers stop at once, and the end of the contract stops the rest. A notice is used like this:
+//! Without a notice, workers and workloads with a stop order stop at once, and the end of the contract stops the rest. A notice is
+//! used like this:
 //!
 //! ```text
 //!          given                                                            deadline
@@ -8,6 +9,9 @@
 //!  others    ├─ keep running ───────────────────────────────────┼─ grace period ─┤
 //! ```
 //! A workload that would lose all its work keeps running for at least half of the notice, even if that shortens its grace period.
+//! Workloads with a stop order begin to stop together, early enough to have their grace periods one after the other.
+
+use std::collections::BTreeSet;
 
 use kernel::{AllocationId, ContractId, Span, Time, planted::Mutation};
 use manager_messages::{Keep, Notice, ToOrchestrator};
@@ -21,7 +25,7 @@ use rear_proto::{
 use super::{Manager, dormant};
 use crate::{
     config::Config,
-    hosted_allocation::{Hold, HostedWorkload},
+    hosted_allocation::HostedWorkload,
     messages::{Context, Effect, Instance, RuntimeCommand},
     timers::Timer,
 };
@@ -39,8 +43,8 @@ impl Manager {
             Some(notice) => self.notices.extend(is_news.then_some((id, notice))),
             None => self.shorten_notice(cx.now, id),
         }
-        let workers = self.workloads_on(id).filter(|(_, it)| it.is_running_worker());
-        let grace = workers.map(|(_, it)| it.grace(&self.config)).max().unwrap_or(CLEANUP_GRACE);
+        let early = self.workloads_on(id).filter(|(_, it)| it.needs_contract_to_stop());
+        let grace = early.map(|(_, it)| self.time_to_stop(it).min(self.config.grace)).max().unwrap_or(CLEANUP_GRACE);
         self.timers.set_earlier(Timer::Vacate(id), self.notices.get(&id).map_or(cx.now + grace, |it| it.deadline));
         if is_news {
             for instance in Vec::from_iter(self.workloads_on(id).map(|(instance, _)| instance)) {
@@ -49,11 +53,21 @@ impl Manager {
             }
         }
         self.continue_vacating(cx, id);
+        for other in self.sibling_allocations(id) {
+            self.continue_vacating(cx, other);
+        }
+    }
+
+    /// Returns the other allocations whose stop times depend on the notice of this one.
+    fn sibling_allocations(&self, id: AllocationId) -> BTreeSet<AllocationId> {
+        let stored = dormant::on(&self.dormant, id).into_iter().map(|it| self.dormant.get(&it)?.record.stop_order);
+        let orders = self.workloads_on(id).map(|(_, it)| it.data.options.stop_order).chain(stored);
+        orders.flat_map(|order| self.siblings(order)).map(|it| it.instance.allocation).filter(|it| *it != id).collect()
     }
 
     /// Leaves guests that have been given notice no more time than they would get without it.
     fn shorten_notice(&mut self, now: Time, id: AllocationId) {
-        let grace = self.workloads_on(id).map(|(_, it)| it.grace(&self.config)).max();
+        let grace = self.workloads_on(id).map(|(_, it)| self.time_to_stop(it)).max();
         let deadline = now + grace.unwrap_or_else(|| self.config.usual_grace());
         if let Some(notice) = self.notices.get_mut(&id) {
             notice.deadline = notice.deadline.min(deadline);
@@ -67,12 +81,27 @@ impl Manager {
 
     /// Returns when each workload has to stop, including those that haven't been deployed again since this node restarted.
     fn stop_times(&self, now: Time, id: AllocationId) -> Vec<(Instance, Time)> {
-        let time = |hosted: &HostedWorkload| hosted.stop_time(now, self.notices.get(&id).copied(), &self.config);
+        let time = |hosted: &HostedWorkload| match self.notices.get(&id) {
+            Some(&notice) => {
+                let alone = hosted.stop_time(notice, &self.config)?;
+                Some(self.joint_stop_time(hosted).map_or(alone, |joint| joint.min(alone)))
+            }
+            None => hosted.needs_contract_to_stop().then_some(now),
+        };
         let survivors = dormant::on(&self.dormant, id).into_iter().filter_map(|instance| {
             let hosted = self.dormant.get(&instance).filter(|it| it.may_run())?.clone().hosted();
             Some((instance, time(&hosted)?))
         });
         self.workloads_on(id).filter_map(|(instance, it)| Some((instance, time(it)?))).chain(survivors).collect()
+    }
+
+    /// Returns when a workload's application has to begin its shutdown, if several of its ranks have been given notice.
+    fn joint_stop_time(&self, hosted: &HostedWorkload) -> Option<Time> {
+        let order = hosted.data.options.stop_order?;
+        let siblings = self.siblings(Some(order));
+        let noticed = || siblings.iter().filter_map(|it| Some((it.rank, self.notices.get(&it.instance.allocation)?)));
+        let deadline = noticed().map(|(_, notice)| notice.deadline).min()?;
+        noticed().any(|(rank, _)| rank != order.rank).then(|| deadline - self.shutdown_of(Some(order)).total())
     }
 
     /// Stops the workloads whose time has come, if their allocation is being vacated.
@@ -142,8 +171,12 @@ impl Manager {
 }
 
 impl HostedWorkload {
-    fn is_running_worker(&self) -> bool {
-        self.status == Some(Status::Running) && self.workload.image.has_worker()
+    /// Returns whether it may use its contract's channel while it stops: for results, or to reach siblings on other nodes.
+    fn needs_contract_to_stop(&self) -> bool {
+        if self.workload.image.has_worker() {
+            return self.status == Some(Status::Running);
+        }
+        self.data.options.stop_order.is_some() && !self.runs_once() && !self.log.is_closed()
     }
 
     fn fails_if_stopped(&self) -> bool {
@@ -151,12 +184,12 @@ impl HostedWorkload {
     }
 
     /// Returns when it has to stop; `None` if that can wait until the contract has ended.
-    fn stop_time(&self, now: Time, notice: Option<Notice>, config: &Config) -> Option<Time> {
-        let Some(Notice { given, deadline, .. }) = notice else { return self.is_running_worker().then_some(now) };
+    pub(super) fn stop_time(&self, notice: Notice, config: &Config) -> Option<Time> {
+        let Notice { given, deadline, .. } = notice;
         let period = deadline.since(given);
         let delay = if self.log.is_closed() {
             return None;
-        } else if self.hold == Some(Hold::Idle) {
+        } else if self.is_idle() {
             Span::ZERO
         } else if self.workload.image.has_worker() {
             period.divided(4)

@@ -341,6 +341,7 @@ impl ManagerTest {
             Effect::Runtime(RuntimeCommand::Hold { grace, .. }) => format!("hold with {grace}"),
             Effect::Runtime(RuntimeCommand::Resume { .. }) => "resume".to_owned(),
             Effect::Runtime(RuntimeCommand::RestorePriority { .. }) => "restore priority".to_owned(),
+            Effect::Runtime(RuntimeCommand::Reconnect { instance, .. }) => format!("reconnect {}", instance.workload),
             Effect::Vacated { .. } => "vacated".to_owned(),
             Effect::Orchestrator(ToOrchestrator::Status { request, status }) => {
                 format!("status {} {}", request.0, status_text(status))

@@ -106,8 +106,10 @@ impl Driver for AccountDriver {
     }
 
     async fn start_pod_with(&self, mut pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
-        let accounts = self.accounts(&pod.id).await?;
-        add_accounts(&mut pod, &accounts);
+        if !options.only_reconnects {
+            let accounts = self.accounts(&pod.id).await?;
+            add_accounts(&mut pod, &accounts);
+        }
         self.workloads.start_pod_with(pod, options).await
     }
 

@@ -9,6 +9,7 @@
 //! | `revocable.rs` | a stream that fails when its workload has lost the right to it |
 
 mod gate;
+mod last_services;
 mod revocable;
 mod serving;
 mod slots;
@@ -33,7 +34,7 @@ use rear_proto::{Code, Extensions, Refusal};
 use runtime::Stream;
 use tokio::{io::AsyncWriteExt as _, sync::watch, time::timeout};
 
-use self::{gate::Gate, slots::ForwardingLimit};
+use self::{gate::Gate, last_services::LastServices, slots::ForwardingLimit};
 use super::{
     Tunnels,
     failure::Failure,
@@ -56,6 +57,7 @@ pub(super) struct NetworkState {
     me: NodeId,
     gate: Gate,
     forwarded: ForwardingLimit,
+    last_services: LastServices,
     next_ticket: AtomicU64,
     callers: Mutex<BTreeMap<Ticket, watch::Sender<Option<Reply>>>>,
 }
@@ -75,6 +77,7 @@ impl Tunnels {
     pub fn join_networks(&self, agent: AgentHandle, me: NodeId) {
         let _ = self.0.networks.set(Arc::new(NetworkState {
             agent,
+            last_services: LastServices::default(),
             me,
             gate: Gate::new(),
             forwarded: ForwardingLimit::new(MAX_FORWARDED),

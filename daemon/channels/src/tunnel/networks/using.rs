@@ -1,9 +1,7 @@
 //! The names and connections of networks, for the workloads of this node's intents.
 
-use agent::{Managers, Watch};
-use daemon_host::host::AgentHandle;
+use agent::Watch;
 use futures::{FutureExt as _, future::BoxFuture};
-use kernel::Time;
 use network::networks::{
     Call, Hop, Replica, Reply,
     wire::{Entry, Request, Response},
@@ -14,7 +12,7 @@ use runtime::Stream;
 use tokio::{sync::broadcast::error::RecvError, time::timeout};
 use zeroize::Zeroizing;
 
-use super::{NO_CONTRACT, failure_of, revocable::Revocable};
+use super::{NO_CONTRACT, NetworkState, failure_of, revocable::Revocable};
 use crate::tunnel::{
     Tunnels,
     failure::Failure,
@@ -34,8 +32,8 @@ impl Tunnels {
     /// `None` if there is no such replica.
     pub(crate) async fn services_of(&self, on: Placement, workload: &str, seen: Option<Services>) -> Option<Services> {
         let networks = self.networks().ok()?;
-        let agent = &networks.state.agent;
-        let mut own = own_services(agent, on, workload, None).await?;
+        let state = &*networks.state;
+        let mut own = own_services(state, on, workload, None).await?;
         loop {
             let mut replies = (!own.networks.is_empty()).then(|| networks.call(Call::Follow(own.networks.clone())));
             let names = match &mut replies {
@@ -48,7 +46,7 @@ impl Tunnels {
             }
             tokio::select! {
                 biased;
-                next = own_services(agent, on, workload, Some(own.clone())) => own = next?,
+                next = own_services(state, on, workload, Some(own.clone())) => own = next?,
                 Some(_) = async { Some(replies.as_mut()?.next().await) } => {}
             }
         }
@@ -85,13 +83,10 @@ impl Tunnels {
 
 /// Returns the services of the intent whose replica runs in a place, once they differ from `seen`; `None` if there is no
 /// such replica.
-async fn own_services(agent: &AgentHandle, on: Placement, workload: &str, seen: Option<Services>) -> Option<Services> {
-    let mut changes = agent.watch();
+async fn own_services(state: &NetworkState, on: Placement, workload: &str, seen: Option<Services>) -> Option<Services> {
+    let mut changes = state.agent.watch();
     loop {
-        let name = workload.to_owned();
-        let query =
-            move |managers: &Managers, _: Time| managers.orchestrator.services(managers.vfabric.request_at(on, &name)?);
-        let services = agent.read(query).await.ok()??;
+        let services = state.last_services.read(&state.agent, on, workload).await?;
         if seen.as_ref() != Some(&services) {
             return Some(services);
         }

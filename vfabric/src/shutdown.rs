@@ -1,0 +1,56 @@
+//! Divides the time for an application's shutdown among its ranks, which stop one after the other.
+
+use std::collections::BTreeMap;
+
+use kernel::Span;
+
+/// How long a dependency waits to see which dependents stop with it. The orders that one command causes arrive in any sequence.
+pub(crate) const GATHERING: Span = Span::millis(50);
+
+/// The time that each rank gets.
+#[derive(Debug)]
+pub(crate) struct Shutdown(BTreeMap<u8, Span>);
+
+impl Shutdown {
+    /// Gives each rank the longest grace period of its workloads.
+    pub(crate) fn new(graces: impl IntoIterator<Item = (u8, Span)>) -> Self {
+        let mut ranks = BTreeMap::new();
+        for (rank, grace) in graces {
+            let longest = ranks.entry(rank).or_insert(grace);
+            *longest = grace.max(*longest);
+        }
+        Self(ranks)
+    }
+
+    /// Shortens it to fit. Ranks get equal shares, and those that need less leave the rest to the others.
+    pub(crate) fn within(mut self, mut left: Span) -> Self {
+        let mut times = Vec::from_iter(self.0.values_mut());
+        times.sort();
+        for (sharing, time) in (1..=times.len() as u64).rev().zip(times) {
+            *time = left.divided(sharing).min(*time);
+            left = left.minus(*time);
+        }
+        self
+    }
+
+    /// Returns the time for a rank and all later ones.
+    pub(crate) fn time_from(&self, rank: u8) -> Span {
+        self.0.range(rank..).map(|(_, time)| *time).fold(Span::ZERO, Span::plus)
+    }
+
+    pub(crate) fn total(&self) -> Span {
+        self.time_from(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_grace_period_takes_nothing_from_a_short_one() {
+        let shutdown = Shutdown::new([(0, Span::secs(10)), (0, Span::secs(2)), (1, Span::secs(300))]);
+        assert_eq!(shutdown.total(), Span::secs(310));
+        assert_eq!(shutdown.within(Span::secs(40)).time_from(1), Span::secs(30));
+    }
+}
