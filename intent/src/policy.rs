@@ -9,6 +9,7 @@
 //! | capacity | a minute | 10 minutes | five leases, as a cluster waits for a machine |
 //!
 //! A replica that must not run twice never leaves. One with data waits five leases, and then only tries another path to its provider.
+//! Preemption is routine, so a container's own files are also worth [waiting for](Policy::stays_with_files) then.
 
 use kernel::Span;
 use rear_proto::workload::Restart;
@@ -77,6 +78,12 @@ impl Policy {
         self.restart != Restart::Never || self.data.resumes
     }
 
+    /// Returns whether it waits for a lender that has preempted it, rather than start elsewhere without its container's files.
+    /// Replicas with siblings are interchangeable, so they move.
+    pub fn stays_with_files(self, has_siblings: bool) -> bool {
+        self.data.keeps_files() && self.may_repeat() && !has_siblings
+    }
+
     /// Returns whether the replica itself starts only once. A slot starts again for other tasks.
     pub fn runs_once(self) -> bool {
         !self.may_repeat() && self.kind != Kind::Tasks
@@ -126,7 +133,19 @@ impl Intent {
         let waits = self.workloads.iter().map(|it| self.policy(&it.workload.name).row().wait);
         // The servers beside a job with tasks only assist it, and a schedule soon starts another run.
         let usual = if self.job().is_some() { waits.max() } else { waits.min().filter(|_| self.run.is_none()) };
-        self.wait.or(usual).unwrap_or(DEFAULT_WAIT)
+        self.wait.or(usual.filter(|_| !self.is_single_container())).unwrap_or(DEFAULT_WAIT)
+    }
+
+    /// Returns whether it has the form that `submit --image` gives it. Its user is waiting, even if it has no ports.
+    fn is_single_container(&self) -> bool {
+        let [Component { workload, tasks: None, .. }] = &self.workloads[..] else { return false };
+        workload.is_plain_image()
+            && workload.name == self.name
+            && workload.kind.is_none()
+            && workload.restart == Restart::OnFailure
+            && !workload.reach.is_empty()
+            && !workload.data.is_default()
+            && !workload.data.resumes
     }
 }
 

@@ -7,7 +7,7 @@ use kernel::{IntentId, Span, Time};
 use serde::{Deserialize, Serialize};
 
 use super::check::{Checked, label, most, wrong};
-use super::{Calendar, Component, Intent, MAX_WORKLOADS};
+use super::{Calendar, Component, DEFAULT_WAIT, Intent, MAX_WAIT, MAX_WORKLOADS};
 
 /// Longest name of a schedule: a run's name also has the number of its minute.
 const MAX_NAME: usize = 52;
@@ -28,7 +28,7 @@ pub struct Schedule {
     /// The policy for a time at which an earlier run is still going.
     #[serde(default)]
     pub overlap: Overlap,
-    /// How late a run may start, such as after the node was down; without a limit if `None`.
+    /// How late a run may start, such as after the node was down, and how long it waits for capacity; without a limit if `None`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_within: Option<Span>,
     /// Number of succeeded runs to keep. The latest run always stays.
@@ -95,7 +95,7 @@ impl Intent {
             ceiling: self.ceiling,
             gpu_ceiling: self.gpu_ceiling,
             term: self.term,
-            wait: self.wait,
+            wait: self.wait.or(schedule.start_within.map(|limit| limit.clamp(DEFAULT_WAIT, MAX_WAIT))),
             priority: self.priority,
             away: self.away,
             services: Vec::new(),

@@ -37,6 +37,7 @@ mod slots;
 mod standby;
 mod standing;
 pub(crate) mod state;
+mod stop_order;
 pub(crate) mod succession;
 mod troubles;
 mod unstarted;

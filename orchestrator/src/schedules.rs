@@ -42,6 +42,8 @@ pub struct PastRun {
     pub arrived: Time,
     /// The phase of its intent.
     pub phase: Phase,
+    /// Whether it has yet to start, and is waiting for a lender.
+    pub awaits_lender: bool,
 }
 
 /// The actions for a schedule.
@@ -139,7 +141,8 @@ impl Manager {
     fn runs_of(&self, intent: IntentId, schedule: &str) -> Vec<PastRun> {
         let runs = self.known().filter_map(|(id, state)| {
             let run = state.intent().run.as_ref().filter(|run| run.of == intent && run.schedule == schedule)?;
-            Some(PastRun { id, at: run.at, arrived: state.set.arrived(), phase: state.phase() })
+            let awaits_lender = state.placer.queue.expects_capacity(&state.set);
+            Some(PastRun { id, at: run.at, arrived: state.set.arrived(), phase: state.phase(), awaits_lender })
         });
         runs.collect()
     }
@@ -162,6 +165,8 @@ fn plan(view: &ScheduleView, now: Time) -> Plan {
         match schedule.overlap {
             // Each run takes over the volumes of the one before.
             Overlap::Allow if schedule.workloads.iter().any(|it| it.workload.declares_volumes()) => plan.start = None,
+            // A night's runs would fill the node's table of intents, and then all start at once.
+            Overlap::Allow if runs.iter().any(|run| run.awaits_lender && !run.phase.has_ended()) => plan.start = None,
             Overlap::Allow => {}
             Overlap::Forbid if planted::is(Bug::OverlapRuns) => {}
             // Its end is a change, after which this is decided again.
@@ -210,6 +215,7 @@ mod tests {
             at: Time(hour * HOUR),
             arrived: Time(hour * HOUR),
             phase: *phase,
+            awaits_lender: *phase == Phase::Discovering,
         });
         let runs: Vec<_> = runs.collect();
         let since = runs.iter().map(|run| run.at).max().unwrap_or(Time(HOUR));
@@ -241,6 +247,13 @@ mod tests {
         assert_eq!(going(Overlap::Allow), (Some(3), vec![]));
         assert_eq!(going(Overlap::Forbid), (None, vec![]));
         assert_eq!(going(Overlap::Replace), (Some(3), vec![1]));
+    }
+
+    #[test]
+    fn runs_do_not_pile_up_while_a_lender_is_closed() {
+        let waiting = |overlap| planned(&view(overlap, &[(1, 2, Phase::Discovering)]), 3 * HOUR);
+        assert_eq!(waiting(Overlap::Allow), (None, vec![]));
+        assert_eq!(waiting(Overlap::Replace), (Some(3), vec![1]));
     }
 
     #[test]

@@ -17,7 +17,7 @@ spec:
   # The length of its contracts, which are renewed while it runs.
   term: 1h
   # How long to wait for capacity before the first start.
-  wait: 1m
+  # wait: 10m
   # Where it may run, and the most that it may cost per hour:
   # where: { location: IT }
   # price: { max: 0.10 }

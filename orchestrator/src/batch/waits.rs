@@ -31,6 +31,8 @@ const WORKER_TIMEOUT: Span = Span::secs(300);
 /// The time for waits that may need a person, who may be asleep.
 const LONG_TIMEOUT: Span = Span::secs(86_400);
 
+const COLLECTING: &str = "fetching the results and checkpoints that are left at a provider";
+
 impl Wait {
     pub(crate) const fn sentence(self) -> &'static str {
         match self {
@@ -79,10 +81,13 @@ impl Batch {
             let is_long = wait == slot.wait && slot.waited >= NOTICEABLE && wait != Some(Wait::Exit);
             shown = shown.max(wait.filter(|wait| is_stopping || is_long || *wait == Wait::Space));
         }
-        let sentence = shown.map(Wait::sentence).map(|sentence| match &self.stopping {
-            Some(reason) => format!("stopping ({reason}): {sentence}"),
-            None => sentence.to_owned(),
-        });
+        let placed = || set.replicas().iter().filter(|it| it.on().is_some()).filter_map(|it| it.slot());
+        let only_collects = placed().next().is_some() && placed().all(|slot| slot.only_collects);
+        let sentence =
+            shown.map(Wait::sentence).or(only_collects.then_some(COLLECTING)).map(|sentence| match &self.stopping {
+                Some(reason) => format!("stopping ({reason}): {sentence}"),
+                None => sentence.to_owned(),
+            });
         cx.changed |= self.wait != sentence;
         self.wait = sentence;
     }

@@ -31,6 +31,7 @@ impl IntentState {
         state.move_failure.clone_from(&progress.move_failure);
         state.schedules.restore(&progress);
         state.placer.restore_accounts(&progress.accounts);
+        state.placer.queue.restore_closure(progress.closed_for);
         state.submissions = Submissions::restored(state.intent(), &progress);
         state.set.restore_progress(progress);
         Ok(state)
@@ -42,6 +43,7 @@ impl IntentState {
             addresses: self.endpoints.stored_addresses(),
             scheduled: self.schedules.stored(),
             accounts: self.placer.stored_accounts(&self.set),
+            closed_for: self.placer.queue.stored_closure(),
             implied_restarts: self.submissions.stored(),
             relocation: self.relocation.clone(),
             move_failure: self.move_failure.clone(),

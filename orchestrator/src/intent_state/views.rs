@@ -121,6 +121,15 @@ impl IntentState {
         })
     }
 
+    /// Says why the named workload or replica, or else any, has no place although it should run.
+    pub(crate) fn wait_of(&self, workload: Option<&str>) -> Option<String> {
+        let is_named = |it: &Replica| workload.is_none_or(|name| it.workload().name == name || it.component() == name);
+        let unplaced = self.set.shown().filter(|(_, it)| is_named(it) && it.on().is_none() && it.exit().is_none());
+        unplaced
+            .filter(|_| self.set.is_live())
+            .find_map(|(_, it)| self.placer.standing_of(&self.set, it, false).problem)
+    }
+
     pub(crate) fn tasks(&self) -> Option<TasksView> {
         let batch = self.batch.as_ref()?;
         Some(batch.counts(&self.set))
@@ -183,7 +192,9 @@ Condition::Done | Condition::Restarting | Condition::Silent => None,
         let moving = self.move_progress();
         let problem = if self.relocation.is_some() { moving } else { problem.or(moving) };
         let problem = self.job_wait().map(str::to_owned).or(problem);
-        Standing { condition, restarts, problem, deadline: self.placer.queue.queue_deadline(&self.set) }
+        let deadline = self.placer.queue.queue_deadline(&self.set);
+        let expects_capacity = self.placer.queue.expects_capacity(&self.set);
+        Standing { condition, restarts, problem, deadline, expects_capacity }
     }
 
     /// Returns whether no task has run, so that the job can change without losing results.

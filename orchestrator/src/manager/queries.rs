@@ -167,6 +167,13 @@ impl Manager {
         self.intents.get(intent)?.log_of(workload)
     }
 
+    /// Explains that a workload has no container or log because it is waiting for a provider, if that is so.
+    pub fn waiting_hint(&self, intent: &IntentId, workload: Option<&str>) -> Option<String> {
+        let state = self.intents.get(intent)?;
+        let name = workload.unwrap_or(&state.intent().name);
+        Some(format!("'{name}' isn't running, and will start by itself when it can: {}", state.wait_of(workload)?))
+    }
+
     /// Returns the request of the first replica that has a place, or of the first such one of the named workload or
     /// replica.
     pub fn request_of(&self, intent: &IntentId, workload: Option<&str>) -> Option<RequestId> {
@@ -227,6 +234,11 @@ impl Manager {
     /// Returns the intents that use the capacity of another one.
     pub fn inside(&self, capacity: IntentId) -> impl Iterator<Item = IntentId> {
         self.intents.iter().filter(move |(_, state)| state.intent().within == Some(capacity)).map(|(id, _)| *id)
+    }
+
+    /// Returns whether the provider of an intent's capacity has given notice. It only tells the workloads that use it.
+    pub fn has_notice(&self, capacity: IntentId) -> bool {
+        self.intents.values().any(|state| state.intent().within == Some(capacity) && state.set.has_notice())
     }
 
     /// Returns the intents that buy capacity for others, each with its id, and whether it is being deleted.

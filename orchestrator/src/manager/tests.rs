@@ -18,6 +18,7 @@ mod moves;
 mod networks;
 mod order;
 mod ports;
+mod preempted_files;
 mod preemption;
 mod queue;
 mod restart;

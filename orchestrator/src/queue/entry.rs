@@ -1,14 +1,13 @@
 //! An intent in the [queue](super::line): when it searches, and when it gives up.
 
 use kernel::{Key, Span, Time};
-use manager_messages::Reservation;
+use manager_messages::{Outlook, Reservation};
 use rear_proto::{Code, Refusal, lending::STANDBY_TIMEOUT};
 
 use super::demand::{is_exempt, is_urgent, need, rank};
 use crate::{
     config::Config,
     context::{Context, TimerKind},
-    intent::DEFAULT_WAIT,
     queue::line::Claim,
     replica::{backoff::backoff, set::ReplicaSet, state::Replica},
     survey::Diagnosis,
@@ -189,21 +188,38 @@ impl QueueEntry {
 
     /// Keeps the default wait from ending while a provider makes room.
     pub(crate) fn extend_wait(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
-        // `submit --image` spells the default out.
-        if set.intent().wait.is_none_or(|wait| wait == DEFAULT_WAIT) && !set.has_run() {
+        if set.intent().wait.is_none() && !set.has_run() {
             let longest = self.closed_for.plus(LONGEST_STANDBY);
             self.extended_wait = cx.now.since(set.arrived()).max(self.closed_for).plus(STANDBY_TIMEOUT).min(longest);
             self.set_wait_timer(cx, set);
         }
     }
 
-    /// Keeps the default wait from ending before a lender reopens. A schedule starts another run instead.
+    /// Keeps the default wait from ending before a lender reopens.
     pub(crate) fn await_lender(&mut self, cx: &mut Context<'_>, set: &ReplicaSet, left: Span) {
         let closed_for = cx.now.since(set.arrived()).plus(left);
-        if closed_for <= LONGEST_CLOSURE && set.intent().run.is_none() {
+        if closed_for <= LONGEST_CLOSURE && set.intent().wait.is_none() && !set.has_run() {
+            // Each search gives a slightly different time.
+            cx.is_dirty |= closed_for > self.closed_for.plus(STANDBY_TIMEOUT.divided(2));
             self.closed_for = closed_for;
             self.extend_wait(cx, set);
         }
+    }
+
+    pub(crate) fn stored_closure(&self) -> Option<Span> {
+        Some(self.closed_for).filter(|span| *span > Span::ZERO)
+    }
+
+    pub(crate) fn restore_closure(&mut self, stored: Option<Span>) {
+        self.closed_for = stored.unwrap_or_default();
+        self.extended_wait = stored.map_or(Span::ZERO, |span| span.plus(STANDBY_TIMEOUT));
+    }
+
+    /// Returns whether it waits for a lender that reopens at a known time, or for a provider that is making room.
+    pub(crate) fn expects_capacity(&self, set: &ReplicaSet) -> bool {
+        let is_expected =
+            |it: &Replica| it.stands_by() || matches!(it.outlook(), Some(Outlook::Closed { left: Some(_) }));
+        self.queue_deadline(set).is_some() && (self.closed_for > Span::ZERO || set.replicas().iter().any(is_expected))
     }
 
     pub(crate) fn may_stand_by(&self, now: Time) -> bool {

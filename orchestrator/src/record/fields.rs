@@ -51,6 +51,9 @@ pub(crate) struct Progress {
     pub(crate) stopped: Option<Box<Stopped>>,
     pub(crate) deletes_data: bool,
     pub(crate) implied_restarts: BTreeSet<String>,
+    /// The time from its arrival until the lender for which it waits reopens.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) closed_for: Option<Span>,
     /// Stored after the JSON.
     #[serde(skip)]
     pub(crate) steps: Vec<StoredStep>,

@@ -163,6 +163,7 @@ fn restored_data((data, details): (StoredData, DataDetails)) -> ReplicaData {
         began_in_image: details.began_in_image,
         may_be_absent: false,
         has_writable_files: false,
+        is_preempted: false,
         ..ReplicaData::new(place, data.node, data.kept_for)
     }
 }

@@ -77,10 +77,11 @@ impl Custody {
         self.idle.iter().filter(|it| it.is_kept()).filter_map(view).collect()
     }
 
-    /// Returns a replica whose provider has not confirmed that it has stopped.
+    /// Returns a replica whose provider has not confirmed that it has stopped. A lender stops a preempted one by itself.
     pub(crate) fn unconfirmed_stop(&self) -> Option<&str> {
         self.idle
             .iter()
+            .filter(|it| !it.data.is_preempted)
             .find(|it| it.keep == Keep::Wanted && it.notice == Notice::Due && !it.data.is_claimed)
             .map(|it| &*it.component)
     }

@@ -8,7 +8,7 @@
 //!     └─ it ends, or is removed or deleted ──► its data is idle
 //! ```
 //! A replica also tries to return to a result, to its containers' files, and to its own copy of an image's volume, but it
-//! [moves](super::moving) rather than wait for these.
+//! [moves](super::moving) rather than wait for these, except after a [preemption](super::preemption).
 
 use kernel::{
     NodeId, Span, Time,
@@ -75,6 +75,11 @@ impl Replica {
         self.own_data().is_some() && !(self.has_siblings && self.has_only_image_volumes())
     }
 
+    /// Returns whether it waits for its provider for as long as that has its data.
+    pub(super) fn is_tied(&self) -> bool {
+        self.has_data_to_find() || self.waits_for_files()
+    }
+
     /// Returns whether it may start although its provider has no data for it. One that was stopped before its volumes were
     /// created has none to miss.
     fn can_start_empty(&self) -> bool {
@@ -92,7 +97,7 @@ impl Replica {
             return Some(Tie::MissingData);
         }
         let data = self.needed_data().filter(|_| self.awaits_data())?;
-        if self.has_data_to_find() {
+        if self.is_tied() {
             Some(if data.is_gone { Tie::MissingData } else { Tie::Data(data.node) })
         } else {
             self.awaits_result().then_some(Tie::Result(data.node))
@@ -108,7 +113,8 @@ impl Replica {
         let waits = |data: &ReplicaData| {
             self.on().is_none() && (!data.is_claimed || data.is_gone || self.losses > 0 || self.searches > 0)
         };
-        self.lacks_data() || self.own_data().is_some_and(|data| waits(data) || self.silence.is_some())
+        let data = self.own_data().or_else(|| self.needed_data().filter(|_| self.waits_for_files()));
+        self.lacks_data() || data.is_some_and(|data| waits(data) || self.silence.is_some())
     }
 
     /// Returns the options of its Deploy.
@@ -116,6 +122,7 @@ impl Replica {
         let mut options = self.policy.data.options();
         options.expects_data = self.own_data().is_some_and(|data| data.volumes == Volumes::Certain);
         options.allowance = options.allowance.saturating_add(self.course.unmounted_bytes);
+        options.stop_order = self.course.stop_order;
         options.renews_images = self.renews_images;
         options.wants_sudo = intent.component(&self.component).is_some_and(|it| it.workload.is_plain_image());
         options
@@ -230,6 +237,7 @@ impl ReplicaSet {
         let is_bound = replica.own_data().is_some() || replica.needed_data().is_some() && has_results(replica);
         if let Some(data) = replica.data.as_mut().filter(|_| is_bound) {
             data.is_gone = false;
+            data.is_preempted = false;
         } else if let Some(place) = place {
             let is_in_engine = self.contract.is_none() && replica.workload.image.needs_compose();
             replica.data = Some(ReplicaData { is_in_engine, ..ReplicaData::new(place, node, Span::ZERO) });
@@ -353,8 +361,9 @@ impl Placer {
         let ReplicaData { place, node, until, .. } = data;
         let is_behind = set.is_behind_collector(index);
         let replica = &mut set.replicas[index];
+        replica.note_lenders_refusal(refusal);
         let has_own_data = replica.has_data_to_find();
-        if !has_own_data && !replica.policy.runs_once() {
+        if !replica.is_tied() && !replica.policy.runs_once() {
             if is_behind {
                 replica.result_retries = RESULT_RETRIES;
             } else if replica.result_retries == 0 && !replica.insists_on_results(cx.now, refusal) {
@@ -420,6 +429,13 @@ impl Placer {
                  `tombolo move {} --to DOMAIN`",
                 set.intent.name
             );
+            waits += &remedy;
+            why += &remedy;
+        }
+        if replica.waits_for_files() {
+            // --delete-data would also hit the volumes of other services that wait for this lender.
+            let key = replica.ephemeral_key();
+            let remedy = format!(". To start it elsewhere without its files, submit it with {key} and --replace");
             waits += &remedy;
             why += &remedy;
         }

@@ -238,6 +238,9 @@ impl Placer {
         if may_have_run && runs_once && replica.data.is_some_and(|data| data.kept_for > Span::ZERO) {
             set[index].note_written(cx, Volumes::Likely);
         }
+        if may_have_run {
+            set[index].suspect_preemption();
+        }
         let may_have_result = set[index].needed_data().is_some();
         if may_have_run && set.is_live() && runs_once && !may_have_result {
             let text = format!(

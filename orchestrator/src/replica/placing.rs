@@ -15,6 +15,7 @@ use super::{
     placer::Placer,
     set::{PendingRelease, ReplicaSet, Why},
     state::{Assignment, PhaseTimes, Replica, Run, Stage, State, Trouble},
+    stop_order::stop_order,
 };
 use crate::{
     batch::slot::Slot,
@@ -163,6 +164,7 @@ impl ReplicaSet {
             cx.record_step(request, Action::WorkloadDeployed);
             replica.failures.pause = None;
         }
+        replica.course.stop_order = stop_order(self.id, &self.intent, &replica.component);
         let workload = Box::new(replica.workload.clone());
         cx.emit(Effect::Vfabric(ToVfabric::Deploy {
             request,

@@ -1,12 +1,18 @@
 //! Replicas whose provider has given notice.
 //!
 //! A server without data serves until its replacement runs. Any other replica uses the time that is left: its provider stops it
-//! before the deadline, even if this node is offline.
+//! before the deadline, even if this node is offline. A single container that keeps its files then waits for them, as for a volume.
 
 use kernel::Span;
-use rear_proto::{lending::NoticeCause, workload::Status};
+use manager_messages::Outlook;
+use rear_proto::{Code, Refusal, lending::NoticeCause, local::Placement, workload::Status};
 
-use super::{placer::Placer, set::ReplicaSet, state::Replica};
+use super::{
+    data::{RESULT_RETRIES, SLOT_RETRIES},
+    placer::Placer,
+    set::ReplicaSet,
+    state::Replica,
+};
 use crate::{context::Context, intent::Kind, view::Change};
 
 impl Replica {
@@ -15,17 +21,59 @@ impl Replica {
         self.course.notice.filter(|(of, _)| Some(*of) == self.request()).map(|(_, cause)| cause)
     }
 
+    fn stays_with_files(&self) -> bool {
+        self.policy.stays_with_files(self.has_siblings) && self.container_files().is_some()
+    }
+
+    /// Returns whether a preemption has tied it to its container's files.
+    pub(super) fn waits_for_files(&self) -> bool {
+        self.stays_with_files() && self.needed_data().is_some_and(|data| data.is_preempted)
+    }
+
+    fn note_preemption(&mut self) {
+        let stays = self.stays_with_files();
+        if let Some(data) = &mut self.data {
+            data.is_preempted = true;
+            data.is_written |= stays;
+        }
+    }
+
+    /// Lets a container that has lost its contract ask its lender first, since this node may have missed a notice.
+    pub(super) fn suspect_preemption(&mut self) {
+        // After a restart, this node doesn't know the terms, and has yet to find the lender.
+        let is_reclaiming = self.place().is_none() && matches!(self.on(), Some(Placement::Remote(_)));
+        let is_guest = self.place().is_some_and(|place| place.notice.is_some());
+        if (is_guest || is_reclaiming) && self.stays_with_files() && self.silence.is_none() {
+            self.data.iter_mut().for_each(|data| data.is_written = true);
+            self.result_retries = self.result_retries.max(if is_reclaiming { RESULT_RETRIES } else { SLOT_RETRIES });
+        }
+    }
+
+    /// Learns from a refusal at its data whether the lender only needs the machine for now, or has ended the loan.
+    pub(super) fn note_lenders_refusal(&mut self, refusal: &Refusal) {
+        if matches!(self.outlook(), Some(Outlook::Closed { .. } | Outlook::NextInLine)) {
+            self.note_preemption();
+        } else if refusal.code() == Code::NotShared && self.waits_for_files() {
+            self.data.iter_mut().for_each(|data| data.is_preempted = false);
+        }
+    }
+
     /// Returns whether a second copy could take over without missing anything.
     fn is_replaceable(&self) -> bool {
         self.policy.kind == Kind::Server
             && self.policy.may_repeat()
             && !self.has_volumes()
+            && !self.stays_with_files()
             && !self.data.is_some_and(|data| data.has_writable_files)
             && self.run().is_some_and(|run| run.status == Status::Running)
     }
 }
 
 impl ReplicaSet {
+    pub(crate) fn has_notice(&self) -> bool {
+        self.shown().any(|(_, replica)| replica.notice_cause().is_some())
+    }
+
     /// Returns a warning for a replica that has received notice, or that a notice would harm.
     pub(super) fn preemption_note(&self, replica: &Replica) -> Option<String> {
         if let Some(cause) = replica.notice_cause() {
@@ -33,11 +81,21 @@ impl ReplicaSet {
         }
         let notice = replica.place()?.notice.filter(|_| self.needs_firm_contract(replica))?;
         let harm = if !replica.policy.may_repeat() {
-            ", and 'restart: never' would then make it fail"
-        } else if replica.has_volumes() {
-            ". The workload then stops, and waits there with its data"
+            ", and 'restart: never' would then make it fail".to_owned()
+        } else if replica.has_volumes() && !(replica.has_siblings && replica.has_only_image_volumes()) {
+            ". The workload then stops, and waits there with its data".to_owned()
+        } else if replica.policy.stays_with_files(replica.has_siblings) {
+            // Until it has started, nobody knows whether its image has a volume.
+            replica.run().filter(|run| run.status != Status::Starting)?;
+            return Some(format!(
+                "the lender can take the machine back with {notice} of notice. The workload then stops, and waits there \
+                 with its files. If it doesn't need them, set {} to let it move instead",
+                replica.ephemeral_key()
+            ));
+        } else if replica.policy.data.keeps_files() {
+            ". Its replicas then move, and lose the files that they have written".to_owned()
         } else {
-            ""
+            String::new()
         };
         Some(format!(
             "the lender can take the machine back with {notice} of notice{harm}. To prevent this in new contracts, \
@@ -63,7 +121,8 @@ impl Placer {
         set[index].course.notice = request.map(|request| (request, cause));
         let text = format!("must leave its provider within {}: {}", left.rounded(), cause.sentence());
         set.note_event(cx.now, index, Change::Lost(format!("{} {text}", set[index].workload.name)));
-        cx.changed = true;
+        set[index].note_preemption();
+        cx.mark_changed();
         if set[index].is_replaceable() && set.intent.within.is_none() && set.contract.is_none() {
             set.leave_data(cx, index);
             set.replace_by(cx, index, index);
@@ -73,7 +132,6 @@ impl Placer {
             set.reason = Some(set.about(index, &format!("it {text}")).into());
             self.wait_anew(set, cx.now);
             self.start_attempt(cx, set, index);
-            cx.mark_changed();
         }
     }
 }

@@ -58,7 +58,7 @@ impl ReplicaSet {
     /// Returns how long a replica waits for a provider that has been silent `since`; `None` if it stays until its contract ends.
     fn patience(&self, lease: Span, index: usize, since: Time) -> Option<Span> {
         let replica = &self.replicas[index];
-        let has_data = replica.has_data_to_find();
+        let has_data = replica.is_tied();
         // No other contract can replace one that the user named, or one whose data ends with it.
         if self.contract.is_some() && !self.buys_capacity()
             || has_data && replica.data.is_some_and(|data| data.kept_for == Span::ZERO)
@@ -151,7 +151,7 @@ impl Placer {
         let patience = set.patience(cx.config.lease, index, since);
         let replica = &mut set.replicas[index];
         // A replica with data only looks for another path to it.
-        let until = patience.filter(|_| !replica.has_data_to_find()).map(|after| cx.now - lasts + after);
+        let until = patience.filter(|_| !replica.is_tied()).map(|after| cx.now - lasts + after);
         if let Some(silence) = replica.place().map(|place| Silence { node: place.node, since, until }) {
             cx.changed |= replica.silence.replace(silence) != Some(silence);
         }
@@ -181,7 +181,7 @@ impl Placer {
                 return;
             }
         }
-        if !replica.has_data_to_find() {
+        if !replica.is_tied() {
             // It begins again, so the result of this run no longer matters.
             set.leave_data(cx, index);
         }

@@ -19,7 +19,7 @@ impl ReplicaSet {
 
     /// Returns the machine and the need of a replica that can only start where its data is, and has no room coming.
     pub(crate) fn stranded(&self) -> Option<(Site, Resources)> {
-        let seeks = |it: &&Replica| it.awaits_data() && it.has_data_to_find() && !it.is_slot() && !it.is_preempting();
+        let seeks = |it: &&Replica| it.awaits_data() && it.is_tied() && !it.is_slot() && !it.is_preempting();
         let replica = self.replicas.iter().find(seeks).filter(|_| self.is_live())?;
         let site = match replica.needed_data().filter(|data| !data.is_gone)?.place {
             DataPlace::Local(_) => Site::Local,
@@ -28,9 +28,12 @@ impl ReplicaSet {
         Some((site, Resources { storage: Default::default(), ..replica.workload.resources }))
     }
 
-    /// Returns whether a notice would stop a replica for a long time or permanently.
+    /// Returns whether a notice would stop a replica for a long time or permanently, or cost it its files.
     pub(super) fn needs_firm_contract(&self, replica: &Replica) -> bool {
-        replica.has_volumes() || !replica.policy.may_repeat() || self.buys_capacity()
+        replica.has_volumes()
+            || replica.policy.data.keeps_files()
+            || !replica.policy.may_repeat()
+            || self.buys_capacity()
     }
 }
 

@@ -106,7 +106,7 @@ impl Placer {
     pub(crate) fn standing_of(&self, set: &ReplicaSet, replica: &Replica, works: bool) -> Standing {
         let condition = set.condition_of(replica, works);
         let problem = self.problem_of(set, replica, condition);
-        Standing { condition, restarts: replica.course.restarts, problem, deadline: None }
+        Standing { condition, restarts: replica.course.restarts, problem, ..Standing::default() }
     }
 
     fn problem_of(&self, set: &ReplicaSet, replica: &Replica, condition: Condition) -> Option<String> {

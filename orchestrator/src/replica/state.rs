@@ -6,6 +6,7 @@ use kernel::{ClockCorrection, ContractId, FlavourId, Key, NodeId, Rebase, Reques
 use manager_messages::{DataPlace, Outlook, RemoteData};
 use rear_proto::{
     Action, Refusal,
+    data::StopOrder,
     lending::NoticeCause,
     local::Placement,
     price::Rate,
@@ -140,6 +141,9 @@ pub(crate) struct ReplicaData {
     /// Whether its provider has reported mounted files that may become volumes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_writable_files: bool,
+    /// Whether its lender has taken the machine back, or has given notice of that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_preempted: bool,
 }
 
 kernel::rebase!(ReplicaData: until);
@@ -241,6 +245,8 @@ pub(crate) struct Course {
     pub(super) is_returning: bool,
     /// The bytes in the volumes that it no longer mounts. They count towards its limit at the provider.
     pub(super) unmounted_bytes: u64,
+    /// The position that its provider was last told.
+    pub(super) stop_order: Option<StopOrder>,
 }
 
 /// A cause that keeps a replica from running.
@@ -275,6 +281,7 @@ impl ReplicaData {
             began_in_image: false,
             may_be_absent: false,
             has_writable_files: false,
+            is_preempted: false,
         }
     }
 

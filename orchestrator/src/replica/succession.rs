@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use kernel::Time;
+use kernel::{Span, Time};
 use manager_messages::ToVfabric;
 use rear_proto::{Row, Table};
 
 use super::{
     finished::key,
+    keep::Stop,
     placer::Placer,
     set::ReplicaSet,
     state::{Replica, Run, State},
+    stop_order::stop_order,
 };
 use crate::{
     context::{Context, TimerKind},
@@ -39,9 +41,18 @@ pub(crate) enum Claim {
 impl ReplicaSet {
     /// Gives the replicas the rules of their workloads, without a restart.
     pub(crate) fn apply_rules(&mut self, cx: &mut Context<'_>) {
-        for replica in &mut self.replicas {
-            let policy = self.intent.policy(&replica.component);
-            if std::mem::replace(&mut replica.policy, policy).data != policy.data
+        for index in 0..self.replicas.len() {
+            let policy = self.intent.policy(&self[index].component);
+            if self[index].waits_for_files() && self[index].awaits_data() && !policy.data.keeps_files() {
+                self.stop_for_good(cx, index, Stop::Removal);
+                self.note_fresh_start(cx, index, "it wrote at its previous provider");
+                self.wait(cx, index, Span::ZERO);
+            }
+            let replica = &mut self.replicas[index];
+            let order = stop_order(self.id, &self.intent, &replica.component);
+            let has_new_order = std::mem::replace(&mut replica.course.stop_order, order) != order;
+            let has_new_rules = std::mem::replace(&mut replica.policy, policy).data != policy.data;
+            if (has_new_rules || has_new_order)
                 && let State::Deployed { request, place, .. } = &replica.state
             {
                 let workload = Box::new(replica.workload.clone());

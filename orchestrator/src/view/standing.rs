@@ -54,6 +54,8 @@ pub struct Standing {
     pub problem: Option<String>,
     /// When an intent in the queue gives up.
     pub deadline: Option<Time>,
+    /// Whether it waits for a lender that reopens at a known time, or for a provider that is making room.
+    pub expects_capacity: bool,
 }
 
 /// An event in the life of an intent.

@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, str::FromStr};
 use anyhow::anyhow;
 use clap::Args;
 use daemon::documents::{Described, Origin};
-use kernel::{Quantity, Span};
+use kernel::Quantity;
 use orchestrator::{
-    intent::{Constraints, DEFAULT_WAIT, DataRules, IMAGE_CPU, IMAGE_MEMORY, MAX_REPLICAS, PERMITTED_HOSTS},
+    intent::{Constraints, DataRules, IMAGE_CPU, IMAGE_MEMORY, MAX_REPLICAS, PERMITTED_HOSTS},
     local_images::{Source, escaped},
     parse,
 };
@@ -89,8 +89,6 @@ struct Spec {
     place: serde_json::Map<String, serde_json::Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     price: Option<Price>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    wait: Option<Span>,
 }
 
 #[derive(Debug, Serialize)]
@@ -178,9 +176,7 @@ impl ImageArgs {
         };
         let place = fields(&self.place.clone().map(constraints).transpose()?.unwrap_or_default())?;
         let price = self.max_price.map(|it| Price { max: it.amount, currency: it.currency, period: it.period.name() });
-        // Without ports, it would wait as long as a job does, and its user with it.
-        let wait = self.port.is_empty().then_some(DEFAULT_WAIT);
-        let spec = Spec { workloads: [workload], place, price, wait };
+        let spec = Spec { workloads: [workload], place, price };
         let document = Document { api_version: "tombolo/v1", kind: "Intent", metadata: Metadata { name }, spec };
         document.described()?;
         Ok(Some(document))
@@ -232,7 +228,7 @@ fn name_of(image: &str) -> String {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use orchestrator::intent::{Image, Intent};
+    use orchestrator::intent::{DEFAULT_WAIT, Image, Intent};
 
     use super::*;
 
@@ -282,7 +278,10 @@ mod tests {
 
     #[test]
     fn a_container_without_ports_waits_no_longer_than_a_server() {
-        assert_eq!(intent("--image redis", &[]).unwrap().wait_limit(), DEFAULT_WAIT);
+        for line in ["--image redis", "--image redis --ephemeral --reach example.org"] {
+            let intent = intent(line, &[]).unwrap();
+            assert_eq!((intent.wait, intent.wait_limit()), (None, DEFAULT_WAIT));
+        }
     }
 
     #[test]

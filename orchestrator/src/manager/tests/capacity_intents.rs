@@ -75,3 +75,12 @@ fn pods_continue_after_a_restart_once_their_capacity_is_confirmed() {
     let out = requests_in(&harness.handle(ready(RequestId(adopted), 4)));
     assert!(matches!(&*out, [deploy] if deploy.starts_with("deploy") && deploy.ends_with("web contract 4")), "{out:?}");
 }
+
+#[test]
+fn a_notice_for_a_pod_counts_for_its_capacity() {
+    let mut harness = with_pod();
+    assert!(!harness.manager.has_notice(ID));
+    let cause = rear_proto::lending::NoticeCause::Pause;
+    harness.handle(Input::Manager(ToOrchestrator::Notice { request: RequestId(2), left: Span::secs(120), cause }));
+    assert!(harness.manager.has_notice(ID));
+}

@@ -7,7 +7,7 @@ use rear_proto::data::VolumeState;
 use super::{data::*, *};
 use crate::intent::DataRules;
 
-fn service() -> Intent {
+pub(super) fn service() -> Intent {
     let mut intent = database();
     let workload = &mut intent.workloads[0].workload;
     (workload.image, workload.data) = (pod(Vec::new()), DataRules::COMPOSE);
@@ -95,7 +95,7 @@ fn a_container_returns_to_its_files_after_a_lapse_but_does_not_wait_for_them() {
     assert_eq!(asked(&send(&mut running(service()), drain())), None);
 }
 
-fn drain() -> ToOrchestrator {
+pub(super) fn drain() -> ToOrchestrator {
     ToOrchestrator::Ended { request: RequestId(1), reason: EndReason::Released, text: String::new() }
 }
 

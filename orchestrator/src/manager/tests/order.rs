@@ -119,7 +119,10 @@ fn change_without_the_order_starts_the_waiting_workload() {
     let (mut harness, _) = until_setup(shop());
     let mut intent = shop();
     intent.workloads.iter_mut().for_each(|component| component.after.clear());
-    assert_eq!(deployed(&harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent })), ["web"]);
+    let out = harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent });
+    // The others keep running, and only lose their stop order.
+    assert_eq!(deployed(&out), ["db-1", "db-2", "setup", "web"]);
+    assert!(!out.iter().any(|effect| matches!(effect, Effect::Vfabric(ToVfabric::Undeploy { .. }))));
     assert_eq!(harness.view().reason, None);
 }
 
@@ -179,4 +182,24 @@ fn first_step_still_waits_for_its_provider_after_a_restart() {
     report(&mut harness, requests[2], Status::Running);
     let silent = ToOrchestrator::Silent { request: requests[2], lasts: Config::default().lease };
     assert_eq!(requests_in(&harness.handle(Input::Manager(silent))), [""; 0]);
+}
+
+#[test]
+fn stop_order_follows_the_longest_chain_of_dependents_and_tolerates_cycles() {
+    let mut shop = intent(&[("web", 1), ("api", 1), ("jobs", 1), ("db", 1), ("lone", 1)]);
+    for (component, needed) in shop.workloads.iter_mut().zip(["api db", "jobs", "api db"]) {
+        let needed = needed.split(' ').map(str::to_owned).collect();
+        component.depends_on = [(component.workload.name.clone(), needed)].into();
+    }
+    let mut harness = Harness::new();
+    let mut ranks = Vec::new();
+    for (number, request) in (1..).zip(harness.submit_intent(shop)) {
+        harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
+        for effect in harness.handle(ready(request, number)) {
+            if let Effect::Vfabric(ToVfabric::Deploy { options, .. }) = effect {
+                ranks.push(options.stop_order.map(|it| it.rank));
+            }
+        }
+    }
+    assert_eq!(ranks, [Some(0), Some(1), Some(1), Some(2), None]);
 }

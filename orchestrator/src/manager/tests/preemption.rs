@@ -13,7 +13,7 @@ fn server(replicas: u16) -> Intent {
     intent
 }
 
-fn refuse(harness: &mut Harness, request: u64, outlook: Option<Outlook>) -> Vec<String> {
+pub(super) fn refuse(harness: &mut Harness, request: u64, outlook: Option<Outlook>) -> Vec<String> {
     let request = RequestId(request);
     let mut refusal = no_capacity();
     if let Some(outlook) = outlook {
@@ -23,7 +23,7 @@ fn refuse(harness: &mut Harness, request: u64, outlook: Option<Outlook>) -> Vec<
     requests_in(&send(harness, ToOrchestrator::Failed { request, refusal }))
 }
 
-fn give_notice(harness: &mut Harness) -> Vec<String> {
+pub(super) fn give_notice(harness: &mut Harness) -> Vec<String> {
     let notice = ToOrchestrator::Notice { request: RequestId(1), left: Span::secs(120), cause: NoticeCause::Pause };
     requests_in(&send(harness, notice))
 }
@@ -122,7 +122,7 @@ fn a_timeout_does_not_keep_an_intent_from_preempting() {
 fn the_default_wait_lasts_until_a_lender_reopens_if_that_is_within_a_week() {
     for (wait, left, expected) in [
         (None, Some(7200), 7290),
-        (Some(60), Some(7200), 7290),
+        (Some(60), Some(7200), 60),
         (None, None, 60),
         (None, Some(700_000), 60),
         (Some(5), Some(7200), 5),
@@ -216,4 +216,14 @@ fn a_database_gets_a_slot_of_a_job_on_the_machine_with_its_data() {
         refuse(&mut harness, 3, outlook);
         assert_eq!(harness.manager.line.turn.as_ref().is_some_and(|turn| turn.donors.contains(&id)), gives_way);
     }
+}
+
+#[test]
+fn the_wait_for_a_lender_survives_a_restart() {
+    let mut harness = Harness::new();
+    harness.submit_intent(server(1));
+    refuse(&mut harness, 1, Some(Outlook::Closed { left: Some(LONG) }));
+    harness.now = harness.now + Span::secs(600);
+    assert_eq!(requests_in(&harness.restart()), ["look up 1"]);
+    assert!(harness.view().standing.expects_capacity);
 }

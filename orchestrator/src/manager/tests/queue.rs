@@ -78,6 +78,20 @@ fn survey(harness: &mut Harness, providers: &[Provider]) -> Vec<Effect> {
 }
 
 #[test]
+fn survey_tells_an_owner_that_preemption_would_not_free_the_storage() {
+    let mut harness = queued(job("out: results"));
+    let mut provider = Provider { is_of_domain: true, ..offering("oci tasks", 4, 1, None) };
+    let flavour = &mut provider.offers[0].flavour;
+    flavour.available.storage = kernel::Quantity::ZERO;
+    let mut terms = rear_proto::lending::LendingTerms::default();
+    terms.youngest = Some(kernel::Time(0));
+    terms.write(&mut flavour.properties);
+    survey(&mut harness, &[provider]);
+    let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();
+    assert!(problem.contains("volumes can't be preempted"), "{problem}");
+}
+
+#[test]
 fn survey_gives_every_job_in_the_queue_the_true_reason() {
     let (mut harness, id) = (queued(job("out: results")), IntentId([99; 16]));
     harness.handle(Input::Submit { ticket: Ticket(1), id, intent: job("out: results"), contract: None });
