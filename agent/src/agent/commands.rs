@@ -47,6 +47,7 @@ impl Agent {
             Command::Logs { intent, workload, from, wait } => {
                 let request = self.managers.orchestrator.request_of(&intent, workload.as_deref()).ok_or_else(|| {
                     let hint = self.managers.orchestrator.schedule_log_hint(intent, workload.as_deref());
+                    let hint = hint.or_else(|| self.managers.orchestrator.waiting_hint(&intent, workload.as_deref()));
                     let which = workload.map_or_else(String::new, |name| format!(" with a workload '{name}'"));
                     Refusal::new(
                         Code::NotFound,

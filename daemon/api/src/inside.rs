@@ -123,6 +123,9 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
     });
     let is_pod = |image: &Image| matches!(image, Image::Oci(_) | Image::Pod(_));
     let (image, on, workload) = placed.min_by_key(|(image, ..)| !is_pod(image)).ok_or_else(|| {
+        if let Some(hint) = managers.orchestrator.waiting_hint(id, place.as_ref().map(|it| &*it.workload)) {
+            return missing(hint);
+        }
         if let Some(service) = wanted.filter(|_| services::is_compose(managers, id)) {
             return stopped(service);
         }

@@ -37,7 +37,8 @@ pub(crate) async fn read(state: &State, intent: IntentId, name: Option<String>, 
         let Some(name) = name else { return Ok(None) };
         let place = services::find(managers, &intent, &name)?;
         let has_log = managers.orchestrator.log_of(&intent, Some(&place.workload)).is_some();
-        if !has_log && services::is_compose(managers, &intent) {
+        let is_waiting = || managers.orchestrator.waiting_hint(&intent, Some(&place.workload)).is_some();
+        if !has_log && !is_waiting() && services::is_compose(managers, &intent) {
             Err(services::stopped(&name))
         } else {
             Ok(Some(place))

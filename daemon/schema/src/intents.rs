@@ -78,6 +78,9 @@ pub struct Intent {
     /// never gives up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue_deadline: Option<Time>,
+    /// Whether the intent is waiting for a lender that resumes at a known time, or for a provider that is making room; left out if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub expects_capacity: bool,
     /// The duration of each phase.
     pub phases_ms: Phases,
     /// The steps taken for the intent, in order of time; left out in the list of intents.

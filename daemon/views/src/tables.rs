@@ -460,6 +460,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         position: view.position.map(crate::jobs::position),
         schedules: Vec::new(),
         queue_deadline: view.standing.deadline,
+        expects_capacity: view.standing.expects_capacity,
         phases_ms: schema::Phases {
             discover: duration("discover"),
             reserve: duration("reserve"),

@@ -143,7 +143,7 @@ pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<(
 }
 
 async fn wait(global: &Global, client: &Client, id: IntentId, timeout: Span) -> anyhow::Result<()> {
-    let runs = wait_until_running(global, client, id, Patience { timeout, restarting: None }).await?;
+    let runs = wait_until_running(global, client, id, Patience::exactly(timeout)).await?;
     if runs { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 

@@ -64,7 +64,7 @@ pub(crate) async fn scale(global: &Global, args: ScaleArgs) -> anyhow::Result<()
     } else if !args.wait {
         terminal::print_line(&json!({ "id": id, "replicas": after.replicas }).to_string())?;
     }
-    let patience = Patience { timeout: args.timeout, restarting: None };
+    let patience = Patience::exactly(args.timeout);
     if args.wait && !wait_until_running(global, &client, id, patience).await? {
         return Err(AlreadyReported.into());
     }

@@ -59,7 +59,7 @@ pub(crate) struct SubmitArgs {
     #[arg(long)]
     wait: bool,
     /// How long to wait [default: the time that the intent may wait for capacity plus 5s (at least 1m), plus its grace
-    /// period; 10m with --image; copying volumes doesn't count]
+    /// period; 10m with --image; copying volumes and waiting for a lender don't count]
     #[arg(long, value_name = "SPAN")]
     timeout: Option<Span>,
     /// The application's name. Submitting a compose file or manifests under an existing name updates that application
@@ -131,13 +131,14 @@ impl SubmitArgs {
         let grace = |it: &Component| if let Image::Pod(pod) = &it.workload.image { pod.grace_seconds } else { None };
         let grace = Span::secs(intent.workloads.iter().filter_map(grace).max().unwrap_or(0).into());
         match self.timeout {
-            Some(timeout) => Patience { timeout, restarting: None },
+            Some(timeout) => Patience::exactly(timeout),
             None if self.image.image.is_some() => {
-                Patience { timeout: IMAGE_TIMEOUT, restarting: Some(IMAGE_RESTARTING) }
+                Patience { timeout: IMAGE_TIMEOUT, restarting: Some(IMAGE_RESTARTING), awaits_capacity: true }
             }
             None => Patience {
                 timeout: intent.wait.unwrap_or(DEFAULT_WAIT).plus(STATUS_TIMEOUT).max(TIMEOUT).plus(grace),
                 restarting: None,
+                awaits_capacity: true,
             },
         }
     }

@@ -31,6 +31,14 @@ pub(crate) struct Patience {
     pub(crate) timeout: Span,
     /// The longest time after its first failure, if it is restarting then.
     pub(crate) restarting: Option<Span>,
+    /// Whether the timeout only begins when the capacity that the intent expects has arrived.
+    pub(crate) awaits_capacity: bool,
+}
+
+impl Patience {
+    pub(crate) const fn exactly(timeout: Span) -> Self {
+        Self { timeout, restarting: None, awaits_capacity: false }
+    }
 }
 
 /// The news that have been printed.
@@ -58,13 +66,20 @@ pub(crate) async fn wait_until_running(
     let mut version = 0;
     let mut running: Option<Duration> = None;
     let mut first_failure: Option<Duration> = None;
+    let mut deadline = patience.timeout.to_std();
+    let mut expected_capacity = false;
     loop {
-        let remaining = patience.timeout.to_std().saturating_sub(watch.elapsed());
+        let remaining = deadline.saturating_sub(watch.elapsed());
         let wait = running.map_or(remaining, |since| (since + SETTLING).saturating_sub(watch.elapsed()));
         let response = wait_for_change(client, id, version, wait).await?;
         let intent: Intent = read(&response)?;
         version = intent.version.unwrap_or(0);
         printed.add(global, &intent)?;
+        let is_extended = patience.awaits_capacity && (expected_capacity || intent.expects_capacity);
+        expected_capacity = intent.expects_capacity;
+        if is_extended {
+            deadline = watch.elapsed() + patience.timeout.to_std();
+        }
         let phase = &*intent.phase;
         if phase != "Running" {
             running = None;
@@ -87,7 +102,7 @@ pub(crate) async fn wait_until_running(
             "Failed" => format!("{BAD}failed{BAD:#}"),
             "Deleted" => "was deleted".to_owned(),
             _ if keeps_restarting => format!("{BAD}keeps failing{BAD:#}"),
-            _ if remaining.is_zero() => {
+            _ if remaining.is_zero() && !is_extended => {
                 format!("is still {} after {}", cells::state(&intent.state, phase), patience.timeout)
             }
             _ => continue,
