@@ -15,12 +15,12 @@ use crate::{
     diagnosis,
     family::Family,
     folder::{self, Folder},
-    messages::{self, Details, Outcome, heartbeat},
+    messages::{self, Details, Outcome, Packed, heartbeat},
     process::{Ended, Halt, Process, note},
     result::{self, cause_of},
     resuming,
     salvage::Unfinished,
-    state::{Running, Shared},
+    state::{Running, Shared, State},
     values::{STDIN_FILE, VALUES_FILE, Values},
 };
 
@@ -126,6 +126,9 @@ impl Runner<'_> {
         if ended.is_shortage && shared.state.lock().customer_version < 2 {
             ended.failure = Some(Cause::OutOfMemory);
         }
+        if ended.failure == Some(Cause::Lost) && shared.state.lock().must_hand_back() {
+            return self.hand_back(&ended);
+        }
         ended.notes.extend(ended.is_shortage.then(|| diagnosis::SHORTAGE.to_owned()));
         let end = TaskEnd { attempt, failure: ended.failure, duration: Span::from_std(clock::now() - began) };
         let folder = self.folder.as_ref().filter(|_| is_prepared);
@@ -155,6 +158,34 @@ impl Runner<'_> {
             thread::sleep(AFTER_EXCESS);
         }
         Ok(())
+    }
+
+    /// Returns an interrupted task to a customer of version 0, which only fetches checkpoints of running tasks, and gives up on
+    /// a task that was running in five lost slots. A task that its worker no longer lists is repeated without being counted.
+    fn hand_back(&self, ended: &Ended) -> io::Result<()> {
+        let shared = self.shared;
+        if let Some((id, packed)) = self.last_checkpoint(ended) {
+            shared.change(|state| {
+                state.checkpoint = None;
+                state.running.iter_mut().for_each(|it| it.checkpoint = Some((id, packed)));
+            });
+            let mut state = shared.state.lock();
+            while state.alone_since.is_none() && state.running.is_some_and(|it| it.checkpoint.is_some()) {
+                shared.wait(&mut state, FETCH_WAIT);
+            }
+            drop(state);
+            shared.parcel(id).remove();
+        }
+        Unfinished::forget(&shared.settings);
+        shared.change(State::hand_back)?;
+        // Such a customer doesn't delete the volume.
+        ["work", "output", "checkpoint"].iter().try_for_each(|name| folder::empty(&shared.path(name)))
+    }
+
+    /// Packs the checkpoint of a task that was stopped.
+    fn last_checkpoint(&self, ended: &Ended) -> Option<(u64, Packed)> {
+        let last = checkpoints::last(self.shared, ended.cut.as_ref()?, self.folder.as_deref());
+        last.inspect_err(|error| checkpoints::warn_of(self.shared, error)).unwrap_or_default()
     }
 
     /// Creates the state in which a task starts. Returns how the setup ended if it fails.
@@ -265,12 +296,7 @@ impl Runner<'_> {
     /// Returns the details of a result, and packs the checkpoint of a task that was stopped.
     fn details(&self, ended: &Ended) -> Details {
         let is_fetched = self.shared.state.lock().customer_version > 0 && ended.failure != Some(Cause::DiskLimit);
-        let last = ended
-            .cut
-            .as_ref()
-            .filter(|_| is_fetched)
-            .map_or(Ok(None), |cut| checkpoints::last(self.shared, cut, self.folder.as_deref()));
-        let checkpoint = last.inspect_err(|error| checkpoints::warn_of(self.shared, error)).unwrap_or_default();
+        let checkpoint = is_fetched.then(|| self.last_checkpoint(ended)).flatten();
         // A task that has succeeded no longer needs its checkpoint.
         let warning = self.shared.state.lock().saved.warning.clone().filter(|_| ended.failure.is_some());
         let skipped = std::env::var(SKIPPED_ENTRYPOINT_VARIABLE)

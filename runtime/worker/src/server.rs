@@ -149,8 +149,8 @@ fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Durati
     let mut stream = BufWriter::new(stream);
     let (mut progress, mut checkpoint) = (shared.state.lock().progress(), None);
     let mut reports = vec![Report::Progress(progress.clone())];
+    let mut reports_leaving = false;
     loop {
-        let reports_leaving = reports.contains(&Report::Leaving);
         for report in reports.drain(..) {
             messages::write(&mut stream, &report)?;
             if let Report::Ended(outcome) = &report
@@ -184,7 +184,9 @@ fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Durati
             if let Some((task, (id, archive))) = saved.filter(|(_, (id, _))| checkpoint.replace(*id) != Some(*id)) {
                 reports.push(Report::Checkpoint { task, id, archive });
             }
-            reports.extend(state.must_report_leaving.then_some(Report::Leaving));
+            reports_leaving = state.must_report_leaving;
+            let last = if state.customer_version >= 2 { Report::Leaving } else { Report::Alive };
+            reports.extend(reports_leaving.then_some(last));
             match interval.checked_sub(clock::now() - sent).filter(|_| reports.is_empty()) {
                 Some(left) => shared.wait(&mut state, left),
                 None if reports.is_empty() => reports.push(Report::Alive),

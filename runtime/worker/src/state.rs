@@ -76,6 +76,8 @@ pub(crate) struct State {
     pub(crate) folder: Option<Arc<Folder>>,
     /// The attempts that have ended, as long as a plan may still name them.
     done: BTreeSet<Attempt>,
+    /// An interrupted attempt that must not be repeated. It stays listed without a result, and so is lost with the slot.
+    abandoned: Option<Attempt>,
     /// The results that wait, oldest first.
     pub(crate) results: VecDeque<Outcome>,
     /// The bytes of their archives.
@@ -119,6 +121,7 @@ impl Shared {
             checkpoint: None,
             saved: Default::default(),
             folder: None,
+            abandoned: None,
             done: results.iter().filter_map(ended).collect(),
             bytes: results.iter().map(size).sum(),
             input_bytes: fs::read_dir(&settings.input)
@@ -221,6 +224,18 @@ impl State {
         self.halt(Halt::Interrupt(self.grace));
     }
 
+    /// Returns whether the customer would count the result of an interrupted task as a failure.
+    pub(crate) const fn must_hand_back(&self) -> bool {
+        self.is_leaving && self.customer_version == 0
+    }
+
+    /// Ends the running task without a result. Only a job whose tasks may be repeated gives its workers a share.
+    pub(crate) fn hand_back(&mut self) -> io::Result<()> {
+        self.abandoned = self.attempt().filter(|_| self.share == Share::default());
+        self.must_report_leaving = true;
+        self.finish(None)
+    }
+
     /// Ends the running task, with its result if anybody wants that.
     pub(crate) fn finish(&mut self, outcome: Option<Outcome>) -> io::Result<()> {
         (self.running, self.checkpoint, self.saved) = Default::default();
@@ -294,7 +309,8 @@ impl State {
                 || outcome.details.checkpoint.is_some()
         };
         let results = self.results.iter().enumerate().take(4 * WINDOW).filter(|(at, outcome)| is_missing(*at, outcome));
-        Progress { running: self.attempt(), finished: results.map(|(_, outcome)| outcome.end.attempt).collect() }
+        let finished = results.map(|(_, outcome)| outcome.end.attempt).chain(self.abandoned).collect();
+        Progress { running: self.attempt(), finished }
     }
 
     /// Forgets the ends that the customer has confirmed: a new connection may ask for those tasks again.
