@@ -99,6 +99,8 @@ pub struct NodeClaim {
     pub is_ordered: bool,
     /// Whether the provider responds.
     pub is_connected: bool,
+    /// Whether the provider has given notice, and so starts no more pods.
+    pub has_notice: bool,
     /// The place for which it was bought.
     pub place: Constraints,
     /// The requested resources, or those of the contract once there is one.

@@ -133,6 +133,7 @@ fn claim(id: IntentId) -> NodeClaim {
         phase: ClaimPhase::Open,
         contract: None,
         is_ordered: true,
+        has_notice: false,
         is_connected: true,
         place: Default::default(),
         resources: Resources::default(),

@@ -291,6 +291,7 @@ pub fn claims(managers: &Managers, now: Time) -> Vec<NodeClaim> {
             contract,
             is_ordered: intent.name == ordered_name(&id),
             is_connected: is_open && !is_silent,
+            has_notice: managers.orchestrator.has_notice(id),
             place: intent.place.clone(),
             resources: bought.as_ref().map_or(requested, |contract| contract.partition),
             gpus: offer.and_then(Description::of),

@@ -171,7 +171,10 @@ impl NodeManager {
         }
         times.idle_since = times.idle_since.or(Some(now)).filter(|_| !is_used);
         let idle_for = times.idle_since.map_or(Span::ZERO, |since| now.since(since));
-        if is_used || self.awaits_pods(now, claim.id, node) {
+        if claim.has_notice && (!is_cordoned(node) || is_cordoned_as_idle(node)) {
+            // Its pods may use the time that is left. A notice is never withdrawn, so the cordon stays.
+            out.push(Action::Cordon { node: node.name_any(), is_idle: false });
+        } else if is_used || self.awaits_pods(now, claim.id, node) {
             // The scheduler may have bound a pod just before the node was cordoned.
             if is_cordoned_as_idle(node) {
                 out.push(Action::Uncordon { node: node.name_any() });

@@ -186,6 +186,7 @@ impl Pool for Agent {
             let contract = (phase == ClaimPhase::Open).then_some(ContractId(id.0));
             state.claims.entry(id).or_insert_with(|| NodeClaim {
                 is_ordered: false,
+                has_notice: false,
                 id,
                 phase,
                 contract,

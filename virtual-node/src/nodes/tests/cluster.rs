@@ -322,6 +322,7 @@ fn claim(id: IntentId, place: Constraints, resources: Resources) -> NodeClaim {
         phase,
         contract: None,
         is_ordered: false,
+        has_notice: false,
         is_connected: false,
         place,
         resources,

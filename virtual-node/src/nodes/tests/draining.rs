@@ -98,3 +98,15 @@ fn condition_that_another_controller_has_changed_is_published_again() {
     assert_eq!(cluster.decide(), ["publish Ready"]);
     assert_eq!(cluster.decide(), [""; 0]);
 }
+
+#[test]
+fn node_is_cordoned_during_a_notice_and_keeps_its_pods() {
+    let mut cluster = Cluster::with_pods(&["a"]);
+    cluster.claims.values_mut().for_each(|claim| claim.has_notice = true);
+    assert_eq!(cluster.decide(), ["cordon"]);
+    assert_eq!(cluster.decide(), [""; 0]);
+    // The agent doesn't store notices.
+    cluster.claims.values_mut().for_each(|claim| claim.has_notice = false);
+    cluster.restart();
+    assert_eq!(cluster.after(30), [""; 0]);
+}
