@@ -48,6 +48,11 @@ impl Policy {
         }
     }
 
+    /// Returns how long it waits for capacity by default. The user of a container in the style of `docker run` is waiting too.
+    fn wait(self) -> Span {
+        if self.data.keeps_files() && !self.data.resumes { DEFAULT_WAIT } else { self.row().wait }
+    }
+
     /// Returns how long it keeps running without contact to its owner, unless its intent says otherwise.
     pub const fn away(self) -> Span {
         self.row().away
@@ -130,22 +135,10 @@ impl Intent {
 
     /// Returns how long it waits for capacity before its first start.
     pub fn wait_limit(&self) -> Span {
-        let waits = self.workloads.iter().map(|it| self.policy(&it.workload.name).row().wait);
+        let waits = self.workloads.iter().map(|it| self.policy(&it.workload.name).wait());
         // The servers beside a job with tasks only assist it, and a schedule soon starts another run.
         let usual = if self.job().is_some() { waits.max() } else { waits.min().filter(|_| self.run.is_none()) };
-        self.wait.or(usual.filter(|_| !self.is_single_container())).unwrap_or(DEFAULT_WAIT)
-    }
-
-    /// Returns whether it has the form that `submit --image` gives it. Its user is waiting, even if it has no ports.
-    fn is_single_container(&self) -> bool {
-        let [Component { workload, tasks: None, .. }] = &self.workloads[..] else { return false };
-        workload.is_plain_image()
-            && workload.name == self.name
-            && workload.kind.is_none()
-            && workload.restart == Restart::OnFailure
-            && !workload.reach.is_empty()
-            && !workload.data.is_default()
-            && !workload.data.resumes
+        self.wait.or(usual).unwrap_or(DEFAULT_WAIT)
     }
 }
 

@@ -278,10 +278,8 @@ mod tests {
 
     #[test]
     fn a_container_without_ports_waits_no_longer_than_a_server() {
-        for line in ["--image redis", "--image redis --ephemeral --reach example.org"] {
-            let intent = intent(line, &[]).unwrap();
-            assert_eq!((intent.wait, intent.wait_limit()), (None, DEFAULT_WAIT));
-        }
+        let intent = intent("--image redis", &[]).unwrap();
+        assert_eq!((intent.wait, intent.wait_limit()), (None, DEFAULT_WAIT));
     }
 
     #[test]
