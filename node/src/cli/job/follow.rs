@@ -4,6 +4,7 @@ mod summary;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
+    io::IsTerminal as _,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -363,6 +364,10 @@ impl<'a> Follower<'a> {
                 self.progress.note(&self.job, &note.cell());
             }
         }
+        let was_interrupted = self.held.get(&result.task).is_some_and(|(earlier, _)| earlier.interrupted);
+        if was_interrupted && !has_failed && (prints && self.plan.has_summary || is_new && writes && !is_only) {
+            self.note_split_output();
+        }
         self.succeeded.extend((!has_failed).then_some(result.task));
         if has_failed || self.plan.keep_order {
             self.held.insert(result.task, (result, later));
@@ -370,6 +375,25 @@ impl<'a> Follower<'a> {
             self.held.remove(&result.task);
         }
         Ok(())
+    }
+
+    /// Warns once that the standard output of an interrupted task differs from that of an uninterrupted one.
+    fn note_split_output(&mut self) {
+        let note = match self.single {
+            Some(_) if std::io::stdout().is_terminal() => return,
+            Some(_) => {
+                "the task was interrupted, so its standard output may repeat lines. For exact results, write to a file \
+                        and use --out"
+                    .to_owned()
+            }
+            None => format!(
+                "interrupted tasks only show the output of their last run; `tombolo job logs {}/TASK` shows all runs",
+                self.job.name.cell()
+            ),
+        };
+        if self.notes.insert(note.clone()) {
+            self.progress.note(&self.job, &note);
+        }
     }
 
     /// Keeps the files of interrupted runs from passing for the results of tasks that are going to run again.
