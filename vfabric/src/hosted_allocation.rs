@@ -103,6 +103,8 @@ pub(crate) struct HostedWorkload {
     pub(crate) had_extra_time: bool,
     /// The parts of it that stay after that.
     pub(crate) keep: Keep,
+    /// Whether its owner has given up its containers while it was stopping.
+    pub(crate) drops_containers: bool,
     pub(crate) data: HostedData,
     pub(crate) hold: Option<Hold>,
     /// Whether the customer has yet to confirm the latest status.

@@ -337,3 +337,13 @@ fn the_owner_learns_how_much_a_stopped_workload_has_left() {
     assert_eq!(effect!(provider, Effect::Reply { response, .. } => (**response).clone()), Some(done.clone()));
     consumer.responds_with("Undeploy", done.answer, done.extensions, &["used [70]", "undeployed 7"]);
 }
+
+#[test]
+fn containers_that_are_given_up_during_their_stop_are_removed() {
+    let mut test = ManagerTest::with(with_containers());
+    test.effects_of(deploy_with(HERE, pod(None), docker(0)));
+    test.effects_of(clear_with(Keep::All));
+    test.effects_of(clear_with(Keep::Data));
+    test.on(gone_with(&[]), &["stop web in 0s"]);
+    assert!(!test.effects_of(gone_with(&["data"])).contains(&"stop web in 0s".to_owned()));
+}

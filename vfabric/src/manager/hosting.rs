@@ -102,6 +102,9 @@ impl Manager {
         }
         let Some(hosted) = self.hosted(instance) else { return false };
         let may_run = hosted.keep == Keep::All && !hosted.log.is_closed();
+        let keeps_files =
+            hosted.data.options.lifetimes == rear_proto::data::Lifetimes::Docker && hosted.keep >= Keep::Wanted;
+        hosted.drops_containers |= hosted.stopping.is_some() && keeps_files && keep == Keep::Data;
         hosted.keep = hosted.keep.min(keep);
         if hosted.stopping.is_none() {
             hosted.stopping = Some(Vec::new());
@@ -176,7 +179,8 @@ impl Manager {
     /// Handles the runtime's report that an instance is gone.
     pub(crate) fn instance_gone(&mut self, cx: &mut Context<'_>, instance: &Instance, data: Option<DataReport>) {
         let Some(hosted) = self.hosted(instance) else { return };
-        if data.is_some() && hosted.stopping.is_some() && hosted.keep.deletion().is_some() {
+        let removes_more = std::mem::take(&mut hosted.drops_containers) || hosted.keep.deletion().is_some();
+        if data.is_some() && hosted.stopping.is_some() && removes_more {
             // The deletion was ordered while it was stopping.
             let (instance, grace, keep) = (instance.clone(), Span::ZERO, hosted.keep);
             return cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance, grace, keep }));
@@ -337,6 +341,7 @@ impl HostedWorkload {
             stopping: None,
             had_extra_time: false,
             keep: Keep::All,
+            drops_containers: false,
             data: HostedData::default(),
             hold: None,
             unconfirmed: false,
