@@ -7,7 +7,7 @@ use kernel::{DomainKey, FederationId, FlavourId, Key, NodeId, Resources, Span};
 use crate::{
     Epoch, Extensions, Party,
     cause::Cause,
-    data::VolumeState,
+    data::{StopOrder, VolumeState},
     extensions::{Extension, declaration::ascend, list::*},
     flavour::Domain,
     lending::NoticeCause,
@@ -134,6 +134,7 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(resource_offer::OVERDUE, (), 7, "");
     pin!(resource_offer::SERVES_VOLUMES, (), 9, "");
     pin!(fabric_request::NOTICE, (Span(7), NoticeCause::Owner), 34, "07 00");
+    pin!(fabric_request::STOP_ORDER, StopOrder::new(Key([0xfe; 16]), 2), 35, &format!("{id} 02"));
     pin!(resource_offer::NOTICE, (Span(7), NoticeCause::Turn), 34, "07 04");
     pin!(resource_offer::LONGEST_GRACE, Span::millis(0x0102), 8, "0201000000000000");
     pin!(opening::RUN, 0x0102, 1, "02010000");
