@@ -10,7 +10,7 @@ kernel::settings! {
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Config {
         // -- asking ----------------------------------------------------------------------------------------
-        /// Timeout for a RESERVE, PURCHASE or RENEW request, including all retries.
+        /// Timeout for a request to reserve capacity, purchase it or renew a contract, including all retries.
         ///
         /// An agreement costs a round trip and a disk sync; this leaves half of the default *activate within* for the
         /// peering.
@@ -19,7 +19,8 @@ kernel::settings! {
         ///
         /// One retry is enough for a lost message. A relay retries when half of its time has passed.
         pub tries: u32,
-        /// The wait before a request is repeated; for RELEASE it doubles each time.
+        /// Delay before a request is retried. For a request to end a contract (RELEASE), the delay doubles with each
+        /// retry.
         ///
         /// RELEASE is repeated for a whole lease, or until a contract that lasts without contact would have ended.
         pub repeat_after: Span,
@@ -30,7 +31,8 @@ kernel::settings! {
 
         // -- relaying --------------------------------------------------------------------------------------
         /// When this node resells capacity, the contract that it sells ends this much earlier than the contract that it
-        /// bought. The margin is at most a tenth of the order's `activate-within`.
+        /// bought. The margin is limited to a tenth of the time that the buyer has to activate the contract
+        /// (`activate-within`).
         ///
         /// Thus the provider's end of a chain never ends first. The margin is at most a tenth of the shortest time
         /// promised.
@@ -79,8 +81,8 @@ kernel::settings! {
         ///
         /// The default is the grace period of 10 s, plus the time that a kill may take.
         pub capacity_back_within: Span,
-        /// How long unused reservations (holds, and contracts that aren't active yet) are guaranteed. After that, those
-        /// that exceed `unused-share` are cancelled if another order needs the capacity.
+        /// How long a buyer is guaranteed to keep capacity that it has reserved or bought, but isn't using yet. After
+        /// that, unused reservations above the `unused-share` limit are cancelled if another order needs the capacity.
         ///
         /// An intent activates its contract within that time.
         pub unused_grace: Span,
@@ -92,7 +94,7 @@ kernel::settings! {
         ///
         /// The third lapse costs `unused-grace`, and each further one twice as much.
         pub max_pause: Span,
-        /// Maximum number of unused reservations (holds, and contracts that aren't active yet) per buyer.
+        /// Maximum number of unused reservations per buyer, including contracts that aren't active yet.
         pub pending_per_buyer: usize,
         /// Maximum number of unused reservations per supernode, whether a partner's or this domain's. Supernodes have
         /// their own limit because they buy for many nodes.
@@ -121,8 +123,8 @@ kernel::settings! {
         ///
         /// An early RELEASE came before its RESERVE.
         pub max_refusals_per_buyer: usize,
-        /// Maximum number of ended contracts, and of ended reservations, that are shown; the ledger has earlier
-        /// contracts, too.
+        /// Maximum number of ended contracts that the node lists. The same limit applies separately to ended
+        /// reservations. Older contracts remain in the ledger on disk.
         pub ended_shown: usize,
         /// How long the ledger keeps a contract that ended without ever being active.
         ///

@@ -35,7 +35,8 @@ kernel::settings! {
         /// The supernode knows the offers that the domain's nodes have advertised; the nodes themselves only report a
         /// change sooner, so half as many as without a supernode are enough.
         pub neighbours: usize,
-        /// How many of the `neighbours` are chosen at random; the others are the nearest.
+        /// How many of the nodes queried in a search (`neighbours`) are chosen at random. The rest are the nearest
+        /// nodes.
         ///
         /// Without random ones, distant nodes would never be found, however free or cheap.
         pub explore: usize,
@@ -118,15 +119,15 @@ kernel::settings! {
         ///
         /// Over it, the oldest are dropped, and their repeats are simply answered again.
         pub queries: usize,
-        /// How long to batch changes to candidates before writing them to disk.
+        /// How long to batch changes to cached offers before writing them to disk.
         ///
         /// Nothing depends on them and they are reported again anyway, so losing a second of them in a crash does no
         /// harm.
         pub save_every: Span,
-        /// Maximum number of excluded offers for which an explanation gives the reason.
+        /// Maximum number of non-matching offers that are listed with a reason, as in `tombolo discover --explain`.
         pub explained: usize,
-        /// Maximum number of untrusted published offers that the node remembers, so that it can explain why it rejected
-        /// them.
+        /// Maximum number of offers that the node remembers after rejecting them as untrusted, so that it can report
+        /// the reason later.
         pub disbelieved: usize,
         /// How long to batch changes to offers before notifying supernodes, catalogues and subscribers.
         ///
@@ -140,7 +141,7 @@ kernel::settings! {
         pub feed_deadline: Span,
         /// Maximum number of offers sent to one node, and maximum number accepted from one catalogue.
         pub feed_offers: usize,
-        /// Lifetime of this node's own subscriptions, which are renewed halfway through that time.
+        /// How long this node's subscriptions to other nodes' offers last. They are renewed halfway through that time.
         ///
         /// A provider that has lost the subscription has it again by then; each renewal costs a snapshot.
         pub subscribe_within: Span,
@@ -162,9 +163,9 @@ kernel::settings! {
         /// Maximum number of offers that a catalogue stores from one supernode.
         pub catalogue_offers_per_publisher: usize,
         /// The offers for which a supernode gets automatic updates from partners or catalogues. Write one
-        /// `[[discovery.subscribe]]` table for each subscription; the first that matches applies. `to` is your name for
-        /// a partner, or "catalogues" for all catalogues. `selector` filters the offers, and matches all of them by
-        /// default.
+        /// `[[discovery.subscribe]]` table for each subscription. If several tables match the same partner or
+        /// catalogue, the first one applies. `to` is your name for a partner, or "catalogues" for all catalogues.
+        /// `selector` filters the offers, and matches all of them by default.
         pub subscribe: Vec<Subscribe>,
         /// The offers that a supernode shows to partners; none by default. Write one `[[discovery.expose]]` table for
         /// each rule, after the other settings of `[discovery]`. `partners` lists your names for the partners, or "*"

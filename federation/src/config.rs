@@ -16,8 +16,8 @@ kernel::settings! {
         /// 30 days: a node can be off for a fortnight without needing a new token, and a removed node is locked out
         /// after a month at the latest, even if no other node hears of its removal.
         pub certificate_life: Span,
-        /// Lifetime of the domain's signed description. An issuer (a node that may admit members) renews it halfway
-        /// through that time.
+        /// Lifetime of the domain's descriptor, a signed record that lists its supernodes. An issuer (a node that may
+        /// admit members) renews it halfway through that time.
         pub descriptor_life: Span,
         /// Lifetime of the list of issuers, the nodes that may admit members. A new list can only be signed with the
         /// domain's key.
@@ -26,7 +26,8 @@ kernel::settings! {
         pub list_life: Span,
         /// Timeout for greeting another node (HELLO) and for joining a domain (JOIN).
         pub hello_deadline: Span,
-        /// Delay before an unanswered HELLO is repeated; it doubles up to 32 times this value.
+        /// Delay before greeting a node again (HELLO) if it hasn't answered. The delay doubles with each retry, until
+        /// it is 32 times as long.
         pub hello_retry: Span,
         /// Minimum interval between two rounds of HELLO messages that tell other nodes about changes to the domain.
         ///
@@ -50,7 +51,7 @@ kernel::settings! {
         ///
         /// Used tokens count, too.
         pub tokens: usize,
-        /// The longest lifetime of a token.
+        /// The longest lifetime that an invitation token may have.
         ///
         /// Operators forget tokens that are valid for longer.
         pub longest_ttl: Span,
@@ -68,8 +69,8 @@ kernel::settings! {
         pub accepts: u32,
         /// The time window for the rate limits `hellos`, `joins` and `accepts`.
         pub rate_window: Span,
-        /// Minimum interval between updates to the domain's signed description if only its supernodes' addresses have
-        /// changed.
+        /// Minimum interval between updates to the domain's descriptor (the signed list of its supernodes) when only
+        /// their addresses have changed.
         ///
         /// At least a second: each description goes to every member and partner.
         pub describe_every: Span,

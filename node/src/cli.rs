@@ -115,8 +115,8 @@ enum Command {
     /// Lend this machine to another organisation, or take it back
     ///
     /// Creates and starts a node if necessary, and enables containers if Docker or Podman is available. Repeat the
-    /// command to change the limit, or to replace a lost invitation. If the output is piped, only the invitation is
-    /// printed.
+    /// command to change the borrower's resource limit, or to replace a lost invitation. If the output is piped, only
+    /// the invitation is printed.
     Lend(lend::LendArgs),
     /// Accept an invitation: borrow a machine, or join a domain
     ///
@@ -232,7 +232,7 @@ enum Command {
     Routers(TableArgs),
     /// List this node's reliability ratings of other nodes
     Ratings(TableArgs),
-    /// Search other nodes for offers (sends LIST_FLAVOURS)
+    /// Search other nodes for offers of capacity
     Discover(DiscoverArgs),
     /// Manually reserve capacity from an offer (a flavour)
     Reserve(ReserveArgs),
@@ -306,7 +306,8 @@ enum Command {
     Scale(scale::ScaleArgs),
     /// Stop an application or some of its services, and keep their data
     ///
-    /// This frees their CPUs and memory. They keep their volumes, other files and addresses. `start` or `submit` starts them again.
+    /// Stopped services release their CPUs and memory, but keep their volumes, container files and addresses. Use
+    /// `start` or `submit` to start them again.
     Stop(lifecycle::StopArgs),
     /// Start stopped services and their dependencies
     Start(lifecycle::StartArgs),

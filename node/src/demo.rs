@@ -50,7 +50,7 @@ pub(crate) struct DemoArgs {
     /// Keep the data directories and print their path
     #[arg(long)]
     pub(crate) keep: bool,
-    /// Keep the nodes and the workload of story 4 running until you press Ctrl-C, and open one node's dashboard
+    /// Open a node's dashboard, and keep the last example (story 4) running until you press Ctrl-C
     #[arg(long, conflicts_with_all = ["stories", "keep", "runtime"])]
     pub(crate) open: bool,
     /// Pass `docker` to demonstrate an application with three containers instead; requires Docker or Podman

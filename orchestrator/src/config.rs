@@ -8,15 +8,15 @@ kernel::settings! {
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Config {
-        /// Maximum number of intents (about 20 KiB each). At the limit, a new intent replaces the oldest one that has
-        /// ended.
+        /// Maximum number of intents that the node stores; each takes about 20 KiB. At the limit, a new intent replaces
+        /// the oldest one that has ended.
         ///
         /// The default fits in the memory of a small machine.
         pub intents: usize,
         /// Number of deleted intents that stay visible, until the next restart.
         pub deleted_shown: usize,
-        /// Delay before looking for a new provider when a replica has lost two in a row. The delay doubles with each
-        /// further loss. There is no delay after the first loss.
+        /// Delay before looking for a new provider when a replica has lost two providers in a row. The delay doubles
+        /// with each further loss. There is no delay after the first loss.
         ///
         /// After a first loss, other nodes are usually left.
         pub first_retry: Span,
@@ -27,7 +27,7 @@ kernel::settings! {
         /// How long a replica must run before its retry delay and its count of lost providers are reset.
         pub steady_after: Span,
         /// How many times in a row a replica may lose its provider before its intent fails. This only applies to an
-        /// intent that has never run, and whose `wait` time has passed.
+        /// intent that has never run, and has already used up the time that it may wait for capacity (`wait`).
         ///
         /// Users must learn that the intent can't start.
         pub losses_before_running: u32,

@@ -198,7 +198,7 @@ impl Action {
         match self {
             Self::IntentArrived => "intent received",
             Self::IntentTranslated => "split the intent into requests for capacity",
-            Self::ResourcesLookedUp => "looked for free capacity in the Available Resources table",
+            Self::ResourcesLookedUp => "looked for free capacity here (Available Resources)",
             Self::PassedToRear => "found no suitable capacity here, so asked the REAR Manager",
             Self::CandidatesLookedUp => "searched the known offers (Peering Candidates)",
             Self::SelectorBuilt => "no known offer matched, so started a search",
@@ -231,7 +231,7 @@ impl Action {
             Self::WorkloadDeployed => "workload deployed on the virtual node",
             Self::AdvertisedLookedUp => "looked up the offers that the domain's nodes advertised",
             Self::PartnersAsked => "asked partners and catalogues for offers (LIST_FLAVOURS)",
-            Self::PublishedLookedUp => "looked up the offers published for the sender's domain",
+            Self::PublishedLookedUp => "looked up the offers that the consumer's domain may see",
             Self::SignaturesChecked => "checked the signatures on the offers",
         }
     }

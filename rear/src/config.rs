@@ -35,19 +35,20 @@ kernel::settings! {
         pub tolerance_percent: u64,
         /// Weights for ranking candidates.
         pub ranking: Weights,
-        /// How long capacity that was allocated before a restart stays reserved. It is freed if no workload or contract
-        /// has claimed it by then.
+        /// How long after a restart the node waits for workloads and contracts to reclaim the capacity that they had
+        /// before. Any capacity that is still unclaimed is then freed.
         ///
         /// Contracts and intents claim their allocations right after the start, so this is only a safety margin.
         pub settle: Span,
         /// How long to keep a workload's data after its contract ends, or after one of this node's own intents ends. 0s
-        /// deletes it immediately. If you leave this unset, data from this domain or on a free loan is only marked as
-        /// overdue after this time, unless its application has been deleted.
+        /// deletes it immediately. If you leave this unset, data that belongs to this domain or to a non-paying
+        /// borrower is marked as overdue after this time, instead of being deleted. The data of deleted applications
+        /// always expires.
         ///
         /// The time in which this node is off doesn't count.
         pub keep_data: Span,
-        /// Percentage of an offer's storage that retained data may use. Above this level, the customers with the most
-        /// retained data can't create new volumes.
+        /// Percentage of an offer's storage that may be used for data that is retained after contracts end. Above this
+        /// level, the customers with the most retained data can't create new volumes.
         pub kept_storage: u64,
         /// Number of released allocations that `tombolo allocations` still lists.
         ///

@@ -54,7 +54,8 @@ kernel::settings! {
         ///
         /// The default is long enough for a database to write out its memory.
         pub grace: Span,
-        /// How long a stopped workload may still exist before an error is reported. A long grace period extends this.
+        /// How long to wait for a workload to shut down and be removed before reporting it as stuck. A workload with a
+        /// longer grace period than the default gets that much extra time.
         pub stuck_after: Span,
         /// Maximum number of replicas under one contract, unless the contract specifies a number of pods.
         pub workloads_per_contract: u32,
@@ -62,7 +63,7 @@ kernel::settings! {
         ///
         /// The default is enough for one or two people who follow each replica.
         pub followers_per_contract: u32,
-        /// The longest that a log request may wait for a line.
+        /// How long a request that follows a workload's log may wait for new output.
         ///
         /// Longer waits are cut.
         pub longest_wait: Span,

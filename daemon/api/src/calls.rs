@@ -39,11 +39,11 @@ pub(super) fn guarded(modules: usize) -> Routes {
         )
         .list(Read, "/v1/lending", overview::lending, "The capacity that each customer has had in the last 30 days")
         .list(Read, "/v1/hosted", overview::hosted, "Workloads of other nodes that run here")
-        .list(Read, "/v1/virtual-nodes", overview::virtual_nodes, "Virtual nodes of this node's cluster")
+        .list(Read, "/v1/virtual-nodes", overview::virtual_nodes, "The virtual nodes in this node's Kubernetes cluster")
         .get(Read, "/metrics", routes::metrics, "Metrics for Prometheus")
         .get(Admin, "/v1/log", routes::log, "The last 2,000 lines of the daemon's log")
         .get(Read, "/v1/events", events::stream, "Streams changes to this node's state as server-sent events")
-        .list(Admin, "/v1/tokens", tokens::list, "The tokens of this API")
+        .list(Admin, "/v1/tokens", tokens::list, "The API tokens that have been created")
         .post(Admin, "/v1/tokens", tokens::create, "Creates a token")
         .delete(Admin, "/v1/tokens/{name}", tokens::revoke, "Revokes a token")
         .post(Read, "/v1/sessions", sessions::open, "Creates a login code that gives a browser the caller's permissions")
@@ -75,7 +75,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Operate,
             "/v1/intents/{id}/data",
             routes::delete_data,
-            "Deletes the data that providers keep for an intent; replicas waiting for that data start with empty volumes",
+            "Deletes the data that providers keep for an intent; any replica that was waiting for that data then starts with empty volumes",
         )
         .post(
             Operate,
@@ -87,14 +87,14 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Read,
             "/v1/intents/{id}/explain",
             explain::explain,
-            "Explains why an intent is waiting, or how it was placed; queries other nodes",
+            "Explains why an intent is waiting, or how it was placed; this call asks other nodes for their offers",
         )
         .list(Read, "/v1/intents/{id}/events", routes::intent_events, "The last 32 events of an intent, oldest first")
         .get(
             Read,
             "/v1/intents/{id}/usage",
             usage::of_intent,
-            "An intent's current CPU and memory usage, and that of the last hour",
+            "An intent's CPU and memory usage, now and over the last hour",
         )
         .get(Operate, "/v1/intents/{id}/logs", routes::logs, "Lines of a replica's log")
         .list(
@@ -145,10 +145,10 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Operate, "/v1/backups/{name}/{number}", backups::submit, "Submits an application that starts from a backup")
         .delete(Operate, "/v1/backups/{name}/{number}", backups::delete, "Deletes a backup")
         .group("Jobs")
-        .post(Operate, "/v1/inputs", jobs::input, "Makes uploaded files the input of a job")
+        .post(Operate, "/v1/inputs", jobs::input, "Creates a job's input from uploaded files")
         .get(Operate, "/v1/intents/{id}/results", jobs::results, "The result of each finished attempt to run a job's tasks")
-        .get(Operate, "/v1/intents/{id}/results/{digest}", jobs::archive, "The bytes of a large result")
-        .get(Operate, "/v1/intents/{id}/stored", jobs::stored, "Checks a job's results, and lists its checkpoints")
+        .get(Operate, "/v1/intents/{id}/results/{digest}", jobs::archive, "Downloads a task's result archive")
+        .get(Operate, "/v1/intents/{id}/stored", jobs::stored, "Lists a job's checkpoints, and any missing or damaged results")
         .get(Operate, "/v1/intents/{id}/checkpoints/{task}", jobs::checkpoint, "A task's latest checkpoint, as tar")
         .get(
             Operate,
@@ -178,14 +178,14 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Admin,
             "/v1/archives",
             super::archives::add,
-            "Removes contracts that `tombolo archive` has stored in a file",
+            "Removes contracts from the node's ledger after `tombolo archive` has saved them to a file",
         )
         .post(Operate, "/v1/release", routes::release, "Releases a reservation, a contract or an allocation")
         .post(
             Operate,
             "/v1/drain",
             routes::drain,
-            "Withdraws all capacity of this node, or offers it again; repeat the call until `left` is 0",
+            "Starts or stops draining this node; to wait for a drain to finish, repeat the call until `left` is 0",
         )
         .list(Read, "/v1/allocations", routes::allocations, "Allocated capacity")
         .list(Read, "/v1/routers", routes::routers, "The virtual routers that carry each contract's traffic")
@@ -211,7 +211,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .list(Read, "/v1/partners/requests", operators::requests, "Partnership requests from other domains")
         .post(Admin, "/v1/partners/requests/{domain}/approve", operators::approve, "Accepts a partnership request")
         .post(Admin, "/v1/partners/requests/{domain}/reject", operators::reject, "Rejects a partnership request")
-        .list(Read, "/v1/partners/known", operators::known, "Domains that partners have introduced")
+        .list(Read, "/v1/partners/known", operators::known, "Domains that your partners have told you about")
         .post(Admin, "/v1/partners/{name}/ping", operators::ping, "Measures the round-trip time to a partner")
         .post(Admin, "/v1/partners/{name}/register", operators::register_with, "Requests access to a partner's zones")
         .post(Admin, "/v1/partners/{name}/deregister", operators::deregister_from, "Gives up access to a partner's zones")
@@ -233,13 +233,13 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Admin, "/v1/loans", super::loans::lend, "Lends a machine, and creates an invitation for the borrower")
         .post(Admin, "/v1/loans/terms", super::lending::terms, "Changes the notice period or the lending hours")
         .post(Operate, "/v1/loans/pause", super::lending::pause, "Pauses lending, and gives borrowers' workloads notice to leave this machine")
-        .post(Operate, "/v1/loans/resume", super::lending::resume, "Ends a pause")
+        .post(Operate, "/v1/loans/resume", super::lending::resume, "Resumes lending after a pause")
         .post(Admin, "/v1/loans/end", super::loans::end, "Ends a loan, and the borrower's contracts")
         .post(
             Admin,
             "/v1/loans/accept",
             super::loans::accept,
-            "Accepts an invitation, and registers the lender's zones",
+            "Accepts a lender's invitation, and requests access to its zones",
         )
         .group("Zones")
         .get(Read, "/v1/federator", zones::federator, "The details that partners see about this domain")
@@ -249,7 +249,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .list(Read, "/v1/zones", zones::list, "This domain's zones, and those that partners share with it")
         .post(Admin, "/v1/zones", zones::create, "Creates a zone")
         .delete(Admin, "/v1/zones/{zone}", zones::delete, "Deletes a zone")
-        .post(Admin, "/v1/zones/take-over/{node}", zones::take_over, "Takes over the zones of a lost supernode")
+        .post(Admin, "/v1/zones/take-over/{node}", zones::take_over, "Takes over the zones of a supernode that was removed from the domain")
         .post(Admin, "/v1/zones/share", zones::share_all, "Shares all current and future zones with a partner")
         .post(Admin, "/v1/zones/unshare", zones::unshare_all, "Stops sharing all zones with a partner")
         .post(Admin, "/v1/zones/{zone}/share", zones::share, "Shares a zone with a partner")
@@ -283,7 +283,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .list(Read, "/v1/library", library::list, "All revisions of the items in the library")
         .get(Admin, "/v1/library/login", library::login, "The credentials for the library's container registry")
         .get(Operate, "/v1/library/blobs/{digest}", library::download, "Downloads a file from the library")
-        .post(Operate, "/v1/library/check", library::check, "Validates a draft's item, revision and file names before uploading")
+        .post(Operate, "/v1/library/check", library::check, "Checks that the item name, revision name and file names are valid before you upload")
         .post(Operate, "/v1/library/revisions", library::publish, "Creates a draft revision from uploaded files")
         .post(Operate, "/v1/library/images", library::import, "Creates a draft revision from an uploaded image")
         .post(
@@ -300,8 +300,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
             "Copies a revision's missing files to this node for up to 20 s; repeat the call until `presentBytes` \
              equals `bytes`",
         )
-        .post(Admin, "/v1/library/release", library::release, "Releases a draft")
-        .post(Admin, "/v1/library/withdraw", library::withdraw, "Withdraws a release")
+        .post(Admin, "/v1/library/release", library::release, "Releases a draft revision, making it immutable")
+        .post(Admin, "/v1/library/withdraw", library::withdraw, "Marks a released revision as no longer fit for use")
         .post(Admin, "/v1/library/remove", library::remove, "Removes a revision")
         .post(Admin, "/v1/library/share", library::share, "Shares an item with a partner")
         .post(Admin, "/v1/library/unshare", library::unshare, "Stops sharing an item with a partner")

@@ -27,7 +27,7 @@ pub use self::{
 };
 
 kernel::settings! {
-    /// A node's general settings and offers, followed by a table for each component.
+    /// The node's general settings and offers. Each part of the daemon has its own section below.
     #[derive(Debug, Clone, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Config {
@@ -41,17 +41,20 @@ kernel::settings! {
         /// The name shown for this node within its domain. Defaults to the machine's name. Partners only see it in an
         /// invitation from `tombolo lend`, and only if the domain is named "home".
         pub name: String,
-        /// Multiaddresses on which to accept other nodes, over QUIC and TCP; port 0 lets the system choose. Behind a
-        /// firewall, choose fixed ports and open them. Use `[]` for a node that only makes outgoing connections.
+        /// The addresses on which to listen for other nodes over QUIC and TCP, in libp2p's multiaddress format. Port 0
+        /// lets the system choose a port. Behind a firewall, choose fixed ports and open them. Use `[]` for a node that
+        /// only makes outgoing connections.
         pub listen: Vec<String>,
         /// Whether to announce this node's addresses to others. With `false`, the node only makes outgoing connections,
-        /// and others reach it through a supernode of its domain. Hole punching and discovery on the local network are
-        /// disabled. You don't need to change this for a node behind a router, because its supernode detects that.
+        /// and others reach it through a supernode of its domain. `false` also disables NAT hole punching and discovery
+        /// on the local network. You don't need to change this setting for a node behind NAT, because its supernode
+        /// detects NAT automatically.
         pub announce: bool,
         /// Additional multiaddresses to announce, at which other networks can reach this node, such as
         /// "/dns/tombolo.example.org/tcp/7401" for a port that a router forwards.
         pub external_addresses: Vec<String>,
-        /// Multiaddresses of nodes through which to find the domain; `init --join` takes them from the token.
+        /// The addresses of the nodes that this node contacts first to find the rest of its domain. `init --join` fills
+        /// them in from the invitation token.
         pub bootstrap: Vec<String>,
         /// Whether to find nodes, and be found, on the local network.
         pub mdns: bool,
@@ -61,8 +64,8 @@ kernel::settings! {
         /// Addresses and ports that serve only the metrics, for a Prometheus server on another machine. Requests need a
         /// token with the `read` scope. The local API always serves the metrics too.
         pub metrics: Vec<SocketAddr>,
-        /// The address of an OpenTelemetry collector that gets the steps of each intent as a trace, such as
-        /// "http://127.0.0.1:4318/v1/traces". None by default.
+        /// The address of an OpenTelemetry collector, such as "http://127.0.0.1:4318/v1/traces". The node sends it a
+        /// trace of how each intent was placed. None by default.
         pub traces: String,
         /// Addresses and ports of the gateway, which serves partners that connect over HTTP with mutual TLS. Only
         /// supernodes have a gateway. The first address is announced to partners. None by default.
@@ -112,8 +115,9 @@ kernel::settings! {
         pub redial_most: Span,
         /// Maximum number of connections, incoming and outgoing together.
         pub max_connections: u32,
-        /// Whether to listen on TCP port 443 as well, for members whose firewalls let only HTTPS out. It applies if the machine
-        /// has a public IPv4 address, or an external address has this port. `init` sets it for supernodes if the port is free.
+        /// Whether to listen on TCP port 443 as well, for members whose firewalls let only HTTPS out. This only takes
+        /// effect if the machine has a public IPv4 address, or if one of `external-addresses` uses port 443. `init`
+        /// turns it on for supernodes if the port is free.
         pub port_443: bool,
         /// Whether to ask the router, by UPnP, to forward this node's ports, which the whole internet can then reach. `init` sets
         /// it for supernodes and for the first node of a domain.
@@ -137,13 +141,16 @@ kernel::settings! {
     pub struct Library {
         /// Maximum disk space that the library may use.
         pub size: Quantity,
-        /// Percentage of the library's space that is reserved for this node's own files, up to 50. The same percentage
-        /// again is kept out of reach of any single customer, so with 10, one customer can use at most 80%.
+        /// Percentage of the library's available space that customers must leave free for this node, up to 50.
+        /// Available space is whatever this node's own files don't already use. Each customer must also leave the same
+        /// percentage for other customers. With 10, all customers together can use 90% of the available space, and a
+        /// single customer 80%.
         ///
         /// The room is the space that this node's own files leave.
         pub kept_share: u8,
-        /// Minimum library space allowed for each contract's files and images. A contract that includes more storage
-        /// gets that amount instead. A contract can only exceed its allowance while there is enough space for others.
+        /// Minimum library space allowed for each contract's files and images. If a contract includes more storage than
+        /// this, its allowance equals its storage. A contract can only exceed its allowance while the library has
+        /// enough space left for other customers.
         pub least_allowance: Quantity,
     }
 }

@@ -160,7 +160,7 @@ impl Metrics {
         let LedgerMetrics { commits, syncs, durable, applied, .. } = ledger();
         to.register("ledger_batches", "Batches of changes written to the ledger", ConstCounter::new(commits));
         to.register("ledger_syncs", "Number of times that the ledger was synced to disk", ConstCounter::new(syncs));
-        let text = "Ledger batches not yet applied to the tables; run `tombolo repair` if it stays above 0";
+        let text = "Batches of changes that are in the ledger but not yet in the database tables; run `tombolo repair` if this stays above 0";
         to.register("ledger_unapplied_batches", text, whole(durable.0.saturating_sub(applied.0)));
         let free = free_space(data).unwrap_or_default();
         to.register("storage_free_bytes", "Free space on the disk of the data directory", whole(free));

@@ -134,7 +134,7 @@ impl Sums {
         let [ready, others] = self.virtual_nodes;
         let rows = [(true, ready), (false, others)]
             .map(|(is_ready, count)| (vec![("ready", is_ready.to_string())], count as f64));
-        to.register("virtual_nodes", "Virtual nodes of this node's cluster", family(rows));
+        to.register("virtual_nodes", "Virtual nodes in this node's Kubernetes cluster", family(rows));
         let rows =
             self.partners.into_iter().map(|(name, is_up)| (vec![("partner", name)], if is_up { 1.0 } else { 0.0 }));
         to.register(

@@ -6,12 +6,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{Amounts, EnumValue};
 
-/// Allocated capacity, at this node or another one.
+/// Capacity that is set aside for a contract or a workload, on this node or another one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Allocation {
     /// The allocation's id.
     pub id: AllocationId,
-    /// `Node`, `VirtualNode`, `Forwarding`, `Local`, or `Found` for data that has no record in the ledger.
+    /// `Node` for capacity that this node has sold, `VirtualNode` for capacity that it has bought, `Forwarding` for
+    /// capacity that it resells, or `Local` for its own workloads. `Found` marks workload data that is on the disk, but
+    /// that the node has no record of.
     #[serde(rename = "type")]
     pub kind: EnumValue,
     /// `Inactive`, `Active`, `Released`, or `Kept` if only the data of the allocation's workloads is left.
@@ -27,7 +29,7 @@ pub struct Allocation {
     pub kept: Option<KeptAllocation>,
 }
 
-/// Workload data that a node retains after a contract or one of its own intents has ended.
+/// Workload data that a node retains after the contract or local intent that used the data has ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KeptAllocation {
@@ -48,7 +50,8 @@ pub struct KeptAllocation {
     /// Whether the data's retention period has passed.
     #[serde(default)]
     pub overdue: bool,
-    /// Whether the node has found the data without a record, as after a restore from a backup. Such data never expires.
+    /// Whether the node found the data on its disk but has no record of it, which can happen after the node is restored
+    /// from a backup. Such data never expires.
     #[serde(default)]
     pub unknown: bool,
 }

@@ -115,7 +115,7 @@ impl From<&price::Rate> for Rate {
     }
 }
 
-/// The price of a whole flavour.
+/// The price of an offer's entire capacity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Price {
     /// The amount per period.
@@ -123,8 +123,8 @@ pub struct Price {
     pub rate: Rate,
     /// The resources that determine the price when only part of the offer is bought.
     pub priced: Vec<EnumValue>,
-    /// The price of each GPU, which is included in `amount`. A buyer of part of the offer pays for its GPUs, plus its
-    /// share of the remaining amount. Left out if GPUs have no price of their own.
+    /// The price of each GPU, which is included in `amount`. Somebody who buys part of the offer pays this price for
+    /// each GPU, plus a proportional share of the rest of `amount`. Left out if GPUs have no price of their own.
     #[serde(rename = "perGpu", default, skip_serializing_if = "Option::is_none")]
     pub per_gpu: Option<Money>,
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Amounts, EnumValue, Rate};
 
-/// A contract, in force or ended.
+/// A current or past contract, under which one node buys capacity from another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Contract {
@@ -18,7 +18,7 @@ pub struct Contract {
     pub buyer: NodeId,
     /// The selling node.
     pub seller: NodeId,
-    /// The flavour.
+    /// The id of the offer (flavour) that the capacity comes from.
     pub flavour: FlavourId,
     /// The part of the offer's capacity that was bought.
     pub partition: Amounts,
@@ -30,7 +30,8 @@ pub struct Contract {
     pub end: Time,
     /// When the contract actually ended, by this node's clock, in milliseconds since 1970.
     pub ended: Option<Time>,
-    /// How much notice the seller must give before preempting the contract. Without a notice, it can't be preempted.
+    /// How much notice the seller must give before preempting the contract. If this field isn't set, the contract can't
+    /// be preempted.
     pub notice: Option<Span>,
     /// `Signed`, `Active`, `Released`, `Expired` or `Lost`.
     pub state: EnumValue,
@@ -38,8 +39,8 @@ pub struct Contract {
     pub reason: Option<EnumValue>,
     /// For resold capacity, the digest of the contract under which the seller bought it.
     pub backed_by: Option<Digest>,
-    /// The role of this node: `consumer`, `provider`, or `forwarder` if it buys capacity and resells it (both contracts
-    /// then have this role).
+    /// This node's role in the contract: `consumer`, `provider` or `forwarder`. A node that resells capacity is the
+    /// `forwarder` in both the contract that it bought and the one that it sold.
     pub role: EnumValue,
 }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{EnumValue, Rate};
 
-/// The result of a manual operation on an offer, reservation or contract.
+/// The response to a call that changes an offer, a reservation or a contract. Its fields depend on the call.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, rename_all_fields = "camelCase")]
 pub enum Deal {
@@ -31,9 +31,9 @@ pub enum Deal {
     },
     /// A flavour is offered.
     Offered {
-        /// The new flavour.
+        /// The id of the new offer (flavour).
         flavour: FlavourId,
-        /// A warning if the node offers more than its machine or control group has; left out otherwise.
+        /// A warning if the node offers more capacity than its machine has or its cgroup allows; left out otherwise.
         #[serde(skip_serializing_if = "Option::is_none")]
         warning: Option<String>,
     },
@@ -60,7 +60,7 @@ pub enum Deal {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct DrainBody {
-    /// Whether to drain the node, or to offer its flavours again.
+    /// `true` drains the node, and `false` makes it offer its capacity again.
     pub on: bool,
     /// Whether to drain even if the data in volumes would be deleted because `rear.keep-data` is 0s. Deleting
     /// customers' data requires the `admin` scope.
@@ -72,7 +72,7 @@ pub struct DrainBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ArchiveBody {
-    /// The archive's list of contracts with the signature of this node, in hexadecimal digits.
+    /// The list of contracts in the archive, signed by this node and hex-encoded.
     pub manifest: String,
 }
 

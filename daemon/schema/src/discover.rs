@@ -13,24 +13,24 @@ pub struct ReportedOffer {
     /// The offer.
     #[serde(flatten)]
     pub flavour: Flavour,
-    /// The node that has reported the offer.
+    /// The node that told this node about the offer.
     pub seen_via: NodeId,
-    /// Seconds since the offer was last reported.
+    /// Seconds since this node last heard about the offer.
     #[schemars(transform = crate::volatile::mark)]
     pub age_s: u64,
-    /// When the offer was last reported, in milliseconds since 1970.
+    /// When this node last heard about the offer, in milliseconds since 1970.
     #[serde(default)]
     #[schemars(transform = crate::volatile::mark)]
     pub seen_at: Option<Time>,
 }
 
-/// An offer of another node, ranked.
+/// An offer from another node, with its rank among the offers that this node could use.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Candidate {
     /// The offer.
     #[serde(flatten)]
     pub seen: ReportedOffer,
-    /// The offer's rank among the usable candidates, from 1; `null` for the others.
+    /// The offer's rank, where 1 is the best; `null` if the offer has no capacity left.
     pub rank: Option<usize>,
     /// The reason for the offer's rank.
     pub why: String,
@@ -40,12 +40,12 @@ pub struct Candidate {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiscoverBody {
-    /// Which offers to find; all if empty.
+    /// A filter for the offers, such as `cpu>=2`. If it is empty, all offers match.
     #[serde(default)]
     pub selector: String,
-    /// Maximum number of flavours to return.
+    /// Maximum number of offers to return.
     pub limit: Option<usize>,
-    /// Whether to explain why other candidates don't match.
+    /// Whether to also list the offers that don't match, with the reason for each.
     #[serde(default)]
     pub explain: bool,
 }
@@ -56,7 +56,7 @@ pub struct DiscoverBody {
 pub struct Discovered {
     /// The matching offers.
     pub candidates: Vec<Candidate>,
-    /// The other offers, with the reason; only if an explanation was requested.
+    /// The offers that were excluded, with the reason for each. Only filled in if the request sets `explain`.
     #[serde(default)]
     pub ruled_out: Vec<ExcludedOffer>,
     /// Whether there may be more matches.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Capacity, EnumValue};
 
-/// The domain as a whole, with a page of its nodes.
+/// The domain's total capacity, and one page of the list of its nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WholeDomain {
     /// The name that the domain's members use for it.
@@ -37,11 +37,11 @@ pub struct DomainNode {
     /// Whether this entry describes the node that answered the request.
     #[serde(rename = "self")]
     pub is_self: bool,
-    /// Whether the node is connected to this node.
+    /// Whether the listed node is connected to the node that answered the request.
     pub connected: bool,
     /// The time of the node's last message, in milliseconds since 1970.
     pub last_heard_at: Option<Time>,
-    /// The sum of the node's offers; `null` if this node knows none.
+    /// The total capacity that the listed node offers; `null` if none of its offers are known.
     pub offered: Option<Capacity>,
     /// The offered capacity that is still free.
     pub free: Option<Capacity>,

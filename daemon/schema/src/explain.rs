@@ -23,7 +23,7 @@ pub struct Explanation {
     pub refusal: Option<EnumValue>,
     /// Seconds for which the intent has waited to run; `null` once it has started running.
     pub waited_s: Option<u64>,
-    /// Seconds until the intent stops waiting; `null` once it has started running.
+    /// Seconds until the intent gives up waiting for capacity; `null` once it has started running.
     pub remaining_s: Option<u64>,
     /// The intent's position in the queue; left out unless it is waiting for capacity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -35,7 +35,7 @@ pub struct Explanation {
     pub workloads: Vec<ExplainedWorkload>,
 }
 
-/// The offers for a workload.
+/// An explanation of which offers could run a workload, and why the others can't.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExplainedWorkload {
@@ -46,12 +46,12 @@ pub struct ExplainedWorkload {
     /// The nodes in `nodes` that are currently disconnected.
     #[serde(default)]
     pub disconnected: Vec<NodeId>,
-    /// The paths from this node to the other nodes that run the workload's replicas.
+    /// The network paths from this node to the other nodes that run the workload's replicas.
     #[serde(default)]
     pub paths: Vec<TrafficPath>,
-    /// The conditions on an offer, as for `tombolo discover`.
+    /// The conditions that an offer must meet, in the selector syntax of `tombolo discover`.
     pub selector: String,
-    /// Number of known offers of this kind.
+    /// Number of known offers of the kind that the workload needs.
     pub offers: usize,
     /// The offers that meet all conditions, best first.
     pub matching: Vec<MatchingOffer>,
@@ -66,8 +66,8 @@ pub struct ExplainedWorkload {
 pub struct TrafficPath {
     /// The next node on the path.
     pub via: NodeId,
-    /// `direct`; `punched`, for a direct connection made by hole punching; or `supernode`, if a supernode relays the
-    /// traffic.
+    /// `direct`; `punched`, for a direct connection made by NAT hole punching; or `supernode`, if a supernode relays
+    /// the traffic.
     pub kind: EnumValue,
 }
 

@@ -18,7 +18,8 @@ pub struct Federation {
     pub description: Option<String>,
     /// `Pending`, `Activated`, `Failed` or `Dissolved`.
     pub state: EnumValue,
-    /// How votes are counted: `OneVoteVeto`, `Majority` or `All`.
+    /// What a proposal needs to pass: `OneVoteVeto` (nobody votes no), `Majority` (more than half vote yes) or `All`
+    /// (everybody votes yes).
     pub policy: Option<EnumValue>,
     /// Whether members are forbidden to trade with domains outside the federation.
     pub closed: Option<bool>,
@@ -37,11 +38,12 @@ pub struct Federation {
     pub networks: Vec<FederationNetwork>,
     /// The open proposals.
     pub proposals: Vec<Proposal>,
-    /// Identifies the current version of the federation's membership, which results from its decisions.
+    /// An id for the current version of the federation's membership.
     pub epoch: Option<Digest>,
-    /// Number of decisions, excluding decisions about networks.
+    /// Number of decisions that the federation has made, not counting those about its private networks.
     pub decisions: u64,
-    /// Number of proven contradictions, such as two different votes of one member on the same proposal.
+    /// Number of times that a member was found to have signed conflicting statements, such as two different votes on
+    /// the same proposal.
     pub contradictions: usize,
     /// All decisions, with their signatures; left out in the list of federations.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -56,7 +58,7 @@ pub struct FederationMember {
     pub domain: String,
     /// The member's key.
     pub key: DomainKey,
-    /// Whether the member has proposed the federation.
+    /// Whether this is the member that proposed creating the federation.
     pub initiator: bool,
     /// The proposal that admitted the member.
     pub joined_by: Digest,
@@ -76,8 +78,8 @@ pub struct FederationNetwork {
     pub members: Vec<String>,
     /// When the network was created, in milliseconds since 1970.
     pub created_at: Time,
-    /// The names that this node finds in the network now, such as `trainer.alpha:8080`; left out in the list of
-    /// federations, and at domains that are not its members.
+    /// The host names and ports that this node can currently find in the network, such as `trainer.alpha:8080`. Left
+    /// out if this domain isn't in the network, and when listing all federations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<Vec<String>>,
 }
@@ -142,11 +144,13 @@ pub struct SignedDecision {
     pub signed: String,
 }
 
-/// The rules of a federation. Missing fields keep their value, or the default in a new federation.
+/// The rules of a federation. Fields that you leave out keep their current values. In a new federation, they get their
+/// defaults.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StatuteBody {
-    /// How votes are counted: `OneVoteVeto`, `Majority` or `All`.
+    /// What a proposal needs to pass: `OneVoteVeto` (nobody votes no), `Majority` (more than half vote yes) or `All`
+    /// (everybody votes yes).
     pub policy: Option<String>,
     /// Whether members are forbidden to trade with domains outside the federation.
     pub closed: Option<bool>,
@@ -163,9 +167,10 @@ pub struct CreateFederationBody {
     /// The federation's purpose.
     #[serde(default)]
     pub description: String,
-    /// The other members, using your names for these partners.
+    /// The partners to invite as members. Use the names that you gave them.
     pub members: Vec<String>,
-    /// How votes are counted: `OneVoteVeto`, `Majority` or `All`.
+    /// What a proposal needs to pass: `OneVoteVeto` (nobody votes no), `Majority` (more than half vote yes) or `All`
+    /// (everybody votes yes).
     pub policy: Option<String>,
     /// Whether members are forbidden to trade with domains outside the federation.
     pub closed: Option<bool>,

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Federator {
-    /// The federation id, which is the domain's key, or the id chosen by a partner that uses HTTP.
+    /// The id that identifies the domain to its partners. This is normally the domain's key, but a partner that
+    /// connects over HTTP chooses its own id.
     pub federation_id: Option<String>,
     /// The operator's name.
     pub operator: Option<String>,
@@ -18,7 +19,7 @@ pub struct Federator {
     pub mcc: Option<String>,
     /// The operator's mobile network codes.
     pub mnc: Vec<String>,
-    /// The address of the operator's locator service.
+    /// The URL of a telecom operator's locator service. Tombolo passes it on to partners, but doesn't use it.
     pub locator: Option<String>,
 }
 
@@ -58,7 +59,7 @@ pub struct FederatorBody {
     pub mcc: Option<String>,
     /// The operator's mobile network codes.
     pub mnc: Option<Vec<String>>,
-    /// The address of the operator's locator service.
+    /// The URL of a telecom operator's locator service. Tombolo passes it on to partners, but doesn't use it.
     pub locator: Option<String>,
 }
 

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Amounts, EnumValue, Price};
 
-/// An offer.
+/// An offer of capacity, also called a flavour.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Flavour {
@@ -23,9 +23,10 @@ pub struct Flavour {
     pub epoch: String,
     /// `K8Slice`, `VM`, `Service` or `Sensor`.
     pub kind: EnumValue,
-    /// The node with the capacity; for a flavour of another domain, the supernode that represents that domain.
+    /// The node that has the capacity. For an offer from another domain, this is the supernode that represents that
+    /// domain.
     pub owner: NodeId,
-    /// The name that the owner's domain uses for itself.
+    /// The name of the domain that owns the offer, as chosen by that domain.
     pub domain: String,
     /// The node at which to reserve the offer.
     pub provider: NodeId,
@@ -33,20 +34,20 @@ pub struct Flavour {
     pub characteristics: Characteristics,
     /// The offer's remaining capacity.
     pub available: Amounts,
-    /// How the offer may be divided or combined.
+    /// Whether a buyer can buy part of the offer, or several instances of it.
     pub policies: Policies,
     /// Further properties.
     pub properties: Properties,
-    /// The price of the whole flavour.
+    /// The price of the offer's entire capacity.
     pub price: Price,
     /// The offer's location.
     pub location: Option<Location>,
-    /// Seconds for which this information is valid without an update.
+    /// Seconds until this information about the offer expires, unless it is refreshed.
     #[schemars(transform = crate::volatile::mark)]
     pub expires_in_s: u64,
 }
 
-/// The body of `POST /v1/flavours`: an offer as in the configuration.
+/// The body of `POST /v1/flavours`: an offer, with the same fields as in `config.toml`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct OfferBody(pub Offer);
@@ -58,14 +59,14 @@ impl JsonSchema for OfferBody {
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
-            "description": "The body of `POST /v1/flavours`: an offer as in the configuration.",
+            "description": "The body of `POST /v1/flavours`: an offer, with the same fields as in `config.toml`.",
             "type": "object",
             "properties": {
                 "name": { "type": "string", "description": "The offer's name, unique among this node's offers." },
                 "kind": { "enum": ["K8Slice", "VM", "Service", "Sensor"], "description": "`K8Slice` by default." },
                 "characteristics": { "type": "object", "description": "The offer's capacity, and the details specific to its kind." },
                 "price": { "type": "object", "description": "The price of the whole offer." },
-                "policies": { "type": "object", "description": "How the offer may be divided or combined." },
+                "policies": { "type": "object", "description": "Whether a buyer can buy part of the offer, or several instances of it." },
                 "properties": { "type": "object", "description": "Further properties." },
                 "location": { "type": "object", "description": "The offer's location." },
             },
@@ -74,7 +75,7 @@ impl JsonSchema for OfferBody {
     }
 }
 
-/// The characteristics of a flavour. Fields that its kind doesn't have are left out.
+/// The capacity and technical details of an offer. Fields that don't apply to this kind of offer are left out.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Characteristics {
@@ -87,7 +88,7 @@ pub struct Characteristics {
     /// For a `K8Slice` offer: the runtimes that can run workloads.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub runtimes: Option<Vec<String>>,
-    /// For a `K8Slice` or `VM` offer with GPUs: their model. `properties.additional` has the other facts about them.
+    /// For a `K8Slice` or `VM` offer with GPUs: the GPU model. Other GPU details are in `properties.additional`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gpu_model: Option<String>,
     /// For a virtual machine: its operating system.
@@ -119,12 +120,12 @@ pub struct Characteristics {
     pub access: Option<String>,
 }
 
-/// How a flavour may be divided or combined.
+/// Whether a buyer can buy part of an offer, or several instances of it together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Policies {
     /// The sizes in which part of the offer can be bought. If this is absent, the offer is only sold whole.
     pub partitionable: Option<Partitionable>,
-    /// How many instances of an offer (a flavour) may be combined.
+    /// How many instances of the same offer a buyer may buy together.
     pub aggregatable: Option<Aggregatable>,
 }
 
@@ -133,11 +134,12 @@ pub struct Policies {
 pub struct Partitionable {
     /// The smallest partition.
     pub min: Amounts,
-    /// The step size above the minimum; where it is zero, any amount is permitted.
+    /// The increment in which a buyer can add to the minimum. If a resource's increment is zero, any amount above the
+    /// minimum is allowed.
     pub step: Amounts,
 }
 
-/// How many instances of an offer (a flavour) may be combined.
+/// How many instances of the same offer a buyer may buy together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Aggregatable {
@@ -147,7 +149,7 @@ pub struct Aggregatable {
     pub max_count: u32,
 }
 
-/// Further properties of a flavour.
+/// Additional properties of an offer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Properties {

@@ -36,9 +36,10 @@ pub struct Gpu {
     pub readings: GpuReadings,
     /// `free`, `allocated`, `faulty` or `not-offered`.
     pub state: EnumValue,
-    /// `gone`, `memory-errors`, `overheated` or `unchecked`, if the GPU is faulty.
+    /// What is wrong with a faulty GPU: `gone`, `memory-errors`, `overheated`, or `unchecked` if its health can't be
+    /// checked.
     pub fault: Option<EnumValue>,
-    /// The allocation that has the GPU.
+    /// The allocation that the GPU is assigned to.
     pub allocation: Option<AllocationId>,
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{Amounts, EnumValue, Position, Rate, Tasks};
 
-/// An intent.
+/// A request to run one or more workloads, together with its current status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Intent {
@@ -35,15 +35,16 @@ pub struct Intent {
     /// search.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offers: Option<u32>,
-    /// The number of the workflow (story) that placed the intent, as in `tombolo demo`; 0 if everything runs on this
-    /// node.
+    /// Where the intent found capacity: 0 on this node, 1 directly on another node in the domain, 2 through the
+    /// domain's supernode, 3 in a partner domain, or 4 through a catalogue.
     pub story: u8,
     /// When the intent was submitted, in milliseconds since 1970.
     #[serde(default)]
     pub created_at: Option<Time>,
     /// The intent's replicas.
     pub workloads: Vec<Workload>,
-    /// One address for each port of each workload, which spreads connections over the ready replicas.
+    /// One address for each port of each workload. Connections to an address are spread across the workload's ready
+    /// replicas.
     #[serde(default)]
     pub addresses: Vec<Address>,
     /// The data that providers retain from replicas that have ended or been removed; left out if there is none.
@@ -55,17 +56,17 @@ pub struct Intent {
     /// Whether some of the stopped services may still be shutting down; left out if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopping: bool,
-    /// Whether a change is waiting for volumes to be copied; left out if not.
+    /// Whether a move or an update of the intent is waiting for volumes to be copied; left out if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub moving: bool,
     /// Why the latest move of volumes was abandoned; left out if it wasn't abandoned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub move_failure: Option<String>,
-    /// The domains in which the intent may run; left out if there is no restriction. During a move, this changes once
-    /// the volumes have been copied.
+    /// The domains in which the intent may run; left out if there is no restriction. When the intent moves to another
+    /// domain, this list only changes once its volumes have been copied.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub domains: Vec<String>,
-    /// The intent's schedules; left out if it has none, and in the list of intents.
+    /// The intent's cron schedules. Left out if it has none, and when listing all intents.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub schedules: Vec<Schedule>,
     /// The intent's tasks; left out if it has none.
@@ -83,7 +84,7 @@ pub struct Intent {
     pub expects_capacity: bool,
     /// The duration of each phase.
     pub phases_ms: Phases,
-    /// The steps taken for the intent, in order of time; left out in the list of intents.
+    /// The steps that nodes took to place the intent's workloads, oldest first. Left out when listing all intents.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub steps: Option<Vec<Step>>,
     /// A number that increases with every change. Pass it as `after` to wait for the next change. Left out in the list
@@ -92,7 +93,7 @@ pub struct Intent {
     pub version: Option<u64>,
 }
 
-/// The times at which an intent starts runs.
+/// A cron schedule on which an intent runs a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Schedule {
@@ -127,10 +128,10 @@ pub struct Workload {
     pub problem: Option<String>,
     /// The node that runs the replica, once chosen.
     pub node: Option<NodeId>,
-    /// The name of the partner that runs the replica, or else the name of the node that does; left out if unknown.
+    /// Who runs the replica: the name of a partner, or of a node in this domain; left out if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<String>,
-    /// The replica's state, as one word.
+    /// The replica's detailed status, such as `Starting`, `Running` or `BackingOff`.
     pub status: String,
     /// The provider's reason for the replica's `status`, if any.
     pub reason: Option<String>,
@@ -162,7 +163,7 @@ pub struct IntentEvent {
     /// `submitted`, `resumed`, `changed`, `waiting`, `placed`, `moved`, `started`, `ended`, `done`, `lost`, `silent`, `heard`,
     /// `failed` or `deleted`.
     pub kind: EnumValue,
-    /// The replica; `null` for the whole intent.
+    /// The replica that the event is about; `null` if it is about the whole intent.
     pub workload: Option<String>,
     /// The event as a human-readable sentence.
     pub text: String,
@@ -190,10 +191,10 @@ pub struct KeptData {
     pub workload: String,
     /// The provider.
     pub node: NodeId,
-    /// When the provider removes the data, in milliseconds since 1970.
+    /// When the provider's retention period for the data ends, in milliseconds since 1970.
     pub until: Time,
-    /// Whether the data is kept past `until`, marked as overdue, until the provider's administrator deletes it; left
-    /// out if false.
+    /// Whether the data is marked as overdue, instead of being deleted, at the time in `until`; left out if false.
+    /// Overdue data stays until somebody deletes it.
     #[serde(default, rename = "becomesOverdue", skip_serializing_if = "std::ops::Not::not")]
     pub becomes_overdue: bool,
 }
@@ -235,12 +236,13 @@ pub struct Endpoint {
     pub name: String,
     /// The port's address.
     pub url: String,
-    /// The address for browsers. It has its own host name, so it doesn't receive other local programs' cookies.
+    /// The URL to open in a browser. It uses a separate host name, so that the browser doesn't send the workload
+    /// cookies from other local programs.
     #[serde(default)]
     pub page: Option<String>,
 }
 
-/// The address of a workload's port, for all its replicas.
+/// An address that spreads connections to a workload's port across all its replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Address {
     /// The workload's name, without the number of a replica.
@@ -249,7 +251,8 @@ pub struct Address {
     pub name: String,
     /// The address.
     pub url: String,
-    /// The address for browsers. It has its own host name, so it doesn't receive other local programs' cookies.
+    /// The URL to open in a browser. It uses a separate host name, so that the browser doesn't send the workload
+    /// cookies from other local programs.
     #[serde(default)]
     pub page: Option<String>,
 }
@@ -275,11 +278,11 @@ pub struct MoveBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ScaleBody {
-    /// The new numbers of replicas, by the names of services or workloads. The other workloads keep theirs.
+    /// A map from service or workload names to their new replica counts. Workloads that aren't listed don't change.
     pub replicas: BTreeMap<String, u16>,
 }
 
-/// The duration of each phase in milliseconds; `null` until it is complete.
+/// How long each phase of starting an intent took, in milliseconds. A field is `null` until its phase is complete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Phases {
     /// Time spent finding a suitable offer for every replica.
@@ -298,11 +301,12 @@ pub struct Phases {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Step {
-    /// The step's number in its story's table of steps; 0 if it is not listed there.
+    /// The step's number within its workflow, as listed in the manual's table of steps; 0 if it isn't listed there.
     pub step: u8,
-    /// The number of the step's story.
+    /// The number of the placement workflow (story) that the step belongs to.
     pub story: u8,
-    /// The node that took the step; for nodes of other domains, only the letter of their role.
+    /// The node that took the step. Nodes in other domains are only identified by their role: `P` (provider), `SP` (the
+    /// provider's supernode) or `K` (catalogue).
     pub node: String,
     /// The manager (part of the daemon) that took the step.
     pub manager: EnumValue,
@@ -318,7 +322,7 @@ pub struct Step {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SubmitBody {
-    /// The intent, either as users write it or in the resolved form that `tombolo submit` sends.
+    /// The intent, either in the format of an intent file or in the internal format that `tombolo submit` sends.
     pub intent: Value,
     /// An existing contract on which to run the intent.
     pub contract: Option<String>,
@@ -347,7 +351,7 @@ pub struct Submitted {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ApplicationBody {
-    /// The application, as an intent.
+    /// The intent that describes the application's workloads.
     pub intent: Value,
     /// Possible names for the application, in order of preference. Omitted if the user chose the name.
     pub names: Option<Vec<String>>,
@@ -375,24 +379,24 @@ pub struct SubmittedIntent {
     pub outcome: EnumValue,
     /// The intent's workloads.
     pub workloads: Vec<PlannedWorkload>,
-    /// Objects and fields that are left out or changed, with one sentence per entry.
+    /// The objects and fields in the manifests that Tombolo ignored or changed, with one sentence per entry.
     pub notes: Vec<String>,
 }
 
-/// A workload that is to run.
+/// A workload that a submitted intent will run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PlannedWorkload {
     /// The workload's name.
     pub name: String,
     /// Number of replicas.
     pub replicas: u16,
-    /// The workload's images, or the digest of its component.
+    /// The workload's container images, or the digest of its WebAssembly component.
     pub images: Vec<String>,
     /// The resources of each replica.
     pub resources: Amounts,
 }
 
-/// The response to the upload of a component.
+/// The response to an upload, such as that of a WebAssembly component.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Uploaded {
     /// The digest that intents use to refer to the uploaded file.

@@ -29,13 +29,14 @@ pub struct Tasks {
     pub ended: bool,
     /// The parts of the working folder that are copied back, each as `PATH` or `PATH:DIR`.
     pub out: Vec<String>,
-    /// The literal names of further files that are copied back.
+    /// Additional files that are copied back. These are exact names, not patterns.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub out_files: Vec<String>,
     /// The reference of the job's input; left out if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub input: Option<String>,
-    /// The original sources of the job's input, each as `SOURCE[:PATH]`; left out unless there are several.
+    /// The local files and folders that the job's input was copied from, each as `SOURCE[:PATH]`; left out unless there
+    /// are several.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<String>,
     /// Whether the job runs an imported copy of a local image; left out if not.
@@ -114,7 +115,7 @@ pub struct TaskResult {
     pub task: u32,
     /// The number of the attempt, from 1.
     pub attempt: u32,
-    /// The id of the attempt's run.
+    /// An id for this execution of the task, which matches `run` in the task's live output.
     pub run: u64,
     /// The task's parameter values, separated by spaces.
     pub value: String,
@@ -128,8 +129,8 @@ pub struct TaskResult {
     pub duration_ms: u64,
     /// The attempt's output and its files; `null` if it has neither.
     pub archive: Option<ResultArchive>,
-    /// Whether the user or the provider stopped the attempt. Its `failure` is then `Lost`, and the same attempt may run
-    /// again.
+    /// Whether the user or the provider stopped the attempt. If so, `failure.cause` is `Lost`, and the task may run
+    /// again with the same attempt number.
     #[serde(default)]
     pub interrupted: bool,
     /// The peak memory use of the attempt's container in bytes; `null` if it wasn't measured.
@@ -143,7 +144,8 @@ pub struct TaskResult {
 /// The state of a job's results and checkpoints on this node's disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct StoredResults {
-    /// The ended tasks whose results are missing or damaged; `null` if the node can't tell yet. A retry runs them again.
+    /// The finished tasks whose results are missing or damaged; `null` if the node can't tell yet. Retrying the job
+    /// runs these tasks again.
     pub missing: Option<Vec<u32>>,
     /// The latest checkpoint of each task that hasn't succeeded.
     pub checkpoints: Vec<Checkpoint>,
@@ -180,13 +182,13 @@ pub struct RetryBody {
     /// The digest of new registry logins, from `POST /v1/bundles`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logins: Option<Digest>,
-    /// Whether other nodes may get the new logins.
+    /// Whether the new registry logins may be sent to the providers that run the tasks.
     #[serde(default, rename = "sharesLogins", skip_serializing_if = "std::ops::Not::not")]
     pub shares_logins: bool,
 }
 
-/// A tar archive with `stdout`, `stderr` and the folder `files`. It comes from a provider, so validate each path before
-/// extracting it.
+/// A tar archive of a task's results, which contains `stdout`, `stderr` and the folder `files`. It comes from a
+/// provider, so validate each path before extracting it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ResultArchive {
     /// The archive's digest.
@@ -201,8 +203,8 @@ pub struct ResultArchive {
 /// New output of a running task.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct TaskOutput {
-    /// The id of the task's run; `null` if no worker runs the task now. If it differs from the requested run, the
-    /// output starts from the beginning.
+    /// An id for the task's current execution; `null` if the task isn't running. If this id differs from the `run` in
+    /// your request, the output is returned from its beginning.
     pub run: Option<u64>,
     /// The task's standard output, in Base64.
     pub stdout: String,
@@ -214,7 +216,8 @@ pub struct TaskOutput {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InputBody {
-    /// Uploaded files: tar archives of the working folder, whose names end in `.tar`, and `values.json`.
+    /// The job's input files, which must already have been uploaded. Files whose names end in `.tar` contain the
+    /// working folder, and `values.json` contains the tasks' parameter values.
     pub files: Vec<LibraryFile>,
 }
 

@@ -12,8 +12,8 @@ use super::{Amounts, EnumValue};
 pub struct LendingStatus {
     /// Whether the machine is lent, has hosted workloads from other domains (guests), or has a notice period set.
     pub lent: bool,
-    /// How long new, non-paying guests get to leave when the owner needs the machine; `null` if they can't be
-    /// preempted.
+    /// How long borrowers' workloads get to leave when the owner needs the machine; `null` if they can't be preempted.
+    /// This only applies to new workloads on a free loan.
     pub notice: Option<Span>,
     /// The lending hours with their time zone; `null` if the machine is lent at all times.
     pub hours: Option<String>,
@@ -21,9 +21,10 @@ pub struct LendingStatus {
     pub paused: bool,
     /// When the pause ends, in milliseconds since 1970; `null` if there is no pause, or if it has no end.
     pub paused_until: Option<Time>,
-    /// Whether the machine refuses new guests, because of a pause or the lending hours.
+    /// Whether the machine refuses new workloads from other domains, because lending is paused or the time is outside
+    /// the lending hours.
     pub closed: bool,
-    /// When lending resumes, in milliseconds since 1970; `null` if the machine already accepts guests, if the pause
+    /// When lending resumes, in milliseconds since 1970; `null` if the machine is already available, if the pause
     /// has no end, or if no period of the lending hours is longer than the notice.
     pub resumes_at: Option<Time>,
     /// The capacity that isn't lent because programs outside Tombolo are using it.
@@ -42,19 +43,24 @@ pub struct Guest {
     pub borrower: Option<String>,
     /// The allocated capacity.
     pub resources: Amounts,
-    /// The notice in the guest's contract; `null` if the guest can't be preempted.
+    /// How long the borrower's workloads get to leave when they are preempted; `null` if their contract doesn't allow
+    /// preemption.
     pub notice: Option<Span>,
-    /// When the guest must have left, in milliseconds since 1970; `null` unless it has been given notice.
+    /// The time by which the borrower's workloads must leave, in milliseconds since 1970; `null` unless they are being
+    /// preempted.
     pub deadline: Option<Time>,
-    /// Why the guest was given notice: `Owner`, `Pause`, `Hours`, `OutsideUse` or `Turn`.
+    /// Why the borrower's workloads were told to leave: `Owner` (the owner's workloads need the capacity), `Pause`
+    /// (lending is paused), `Hours` (the lending hours are over), `OutsideUse` (programs outside Tombolo need the
+    /// capacity) or `Turn` (it is another borrower's turn).
     pub cause: Option<EnumValue>,
 }
 
-/// The body of `POST /v1/loans/terms`. A term that is left out stays unchanged.
+/// The body of `POST /v1/loans/terms`. Fields that you leave out keep their current values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LendingTermsBody {
-    /// The time that new guests get to leave, from `0s` to `1h`, or `none`.
+    /// How long borrowers' workloads get to leave when you need the machine: `0s` to `1h`, or `none` to never preempt
+    /// them. This only applies to new workloads.
     pub notice: Option<String>,
     /// The lending hours, such as `19:00-08:00, Sat-Sun (Europe/Rome)`, or `always`. The default time zone is UTC.
     pub hours: Option<String>,

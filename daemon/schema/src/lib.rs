@@ -135,7 +135,7 @@ pub use zones::{
 /// A value of an enumeration, such as `Running` or `supernode`. Not an enum, since a newer daemon may have more values.
 pub type EnumValue = Cow<'static, str>;
 
-/// Whether a partner has confirmed a change that concerns it.
+/// The response to a change. If the change affects a partner, the response says whether that partner has confirmed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Done {
     /// Whether the partner has confirmed the change; while `false`, the daemon keeps notifying the partner.
@@ -143,7 +143,8 @@ pub struct Done {
     /// Why the partner has not confirmed the change yet; left out once it has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// A limitation of the change; left out if there is none.
+    /// A warning that the change may not have the expected effect, for example because there is no zone to share yet;
+    /// left out if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }

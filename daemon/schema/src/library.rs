@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::EnumValue;
 
-/// A revision of an item in the library.
+/// One version of an item in the library, such as an image or a data set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Revision {
@@ -18,7 +18,7 @@ pub struct Revision {
     pub state: EnumValue,
     /// Why the revision is withdrawn.
     pub reason: Option<String>,
-    /// The number of bytes.
+    /// The revision's total size in bytes.
     pub bytes: u64,
     /// Number of the revision's bytes that are stored on this machine.
     pub present_bytes: u64,
@@ -78,7 +78,7 @@ pub struct LocalImagesBody {
     pub replace: bool,
     /// The names that the intent may have, as in `POST /v1/applications`.
     pub names: Option<Vec<String>>,
-    /// The intent's images that the client's engine has built, with their ids.
+    /// The intent's images that the client's Docker or Podman has built, with their ids.
     pub present: std::collections::BTreeMap<String, String>,
     /// The intent's images that the client can build.
     pub buildable: Vec<String>,
@@ -89,10 +89,11 @@ pub struct LocalImagesBody {
 /// The response to `POST /v1/local-images`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LocalImages {
-    /// The images to import into the library. An image that the client couldn't find is listed if the active intent
-    /// uses a local image of that name.
+    /// The images to import into the library. This can include an image that the client reported as `missing`, if the
+    /// intent that is being replaced uses a local image of that name.
     pub import: Vec<String>,
-    /// The images that only this node will run, each with the reference that pins its present build.
+    /// The images that needn't be imported, because they will only run on this node. Each name maps to a reference that
+    /// identifies the image's current build.
     #[serde(default)]
     pub pinned: std::collections::BTreeMap<String, String>,
 }
@@ -109,12 +110,12 @@ pub struct CheckRevisionBody {
     pub files: Vec<String>,
 }
 
-/// The response to `POST /v1/library/fetch`, which copies missing files for at most 20 seconds. Repeat it until
-/// `presentBytes` equals `bytes`.
+/// The response to `POST /v1/library/fetch`, which spends up to 20 seconds downloading a revision's missing files.
+/// Repeat the call until `presentBytes` equals `bytes`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Fetched {
-    /// The number of bytes of the revision.
+    /// The revision's total size in bytes.
     pub bytes: u64,
     /// Number of the revision's bytes that are stored on this machine.
     pub present_bytes: u64,
@@ -144,7 +145,7 @@ pub struct ShareItemBody {
     pub item: String,
     /// Your name for the partner.
     pub partner: String,
-    /// Whether the partner may pass the item on.
+    /// Whether the partner may share the item with its own partners.
     #[serde(default)]
     pub may_pass_on: bool,
 }
@@ -177,10 +178,10 @@ pub struct LibrarySubscription {
     pub files: bool,
     /// How many revisions of an item are kept.
     pub keep: u32,
-    /// Seconds since the last request.
+    /// Seconds since the partner was last asked for new revisions.
     #[schemars(transform = crate::volatile::mark)]
     pub asked_s_ago: Option<u64>,
-    /// The time of the latest request, in milliseconds since 1970.
+    /// When the partner was last asked for new revisions, in milliseconds since 1970.
     #[serde(default)]
     pub asked_at: Option<Time>,
     /// Why the last check for new revisions failed.
@@ -220,13 +221,13 @@ pub struct FollowLibraryBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LibraryLogin {
-    /// The registry's address, with which the names of images begin.
+    /// The registry's address. Use it as the prefix of image names.
     pub registry: String,
     /// The user.
     pub user: String,
     /// The password.
     pub token: String,
-    /// The token for clients of the Hugging Face hub, which can only read.
+    /// A read-only token that lets Hugging Face clients download from the library.
     #[serde(default)]
     pub hub_token: Option<String>,
 }

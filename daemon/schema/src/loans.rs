@@ -10,10 +10,10 @@ use super::{AmountsBody, Flavour, Limits};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LoanBody {
-    /// The member whose machine is lent; by default this node.
+    /// The node in your domain that the loan applies to; by default this node.
     pub node: Option<String>,
-    /// Your name for the borrower; by default the machine's only borrower. For a first loan, the default is the name
-    /// that the borrower uses for itself.
+    /// Your name for the borrower. You can omit it if the machine has only one borrower. For a first loan, the default
+    /// is the name that the borrower uses for itself.
     pub to: Option<String>,
     /// The maximum resources that the borrower may use; defaults to the previous limit, or else to everything that the
     /// machine offers.
@@ -71,9 +71,9 @@ pub struct Lent {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EndLoanBody {
-    /// The member whose machine is lent; by default this node.
+    /// The node in your domain that the loan applies to; by default this node.
     pub node: Option<String>,
-    /// Your name for the borrower; by default the machine's only borrower.
+    /// Your name for the borrower. You can omit it if the machine has only one borrower.
     pub to: Option<String>,
 }
 
@@ -85,7 +85,8 @@ pub struct LoanEnded {
     pub to: String,
     /// Number of the borrower's contracts that have ended with the loan.
     pub contracts: usize,
-    /// Number of allocations in which this node keeps the borrower's data; `null` if the machine is another node.
+    /// Number of the borrower's allocations whose data this node still keeps; `null` if the lent machine isn't this
+    /// node.
     #[serde(default)]
     pub kept: Option<usize>,
     /// Zones through which the borrower can still use the machine.

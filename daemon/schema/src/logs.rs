@@ -10,7 +10,7 @@ use super::EnumValue;
 pub struct Logs {
     /// The lines.
     pub lines: Vec<LogLine>,
-    /// The number of the next line, for the next request.
+    /// The number of the next line. Pass it as `from` to continue reading.
     pub next: u64,
     /// Whether the log is complete.
     #[serde(default)]
@@ -21,8 +21,8 @@ pub struct Logs {
     /// ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<String>,
-    /// The number of lines before `next` that were skipped because other services printed them; left out unless the requested
-    /// service shares its workload.
+    /// The number of lines before `next` that were skipped because other services printed them. Only included if the
+    /// requested service runs in the same workload as other services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skipped: Option<u64>,
 }
@@ -36,7 +36,8 @@ pub struct LogLine {
     pub stream: EnumValue,
     /// The text, without the line break.
     pub text: String,
-    /// The service that printed it; left out unless several share the workload, and their provider tells them apart.
+    /// The service that printed the line. Only included if the workload runs several services, and its provider records
+    /// which one printed each line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
 }

@@ -18,7 +18,7 @@ pub struct Member {
     pub name: Option<String>,
     /// `node`, `supernode` or `catalogue`.
     pub role: EnumValue,
-    /// The member's addresses; none for a node that only connects to others.
+    /// The member's addresses; empty if it only makes outgoing connections.
     pub addresses: Vec<String>,
     /// Whether the member is connected.
     pub connected: bool,
@@ -70,7 +70,7 @@ pub struct Invited {
     pub role: EnumValue,
     /// The node that will admit the new member.
     pub issuer: NodeId,
-    /// The command for the other machine.
+    /// The command to run on the machine that is joining.
     #[serde(default)]
     pub command: Option<String>,
     /// Why the other machine might be unable to reach this one.

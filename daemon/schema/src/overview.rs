@@ -9,7 +9,7 @@ use super::{Amounts, EnumValue, Rate};
 /// The nodes of this domain, and its partners.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Map {
-    /// The members of the domain that were not removed, this node first.
+    /// The domain's current members, starting with this node.
     pub nodes: Vec<MapNode>,
     /// The partners.
     pub domains: Vec<MapDomain>,
@@ -60,7 +60,7 @@ pub struct HostedWorkload {
     pub contract: ContractId,
     /// The node that has bought the capacity.
     pub customer: NodeId,
-    /// The workload's state, as one word.
+    /// The workload's status: `Starting`, `Running`, `Succeeded`, `Failed`, `BackingOff` or `Stopped`.
     pub status: Option<String>,
     /// Why the workload has failed.
     pub reason: Option<String>,
@@ -72,7 +72,7 @@ pub struct HostedWorkload {
     pub price: Option<Rate>,
 }
 
-/// A virtual node of this node's cluster.
+/// A Kubernetes node in your cluster that represents capacity bought from a provider.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct VirtualNode {
     /// The intent that buys the virtual node's capacity.
@@ -81,7 +81,7 @@ pub struct VirtualNode {
     pub phase: EnumValue,
     /// Why the virtual node has failed.
     pub reason: Option<String>,
-    /// Whether the virtual node's provider answers, so that pods run there.
+    /// Whether the provider is reachable, so that the virtual node can run pods.
     pub ready: bool,
     /// The virtual node's contract.
     pub contract: Option<ContractId>,

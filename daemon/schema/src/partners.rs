@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{EnumValue, Federator, an_hour};
 
-/// A partner.
+/// Another domain that this domain can share capacity with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Partner {
@@ -16,9 +16,9 @@ pub struct Partner {
     pub domain: Option<String>,
     /// The partner's key.
     pub key: DomainKey,
-    /// The state that this domain's operator has set for the partner or, if none is set, whether the partner is
-    /// reachable. One of `Active`, `Silent`, `On`, `Suspended`, `Removed`, `Left`, `Planned`, `Requested` or
-    /// `Rejected`.
+    /// The state of the partnership: `Active` (connected), `Silent` (unreachable), `On`, `Suspended`, `Removed`,
+    /// `Left`, `Planned`, `Requested` or `Rejected`. Nodes that aren't supernodes report `On` instead of `Active` or
+    /// `Silent`.
     pub state: EnumValue,
     /// Seconds since the partner's last message.
     #[schemars(transform = crate::volatile::mark)]
@@ -44,9 +44,9 @@ pub struct Partner {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Registrations {
-    /// The state of this domain's registration with the partner.
+    /// The state of this domain's request for access to the partner's zones, such as `Registered`.
     pub registered: Option<EnumValue>,
-    /// The state of the partner's registration with this domain.
+    /// The state of the partner's request for access to this domain's zones, such as `Registered`.
     pub registered_by: Option<EnumValue>,
     /// Whether the partner has ended the partnership.
     pub has_left: bool,
@@ -54,10 +54,11 @@ pub struct Registrations {
     pub federator: Option<Federator>,
     /// Whether this domain shares all of its zones with the partner, including future ones.
     pub shares_all: bool,
-    /// Number of zones that the partner shares with this domain; left out except at the supernode that manages the partner.
+    /// Number of zones that the partner shares with this domain. Only the supernode that manages the partnership
+    /// reports this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub their_zones: Option<usize>,
-    /// Number of the partner's zones that this domain has registered.
+    /// Number of the partner's zones that this domain has registered to use.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub registered_zones: Option<usize>,
 }
@@ -73,7 +74,7 @@ pub struct Supernode {
     pub connected: bool,
 }
 
-/// A partner, as listed.
+/// A partner domain, as returned by `GET /v1/partners`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ListedPartner {
@@ -86,7 +87,8 @@ pub struct ListedPartner {
     /// Former name of `failedNotifications`.
     #[schemars(extend("deprecated" = true))]
     pub told_in_vain: Option<u32>,
-    /// Why the partner has not received the last changes, or which part of its response is unusable.
+    /// A problem in communicating with the partner: either the latest changes couldn't be delivered, or part of its
+    /// response couldn't be used.
     pub trouble: Option<String>,
 }
 
@@ -133,7 +135,7 @@ pub struct PartnerInvited {
     pub domain: String,
     /// The supernode that will accept the partner.
     pub inviter: NodeId,
-    /// The command for a supernode of the other domain.
+    /// The command that accepts the invitation. Run it on a supernode of the other domain.
     #[serde(default)]
     pub command: Option<String>,
     /// Why the other domain might be unable to reach this one.
@@ -145,7 +147,7 @@ pub struct PartnerInvited {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AcceptBody {
-    /// The token from the other domain.
+    /// The invitation token that the other domain created.
     pub token: String,
     /// The name that you want to use for the other domain.
     pub name: String,
@@ -157,12 +159,13 @@ pub struct AcceptBody {
 pub struct PlanBody {
     /// The name that you want to use for the other domain.
     pub name: String,
-    /// The other domain's federation id.
+    /// The other domain's federation id, which its operator can find with `tombolo federator show`.
     pub federation_id: String,
     /// The multiaddress of the other domain's supernode, including `/p2p/…`, or the address of the domain's gateway as
     /// `https://HOST:PORT#FINGERPRINT`.
     pub address: String,
-    /// The other domain's secret; for a partner that uses HTTP, the API key that it expects.
+    /// The secret that the other domain's operator got from `tombolo federator secret`. For a partner that connects
+    /// over HTTP, give its API key instead.
     pub secret: String,
     /// Whether to also request access to the other domain's zones.
     #[serde(default)]
@@ -181,7 +184,8 @@ pub struct CertificateBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SecretBody {
-    /// The secret; for a partner that uses HTTP, the API key that it expects.
+    /// The secret that the partner's operator gave you. For a partner that connects over HTTP, give its API key
+    /// instead.
     pub secret: String,
 }
 
@@ -191,7 +195,7 @@ pub struct SecretBody {
 pub struct RequestBody {
     /// The name that you want to use for the other domain.
     pub name: String,
-    /// The other domain's federation id.
+    /// The other domain's federation id, which its operator can find with `tombolo federator show`.
     pub federation_id: String,
     /// The multiaddress of the other domain's supernode, including `/p2p/…`.
     pub address: String,
@@ -230,7 +234,7 @@ pub struct ApproveBody {
     pub name: String,
 }
 
-/// A domain that a partner has introduced.
+/// A domain that one of your partners has told you about, so that you can ask it for a partnership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct IntroducedDomain {

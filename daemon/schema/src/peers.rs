@@ -22,7 +22,7 @@ pub struct Peer {
     /// `own` for a node in this domain, `partner` for a partner's node, or `catalogue` for a catalogue in another
     /// domain.
     pub realm: EnumValue,
-    /// The peer's addresses; none for a node that only connects to others.
+    /// The peer's addresses; empty if it only makes outgoing connections.
     pub addresses: Vec<String>,
     /// Whether the peer is connected.
     pub connected: bool,
@@ -43,7 +43,7 @@ pub struct Peer {
 pub struct Reachability {
     /// The id of the other node.
     pub node: NodeId,
-    /// The other node's name, or that of its domain if it belongs to a partner.
+    /// The other node's name. For a partner's node, this is the name of the partner's domain.
     pub name: Option<String>,
     /// This node's addresses that the other node reached.
     pub reached: Vec<String>,
@@ -58,7 +58,7 @@ pub struct Connection {
     pub address: String,
     /// Whether this node opened the connection.
     pub dialled: bool,
-    /// Whether the connection was established by hole punching, with the help of a supernode.
+    /// Whether the connection was established by NAT hole punching, with the help of a supernode.
     #[serde(default)]
     pub punched: bool,
 }

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::EnumValue;
 
-/// An error of the API; clients use it as their error type. All fields may be missing if the response is not from a
-/// daemon.
+/// An error response from the API. Any field may be missing if the response comes from something other than the daemon,
+/// such as a proxy.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ApiError {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct Rating {
     /// The node's id.
     pub peer: NodeId,
-    /// From 0 to 1; 0.5 for a node with no history.
+    /// The node's reliability, from 0 (worst) to 1 (best). A node with no history scores 0.5.
     pub score: f64,
     /// Number of contracts with the node.
     pub contracts: u64,

@@ -12,7 +12,7 @@ use super::{Amounts, AmountsBody, EnumValue, an_hour};
 pub struct Reservation {
     /// The reservation's id.
     pub id: Key,
-    /// The flavour.
+    /// The id of the offer (flavour) that the capacity comes from.
     pub flavour: FlavourId,
     /// The reserved resources.
     pub partition: Amounts,
@@ -34,9 +34,9 @@ pub struct Reservation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReserveBody {
-    /// The flavour's id.
+    /// The id of the offer (flavour).
     pub flavour: String,
-    /// The provider, if several offer the flavour.
+    /// The node to buy from, if the same offer is available from several nodes.
     pub provider: Option<String>,
     /// The requested amounts.
     #[serde(default)]

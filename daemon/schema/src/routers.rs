@@ -4,7 +4,7 @@ use kernel::ContractId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The traffic of a contract.
+/// A virtual router, which carries the network traffic of one contract.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Router {
@@ -12,13 +12,14 @@ pub struct Router {
     pub contract: ContractId,
     /// If this node resells the capacity, the contract that it bought and forwards the traffic to.
     pub backed_by: Option<ContractId>,
-    /// The next node on the way to the consumer, or `here`.
+    /// The next node on the way to the consumer, or `here` if this node is the consumer.
     pub towards_consumer: String,
-    /// The next node on the way to the provider, or `here`.
+    /// The next node on the way to the provider, or `here` if this node is the provider.
     pub towards_provider: String,
     /// Number of open streams.
     pub streams: u32,
-    /// The limit of open streams at this node (`network.streams-per-contract`); the other end has its own.
+    /// The maximum number of open streams that this node allows (`network.streams-per-contract`). The other party
+    /// applies its own limit.
     pub max_streams: Option<u32>,
     /// Bytes towards the provider.
     pub bytes_up: u64,

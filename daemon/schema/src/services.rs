@@ -11,9 +11,9 @@ use super::EnumValue;
 /// The services of an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct IntentServices {
-    /// The services. A workload that doesn't come from a compose file counts as one.
+    /// The intent's services. A workload that doesn't come from a compose file is listed as a single service.
     pub services: Vec<IntentService>,
-    /// Their published ports.
+    /// The ports that the services publish.
     pub ports: Vec<PublishedPort>,
 }
 
@@ -22,7 +22,8 @@ pub struct IntentServices {
 pub struct IntentService {
     /// The service's name.
     pub name: String,
-    /// The workload that runs it. Services that share a volume or a network have the same one.
+    /// The workload that runs the service. Services that share a volume or a network namespace run in the same
+    /// workload.
     pub workload: String,
 }
 
@@ -34,17 +35,19 @@ pub struct PublishedPort {
     pub service: String,
     /// The port's name.
     pub name: String,
-    /// Its number in the container.
+    /// The port number in the container.
     pub port: u16,
     /// `tcp` or `udp`.
     pub protocol: EnumValue,
-    /// Its address on this machine; `null` while the service isn't running.
+    /// The port's address on this machine; `null` while the service isn't running.
     pub address: Option<String>,
-    /// Its number on this machine; `null` if that isn't known yet.
+    /// The port number on this machine; `null` if that isn't known yet.
     pub local_port: Option<u16>,
-    /// The IP address at which it is open to other machines, or `0.0.0.0` for all; `null` if it isn't.
+    /// The local IP address on which other machines can reach the port, or `0.0.0.0` for all addresses; `null` if the
+    /// port isn't open to other machines.
     pub open_at: Option<IpAddr>,
-    /// A warning if the port couldn't be opened, or if it is open although its compose file restricts it.
+    /// A warning if the port couldn't be opened, or if it is open to other machines even though the compose file
+    /// restricts access to it.
     pub warning: Option<String>,
 }
 
@@ -56,7 +59,7 @@ pub struct PortBody {
     pub service: Option<String>,
     /// The port's name, or its number in the container or on this machine, such as `80` or `53/udp`.
     pub port: Option<String>,
-    /// The IP address of this machine at which to open it; by default all IPv4 addresses.
+    /// The local IP address on which to open the port; by default all IPv4 addresses.
     pub address: Option<IpAddr>,
 }
 
@@ -65,7 +68,7 @@ pub struct PortBody {
 pub struct Restarted {
     /// The intent's id.
     pub id: IntentId,
-    /// Says that other services restart too; left out otherwise.
+    /// A warning that other services in the same workload are also being restarted; left out if they aren't.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }

@@ -18,7 +18,7 @@ pub struct SessionBody {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SessionCode {
-    /// The code.
+    /// The single-use login code.
     pub code: String,
     /// When the code expires, in milliseconds since 1970.
     pub expires_at: Time,
@@ -28,12 +28,13 @@ pub struct SessionCode {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExchangeBody {
-    /// The code.
+    /// The single-use login code.
     pub code: String,
     /// Whether the browser wants a key that lets it log in again later.
     #[serde(default)]
     pub remember: bool,
-    /// The browser's existing key. If it was issued for the same code, reusing the code doesn't end the session.
+    /// The key from the browser's earlier login, if any. Using a login code twice normally logs out the browser that
+    /// used it first. A browser that sends the key that it got for this code stays logged in.
     #[serde(default)]
     pub key: Option<String>,
 }
@@ -42,7 +43,7 @@ pub struct ExchangeBody {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ResumeBody {
-    /// The key of the browser.
+    /// The key that the browser received when it logged in.
     pub key: String,
 }
 
@@ -56,8 +57,8 @@ pub struct Session {
     pub scope: Scope,
     /// When the session ends, in milliseconds since 1970.
     pub expires_at: Time,
-    /// A new key for the browser, which lasts 30 days; left out if the browser didn't ask for a key, or already got one
-    /// with this login code.
+    /// A key that lets the browser log in again for the next 30 days. Left out if the browser didn't ask for a key, or
+    /// already got one with this login code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// Whether the session is read-only, because the node has restarted since the browser got its key.

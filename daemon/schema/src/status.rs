@@ -47,10 +47,10 @@ pub struct Status {
     pub supernodes: Vec<PeerSupernode>,
     /// Number of the domain's partners.
     pub partners: usize,
-    /// The domain's federations, as supernodes know them.
+    /// The federations that the domain belongs to, according to its supernodes.
     #[serde(default)]
     pub federations: Vec<FederationState>,
-    /// Number of offers that the node stores as a catalogue.
+    /// If the node is a catalogue, the number of offers that it stores for other domains.
     pub catalogued: usize,
     /// Number of the node's contracts in force.
     pub contracts: usize,
@@ -59,7 +59,7 @@ pub struct Status {
     /// Number of intents in each `state`, excluding deleted ones.
     #[serde(default)]
     pub states: BTreeMap<String, usize>,
-    /// Number of the node's jobs that have not ended, whether or not a command is following them.
+    /// Number of the node's unfinished jobs, including those that run in the background.
     #[serde(default)]
     pub unfinished_jobs: usize,
     /// The node's ten oldest unfinished jobs.
@@ -148,9 +148,9 @@ pub struct FederationState {
 pub struct DuplicateNode {
     /// The other node's address.
     pub address: String,
-    /// Whether members accept the other node and refuse this one.
+    /// Whether the domain's members refuse this node because they have accepted the duplicate instead.
     pub refused: bool,
-    /// The member that has reported the other node, or this node itself.
+    /// The node that detected the duplicate, which may be this node itself.
     pub reported_by: NodeId,
     /// Former name of `reportedBy`.
     #[schemars(extend("deprecated" = true))]
@@ -167,12 +167,12 @@ pub struct Warning {
     pub text: String,
     /// How to fix the problem.
     pub remedy: String,
-    /// The intents that the warning's text names; left out if there are none.
+    /// The intents that are mentioned in the warning; left out if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub intents: Vec<NamedIntent>,
 }
 
-/// An intent that a warning names.
+/// An intent that is mentioned in a warning.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NamedIntent {
     /// The intent's id.

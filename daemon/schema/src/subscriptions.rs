@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::EnumValue;
 
-/// A repeated query to a partner.
+/// A subscription that fetches a partner's offers, at an interval or on request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Subscription {
@@ -16,11 +16,11 @@ pub struct Subscription {
     pub partner: String,
     /// Which offers to fetch.
     pub selector: String,
-    /// The only offer to fetch; `null` for all that match.
+    /// The id of a single offer to fetch; `null` if all offers that match `selector` are fetched.
     pub flavour: Option<FlavourId>,
-    /// `manual`, `once`, or a time span.
+    /// How often the offers are fetched: `manual` (only on request), `once`, or an interval such as `30s`.
     pub interval: String,
-    /// `offers` or `names`.
+    /// Whether the subscription fetches complete `offers` or only their `names`.
     pub detail: EnumValue,
     /// Seconds since the last run.
     #[schemars(transform = crate::volatile::mark)]
@@ -32,11 +32,11 @@ pub struct Subscription {
     pub offers: usize,
     /// The changes found by the last run; `null` if that run failed.
     pub last: Option<Changes>,
-    /// Why the last run has failed: the failed operations, from the outermost to the innermost.
+    /// Why the last fetch failed, as a chain of errors that ends with the root cause.
     pub failure: Option<Vec<String>>,
 }
 
-/// The changes found by one run of a subscription.
+/// The changes that a subscription found when it fetched a partner's offers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Changes {
     /// New offers.
@@ -53,14 +53,14 @@ pub struct Changes {
 pub struct SubscribeBody {
     /// Your name for the partner.
     pub partner: String,
-    /// Which offers to fetch; all if empty.
+    /// A filter for the offers to fetch, such as `cpu>=2`. If it is empty, all offers are fetched.
     #[serde(default)]
     pub selector: String,
     /// The id of the only offer to fetch.
     pub flavour: Option<String>,
-    /// `manual`, `once`, or a time span; `manual` by default.
+    /// How often to fetch the offers: `manual` (only on request, the default), `once`, or an interval such as `30s`.
     pub interval: Option<String>,
-    /// `offers` or `names`; `offers` by default.
+    /// Whether to fetch complete `offers` (the default) or only their `names`.
     pub detail: Option<String>,
 }
 

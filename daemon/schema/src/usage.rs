@@ -49,8 +49,8 @@ pub struct Usage {
 pub struct ReplicaUsage {
     /// The replica.
     pub workload: String,
-    /// The replica's CPU usage, in thousandths of a core; `null` before the second reading, or if its provider doesn't
-    /// report it.
+    /// The replica's CPU usage, in thousandths of a core; `null` until the usage has been sampled twice, or if the
+    /// provider doesn't report it.
     pub millicores: Option<u64>,
     /// The replica's memory usage; `null` if its provider doesn't report it.
     pub memory_bytes: Option<u64>,
@@ -83,7 +83,7 @@ pub struct NodePoint {
     pub own: Capacity,
     /// The capacity allocated to other nodes.
     pub lent: Capacity,
-    /// The capacity that the node has at other nodes.
+    /// The capacity that this node has bought or borrowed from other nodes.
     pub borrowed: Capacity,
 }
 
@@ -91,18 +91,18 @@ pub struct NodePoint {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Lending {
-    /// The name of the partner or of the node, or else the node's id.
+    /// The customer's partner name or node name. If neither is known, this is its node id.
     pub customer: String,
-    /// Number of the customer's contracts that this node still lists.
+    /// Number of the customer's contracts, including the ended ones that `GET /v1/contracts` still returns.
     pub contracts: usize,
     /// Number of the customer's contracts that are in force.
     pub in_force: usize,
     /// The start of the period covered, in milliseconds since 1970.
     pub since: Time,
-    /// Cores times seconds.
+    /// The CPU that the customer has held, in core-seconds.
     pub core_seconds: u64,
-    /// GiB of memory times seconds.
+    /// The memory that the customer has held, in GiB-seconds.
     pub gib_seconds: u64,
-    /// GPUs times seconds.
+    /// The GPUs that the customer has held, in GPU-seconds.
     pub gpu_seconds: u64,
 }

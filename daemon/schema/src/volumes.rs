@@ -23,18 +23,19 @@ pub struct Volume {
     pub workload: String,
     /// The volume's name at its provider.
     pub key: String,
-    /// Where services mount it.
+    /// Where services mount the volume.
     pub mounts: Vec<VolumeMount>,
     /// `InUse`; `Idle` if its services aren't running; `Unused` if no service mounts it; `Kept` if its application has been
     /// deleted; or `Missing` if the provider has lost it.
     pub state: EnumValue,
-    /// The node that stores it, or the supernode through which that node is reached.
+    /// The node that stores the volume, or the supernode through which that node is reached.
     pub node: NodeId,
-    /// Its size limit; `null` if it shares its workload's storage, like the volumes that an image declares.
+    /// The volume's size limit; `null` if the volume counts towards its workload's storage limit instead, as volumes
+    /// declared in an image do.
     pub size_bytes: Option<u64>,
-    /// The space that it used at the last measurement; `null` if the provider hasn't reported it.
+    /// The disk space that the volume used when it was last measured; `null` if the provider hasn't reported it.
     pub used_bytes: Option<u64>,
-    /// When the provider may delete it, in milliseconds since 1970; `null` while its workload has a contract.
+    /// When the provider may delete the volume, in milliseconds since 1970; `null` while its workload has a contract.
     pub kept_until: Option<Time>,
 }
 
@@ -63,21 +64,21 @@ pub struct VolumeMount {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostedVolume {
-    /// The allocation that it belongs to.
+    /// The allocation that the volume belongs to.
     pub allocation: AllocationId,
-    /// The name of its owner; `null` for this node's own volumes, or if the owner is unknown.
+    /// The name of the volume's owner; `null` for this node's own volumes, or if the owner is unknown.
     pub customer: Option<String>,
-    /// The workload that it belongs to.
+    /// The workload that the volume belongs to.
     pub workload: String,
-    /// Its name within that workload.
+    /// The volume's name within its workload.
     pub name: String,
     /// `InUse`, `Kept` after its contract has ended, or `Overdue` after its retention period.
     pub state: EnumValue,
-    /// The space that it used at the last measurement.
+    /// The disk space that the volume used when it was last measured.
     pub used_bytes: u64,
 }
 
-/// Changes the size of a volume.
+/// The body of `PUT /v1/volumes/{id}/size`, which resizes a volume.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ResizeBody {
@@ -116,7 +117,8 @@ pub struct Backup {
     pub bytes: u64,
 }
 
-/// The progress of one pass of a copy. Copying a running workload takes several passes.
+/// The progress of copying volumes. A running workload's volumes are copied in several passes, and these numbers only
+/// cover the current pass.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CopyProgress {
@@ -126,7 +128,7 @@ pub struct CopyProgress {
     pub total_bytes: u64,
 }
 
-/// Starts a backup.
+/// The body of `POST /v1/backups/{name}`, which starts a backup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupBody {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Amounts, AmountsBody, EnumValue};
 
-/// A zone.
+/// A named group of a domain's nodes that can be shared with partners.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Zone {
     /// The zone's name.
@@ -28,16 +28,16 @@ pub struct Zone {
     pub locality: Option<String>,
     /// The country's two-letter code.
     pub country: Option<String>,
-    /// `own`, or your name for the partner that shares it.
+    /// `own` if the zone belongs to this domain, or otherwise your name for the partner that shares the zone.
     pub owner: String,
-    /// For one of this domain's zones: `Private`, `Shared` or `KeptElsewhere`. For a partner's: the state of this
-    /// domain's registration.
+    /// For one of this domain's zones: `Private`, `Shared`, or `KeptElsewhere` if another supernode manages it. For a
+    /// partner's zone: the state of this domain's request to use it, such as `Registered`.
     pub state: EnumValue,
     /// The nodes in the zone, if it belongs to this domain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<ZoneMembers>,
-    /// The supernode that manages the zone, or that takes reservations for a partner's zone; left out if that is this
-    /// node, or if the partner hasn't granted access.
+    /// For one of this domain's zones, the supernode that manages it; left out if that is this node. For a partner's
+    /// zone, the supernode that accepts reservations; left out until the partner grants access.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub home: Option<NodeId>,
     /// A problem with the zone; left out if there is none.
@@ -67,23 +67,24 @@ pub struct OwnZone {
 /// Fields only for zones of partners.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct OfferedZone {
-    /// Why the partner has refused the registration; left out otherwise.
+    /// Why the partner refused this domain's request to use the zone; left out if it wasn't refused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The maximum resources that this domain may use; left out if the partner hasn't granted access.
+    /// For a partner's zone, the maximum resources that this domain may use; left out if the partner hasn't granted
+    /// access.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<Limits>,
-    /// The capacity reserved for this domain; left out if the partner hasn't granted access.
+    /// For a partner's zone, the capacity reserved for this domain; left out if the partner hasn't granted access.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub guaranteed: Option<Limits>,
-    /// The number of the registration request, which is the same for both operators.
+    /// The number that identifies this domain's request to use the zone. Both domains see the same number.
     pub request: Option<String>,
 }
 
 /// Amounts by resource name; resources without a limit are left out.
 pub type Limits = BTreeMap<EnumValue, Quantity>;
 
-/// The nodes of a zone.
+/// The nodes in a zone: either a list of node ids, or a `NAME=VALUE` label that selects them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum ZoneMembers {
@@ -98,7 +99,7 @@ pub enum ZoneMembers {
 pub struct ZoneUser {
     /// Your name for the partner.
     pub name: String,
-    /// The state of the partner's registration.
+    /// The state of the partner's request to use the zone, such as `Registered`.
     pub state: EnumValue,
     /// The maximum resources that the partner may use.
     pub limit: Limits,
@@ -106,7 +107,7 @@ pub struct ZoneUser {
     pub guaranteed: Limits,
     /// The resources that the partner is currently using.
     pub used: Amounts,
-    /// The number of the partner's registration request, which is the same for both operators.
+    /// The number that identifies the partner's request to use the zone. Both domains see the same number.
     pub request: Option<String>,
 }
 
@@ -135,7 +136,7 @@ pub struct FederationShareBody {
 pub struct ZoneBody {
     /// The zone's name.
     pub id: String,
-    /// The zone's nodes; empty if it has a label.
+    /// The nodes to include in the zone. Leave this empty if you select them with `label`.
     #[serde(default)]
     pub nodes: Vec<String>,
     /// `NAME=VALUE`: includes all nodes whose offers have this property.

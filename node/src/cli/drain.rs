@@ -17,7 +17,7 @@ pub(crate) struct DrainArgs {
     /// Stop draining, and offer the node's capacity again
     #[arg(long)]
     end: bool,
-    /// Also stop workloads whose volumes would be deleted as a result
+    /// Drain the node even if that deletes the data in workloads' volumes
     #[arg(long, conflicts_with = "end")]
     delete_data: bool,
     /// Fail if workloads still run on this node after this time

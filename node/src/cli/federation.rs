@@ -55,7 +55,8 @@ pub(crate) enum FederationCommand {
         #[command(flatten)]
         table: TableArgs,
     },
-    /// Delete a federation that was dissolved or never created; only the domain that proposed to create it can do so
+    /// Delete the record of a federation that was dissolved, or whose founding vote failed. Only the domain that
+    /// proposed the federation can delete it
     Delete {
         /// The federation's name, or the start of its id
         #[arg(add = complete::federations())]
@@ -75,7 +76,7 @@ pub(crate) enum ProposeCommand {
     Create {
         /// The federation's name: lower-case letters, digits and hyphens
         name: String,
-        /// The other members, using your names for these partners
+        /// The partners to invite as members; use the names that you gave them
         #[arg(long, value_delimiter = ',', required = true, value_name = "PARTNERS")]
         members: Vec<String>,
         /// A description of the federation's purpose
@@ -97,7 +98,8 @@ pub(crate) enum ProposeCommand {
         #[command(flatten)]
         lasts: VotingPeriodArgs,
     },
-    /// Propose removing a member, which doesn't get a vote; to leave the federation, name your own domain
+    /// Propose removing a member from a federation. That member doesn't get a vote. To leave the federation yourself,
+    /// pass your own domain as --member
     Remove {
         /// The federation
         #[arg(add = complete::federations())]
@@ -146,7 +148,7 @@ pub(crate) struct NetworkArgs {
     /// Leave the network immediately
     #[arg(long, conflicts_with = "members")]
     leave: bool,
-    /// The federation [default: the only one that applies]
+    /// The federation that the network belongs to; only needed if your domain is in several federations
     #[arg(add = complete::federations(), long, value_name = "NAME")]
     federation: Option<String>,
     #[command(flatten)]
@@ -156,7 +158,7 @@ pub(crate) struct NetworkArgs {
 #[derive(Debug, Args)]
 pub(crate) struct StatuteArgs {
     /// How the federation decides: `OneVoteVeto` (passes unless somebody votes no), `Majority` (more than half vote
-    /// yes) or `All`
+    /// yes) or `All` (everybody votes yes)
     #[arg(long, value_name = "POLICY")]
     policy: Option<String>,
     /// Whether to forbid members from trading with domains outside the federation

@@ -67,7 +67,7 @@ pub(crate) enum JobCommand {
         #[arg(add = complete::intents())]
         name: String,
     },
-    /// Follow a job as `job run` does, from its beginning
+    /// Print a job's output from the beginning and fetch its files, as `job run` does
     Attach {
         /// The job
         #[arg(add = complete::intents())]
@@ -96,7 +96,7 @@ pub(crate) enum JobCommand {
         /// The job, or some of its tasks, such as render-1/17,230-240
         #[arg(value_name = "NAME[/TASKS]", add = complete::intents())]
         selection: Selection,
-        /// Write the latest checkpoint of each task instead, to checkpoints/NAME/TASK
+        /// Instead of the results, write each task's latest checkpoint to checkpoints/NAME/TASK
         #[arg(long)]
         checkpoint: bool,
     },

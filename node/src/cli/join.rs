@@ -43,7 +43,8 @@ pub(crate) struct JoinArgs {
     name: Option<String>,
     #[command(flatten)]
     new: NewNode,
-    /// Don't offer this machine's capacity when joining a domain; a node created for borrowing never offers any
+    /// Join the domain without offering this machine's capacity. You don't need this option to borrow a machine,
+    /// because a node that is created for borrowing offers nothing
     #[arg(long)]
     no_offer: bool,
 }

@@ -39,20 +39,21 @@ pub(crate) enum LibraryCommand {
     Import {
         /// The image's name, or a file such as ./app.tar; `-` reads standard input
         image: String,
-        /// The revision, such as team/app:1; required for a file [default: the image's name and tag]
+        /// The name and revision to give the image in the library, such as team/app:1; required when importing a file
+        /// [default: the image's name and tag]
         #[arg(long = "as", value_name = "REVISION")]
         revision: Option<RevisionArg>,
     },
     /// Release a draft, which signs it, makes it immutable, and lets partners copy it if the item is shared with them
     Release {
-        /// The revision, such as heart:3
+        /// The item's name and revision, such as heart:3
         revision: RevisionArg,
         #[command(flatten)]
         about: AboutArgs,
     },
     /// Let a partner copy all current and future releases of an item
     Share {
-        /// The item, such as heart
+        /// The item's name without a revision, such as heart
         item: String,
         /// The partner's name
         #[arg(add = complete::partners(), long, value_name = "NAME")]
@@ -63,7 +64,7 @@ pub(crate) enum LibraryCommand {
     },
     /// Stop sharing an item with a partner; the partner keeps the copies that it already has
     Unshare {
-        /// The item, such as heart
+        /// The item's name without a revision, such as heart
         item: String,
         /// The partner's name
         #[arg(add = complete::partners(), long, value_name = "NAME")]
@@ -71,7 +72,7 @@ pub(crate) enum LibraryCommand {
     },
     /// Tell subscribers that a released revision should not be used any more
     Withdraw {
-        /// The revision, such as heart:3
+        /// The item's name and revision, such as heart:3
         revision: RevisionArg,
         /// The reason, which subscribers see
         #[arg(long, value_name = "TEXT")]
@@ -79,7 +80,7 @@ pub(crate) enum LibraryCommand {
     },
     /// Remove a revision; its disk space is freed an hour later
     Remove {
-        /// The revision, such as heart:3
+        /// The item's name and revision, such as heart:3
         revision: RevisionArg,
     },
     /// Subscribe to the releases in a partner's library
@@ -105,7 +106,7 @@ pub(crate) enum LibraryCommand {
     },
     /// Copy a revision to this machine, and write its files to a folder
     Fetch {
-        /// The revision, such as alpha/heart:3
+        /// The item's name and revision, such as alpha/heart:3 for an item from the partner alpha
         revision: RevisionArg,
         /// The folder, which is created if necessary [default: store the files in the library only]
         #[arg(long, value_name = "FOLDER")]
@@ -115,7 +116,7 @@ pub(crate) enum LibraryCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct PublishArgs {
-    /// The revision, such as heart:3
+    /// The item's name and revision, such as heart:3
     revision: RevisionArg,
     /// Files and folders; files in a folder keep their relative paths
     #[arg(required = true, value_name = "PATH")]

@@ -36,7 +36,7 @@ struct Services {
     /// The names of the services, workloads or schedules [default: all]
     #[arg(value_name = "SERVICE", add = complete::services())]
     names: Vec<String>,
-    /// The same as SERVICE
+    /// An alternative to the SERVICE argument
     #[arg(long, alias = "service", value_name = "SERVICE", add = complete::services())]
     workload: Vec<String>,
 }

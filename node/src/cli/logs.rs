@@ -35,7 +35,7 @@ pub(crate) struct LogsArgs {
     /// The service, workload or replica whose log to print, if there are several
     #[arg(conflicts_with = "workload", add = complete::services())]
     service: Option<String>,
-    /// The same as SERVICE
+    /// An alternative to the SERVICE argument
     #[arg(long, visible_alias = "service", add = complete::services())]
     workload: Option<String>,
     /// Keep printing new lines until the workload ends

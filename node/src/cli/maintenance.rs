@@ -20,7 +20,7 @@ use crate::cells::count;
 
 #[derive(Debug, Args)]
 pub(crate) struct AuditArgs {
-    /// Another party's ledger to compare with, to find contradictions
+    /// Compare with this ledger from another node, and report contracts on which the two disagree
     #[arg(long, value_name = "LEDGER", value_parser = paths())]
     against: Option<PathBuf>,
     /// An additional folder of files that either node created with `tombolo archive`; may be repeated [default:

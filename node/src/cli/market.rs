@@ -45,9 +45,9 @@ pub(crate) enum FlavoursCommand {
         #[arg(value_parser = paths())]
         file: PathBuf,
     },
-    /// Stop offering a flavour; existing contracts for it continue
+    /// Withdraw an offer of capacity (a flavour); existing contracts for it continue
     Withdraw {
-        /// The flavour's id, or a prefix of it
+        /// The offer's id, or a prefix of it
         #[arg(add = complete::flavours())]
         id: String,
     },
@@ -58,7 +58,7 @@ pub(crate) struct DiscoverArgs {
     /// The requirements, such as 'cpu>=2, memory>=4Gi, arch=amd64, price<=0.10EUR/h'; if omitted, all offers match
     #[arg(default_value = "")]
     selector: String,
-    /// The maximum number of flavours to show
+    /// The maximum number of offers to show
     #[arg(long, default_value_t = 64)]
     limit: usize,
     /// Also list the offers that don't match, each with the filter that excluded it
@@ -68,10 +68,10 @@ pub(crate) struct DiscoverArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ReserveArgs {
-    /// The flavour's id as `discover` shows it, or a prefix of it
+    /// The offer's id as `discover` shows it, or a prefix of it
     #[arg(add = complete::offers())]
     flavour: String,
-    /// The provider, if several nodes offer the flavour
+    /// The node to buy from, if the same offer is available from several nodes
     #[arg(long, value_name = "NODE")]
     provider: Option<String>,
     /// CPU cores, such as 500m

@@ -51,11 +51,11 @@ pub(crate) struct InitArgs {
     /// Create the system-wide node, and start it; requires root privileges and Tombolo's system package
     #[arg(long, conflicts_with = "data_dir")]
     system: bool,
-    /// Don't offer any of this machine's capacity to other nodes, and don't measure it
+    /// Create the node without detecting or offering this machine's capacity
     #[arg(long)]
     no_offer: bool,
     /// The runtimes that this node uses and offers to others, separated by commas [default: wasm, and docker if this
-    /// user can use Docker or Podman]. `docker` also enables containers on an existing node
+    /// user can use Docker or Podman]. If the node already exists, pass `docker` to enable containers on it
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
     runtime: Vec<RuntimeArg>,
 }
@@ -79,7 +79,7 @@ pub(crate) struct RunArgs {
     /// The node's role, overriding the configuration
     #[arg(long)]
     role: Option<RoleArg>,
-    /// A multiaddress to listen on, overriding the configuration; may be repeated
+    /// An address to listen on instead of the configured ones, such as /ip4/0.0.0.0/tcp/7401; may be repeated
     #[arg(long, value_name = "MULTIADDR")]
     listen: Vec<String>,
     /// Leave the terminal, and limit the size of daemon.log; `node start` sets this

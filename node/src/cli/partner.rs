@@ -70,7 +70,7 @@ pub(crate) enum PartnerCommand {
         /// The domain's name, or the start of its federation id
         domain: String,
     },
-    /// List the domains that your partners have introduced
+    /// List the domains that your partners have told you about
     Known(TableArgs),
     /// Ping a partner, and show the details that it publishes about itself
     Ping {
@@ -119,13 +119,14 @@ pub(crate) enum PartnerCommand {
         #[arg(add = complete::partners())]
         name: String,
     },
-    /// Remove a partner and end all contracts with it; both domains must first deregister each other's zones
+    /// Remove a partner and end all contracts with it; first, both domains must stop using each other's zones with
+    /// `zone deregister`
     Remove {
         /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
-        /// Remove the partner even if zones are still registered, without its cooperation; the partner finds out when
-        /// it reconnects
+        /// Remove the partner without waiting for either side to run `zone deregister`; the partner finds out when it
+        /// reconnects
         #[arg(long)]
         force_local: bool,
     },

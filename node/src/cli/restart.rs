@@ -7,13 +7,13 @@ use super::{Global, cells::Cell as _, client::Client, complete, replica::Replica
 
 #[derive(Debug, Args)]
 pub(crate) struct RestartArgs {
-    /// The intent's name, id, or a prefix of its id; NAME/17 is the replica that runs task 17
+    /// The intent's name, id, or a prefix of its id. For a job, use NAME/17 to select the replica that runs task 17
     #[arg(add = complete::intents())]
     id: String,
     /// Restart only this service, workload or replica
     #[arg(conflicts_with = "workload", add = complete::services())]
     service: Option<String>,
-    /// The same as SERVICE
+    /// An alternative to the SERVICE argument
     #[arg(long, visible_alias = "service", add = complete::services())]
     workload: Option<String>,
 }

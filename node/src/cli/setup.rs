@@ -35,7 +35,7 @@ pub(super) struct NewNode {
     /// The name of the new node's domain, which is shown to the lender or borrower [default: the name of this machine]
     #[arg(long, value_name = "NAME", value_parser = domain::name)]
     domain: Option<String>,
-    /// A multiaddress to listen on; may be repeated [default: port 7401 on all addresses]
+    /// An address to listen on, such as /ip4/0.0.0.0/tcp/7401; may be repeated [default: port 7401 on all addresses]
     #[arg(long, value_name = "MULTIADDR")]
     listen: Vec<String>,
 }

@@ -33,22 +33,23 @@ pub struct SimArgs {
     /// The seed of all random choices; the same seed gives the same run
     #[arg(long, default_value_t = 1, value_name = "N")]
     pub seed: u64,
-    /// Run up to this many seeds, starting at --seed, until one fails
+    /// Repeat the simulation with this many seeds, starting at --seed, and stop at the first failure
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000_000), conflicts_with = "trace")]
     pub seeds: Option<u64>,
-    /// The maximum number of nodes; domains shrink in proportion
+    /// Scale the scenario down to at most this many nodes, shrinking each domain proportionally
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub nodes: Option<u32>,
     /// How long to simulate, overriding the scenario's duration
     #[arg(long = "for", value_name = "SPAN")]
     pub length: Option<Span>,
-    /// Apply only these faults, by number, such as 0-3,7; or none
+    /// Only inject the scenario's faults with these numbers, such as 0-3,7; 'none' injects no faults
     #[arg(long, value_name = "LIST")]
     pub acts: Option<String>,
-    /// Submit only these intents, by number, such as 0-12,40; or none
+    /// Only submit the scenario's intents with these numbers, such as 0-12,40; 'none' submits no intents
     #[arg(long, value_name = "LIST")]
     pub arrivals: Option<String>,
-    /// The number of parallel runs, with --seeds and when reducing a failed run to a smaller one [default: one per CPU]
+    /// How many simulations to run in parallel when trying several seeds, or when searching for a smaller run that
+    /// reproduces a failure [default: one per CPU]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub threads: Option<u16>,
     /// Don't search for a smaller run that reproduces a failure

@@ -58,20 +58,22 @@ pub(crate) struct SubmitArgs {
     /// the protocol
     #[arg(long)]
     wait: bool,
-    /// How long to wait [default: the time that the intent may wait for capacity plus 5s (at least 1m), plus its grace
-    /// period; 10m with --image; copying volumes and waiting for a lender don't count]
+    /// How long to wait, not counting time spent copying volumes or waiting for a lender. With --image, the default is 10m. Otherwise, the
+    /// default is 65s plus the longest shutdown grace period that a workload requests. If the intent sets `wait`, the
+    /// 65s are replaced by that time plus 5s (at least 1m)
     #[arg(long, value_name = "SPAN")]
     timeout: Option<Span>,
-    /// The application's name. Submitting a compose file or manifests under an existing name updates that application
-    /// [default: the name of the image, compose project or first file; if another application has that name, the name
-    /// of the first workload]
+    /// The application's name. Submitting a compose file or manifests under an existing name updates that application.
+    /// The default is the name of the image, compose project or first file. If a different application already has that
+    /// default name, the first workload's name is used instead
     #[arg(long)]
     name: Option<String>,
     /// Update the active intent of the same name, if there is one
     #[arg(long, conflicts_with = "contract")]
     replace: bool,
-    /// Update the intent of the same name, even if data must be deleted. Workloads that are waiting for their data, or
-    /// can't take it to a new provider, start with empty volumes. So does an application that has ended
+    /// Update the intent of the same name, even if data must be deleted. A workload starts with empty volumes if its
+    /// data is unavailable, or can't be moved to its new provider. An application that has ended also starts again with
+    /// empty volumes
     #[arg(long, conflicts_with = "contract")]
     delete_data: bool,
     /// Fill the volumes from this backup before any service starts; see `tombolo volume backups`

@@ -44,7 +44,8 @@ enum VolumeCommand {
     },
     /// Change the size of a volume
     ///
-    /// This restarts the services that use it. The new size applies until you change the size in the application's file.
+    /// This restarts the services that use it. The new size is kept when you submit the application again, unless you
+    /// have changed the volume's size in the file that you submit.
     #[command(alias = "extend")]
     Resize {
         /// The volume, as APP/VOLUME
@@ -56,7 +57,7 @@ enum VolumeCommand {
     },
     /// Delete volumes and their data
     ///
-    /// The services that use them must be stopped, and get empty volumes when they start again.
+    /// First stop the services that use the volumes. When you start those services again, they get empty volumes.
     #[command(alias = "rm")]
     Delete(DeleteArgs),
     /// Save a volume as a tar archive

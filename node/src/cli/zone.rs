@@ -44,7 +44,7 @@ pub(crate) struct FederatorArgs {
     /// A mobile network code: two or three digits; may be repeated
     #[arg(long, value_name = "DIGITS")]
     mnc: Vec<String>,
-    /// The URL of the operator's locator service
+    /// The URL of a telecom operator's locator service; Tombolo passes it on to partners, but doesn't use it
     #[arg(long, value_name = "URL")]
     locator: Option<String>,
 }
@@ -61,8 +61,8 @@ pub(crate) enum ZoneCommand {
         #[arg(add = complete::zones())]
         zone: String,
     },
-    /// Take over the zones and partners of a supernode that was removed from the domain; the zones reopen once their
-    /// nodes know of the removal
+    /// Take over the zones and partners of a supernode that was removed from the domain; partners can use a zone again
+    /// once its nodes have learned of the removal
     TakeOver {
         /// The removed supernode's id
         node: String,
@@ -90,7 +90,7 @@ pub(crate) enum ZoneCommand {
         #[arg(long, value_name = "AMOUNTS")]
         guaranteed: Option<String>,
     },
-    /// Stop sharing a zone; the partner must deregister it first
+    /// Stop sharing a zone; the partner must run `zone deregister` first
     Unshare {
         /// The zone's name
         #[arg(add = complete::zones(), required_unless_present = "all")]
@@ -107,7 +107,7 @@ pub(crate) enum ZoneCommand {
     },
     /// Register a partner's zone, so that searches include its offers
     Register(PartnerZoneArgs),
-    /// Deregister a partner's zone; fails if your workloads are still running there
+    /// Stop using a partner's zone; fails if your workloads are still running there
     Deregister(PartnerZoneArgs),
 }
 

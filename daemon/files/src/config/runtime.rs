@@ -27,13 +27,13 @@ kernel::settings! {
         /// The compiler needs about 2 s for each MiB.
         pub compile_time: Span,
         /// Hosts that workloads may connect to if they request network access, which pods from manifests do by default.
-        /// Each entry is "host", "host:port", "*.hf.co", or "*" for ports 80 and 443 of all names with a public
-        /// address. None by default.
+        /// Each entry is "host", "host:port", "*.hf.co", or "*" for ports 80 and 443 on any host name that resolves to
+        /// a public address. None by default.
         pub reach: Vec<String>,
         /// Whether a workload that asks for storage gets an empty directory of its own.
         pub scratch: bool,
-        /// Registries from which workloads of other domains may pull images. The restriction stops them from contacting
-        /// services on your network by naming them as registries.
+        /// Registries from which workloads of other domains may pull images. Without this restriction, a customer could
+        /// reach a service on your network by using its address in an image name.
         pub registries: Vec<String>,
         /// Local images that workloads of other domains may also use, as "name:tag". None by default, since an image
         /// may be private.
@@ -58,7 +58,7 @@ kernel::settings! {
         /// later.
         pub docker_stats: bool,
         /// Whether to stop lending the cores, memory and GPUs that programs outside Tombolo are using. This only
-        /// affects borrowers that can be preempted.
+        /// affects borrowers whose contracts allow preemption.
         pub count_outside_use: bool,
         /// Number of cores that stay available to borrowers, at a low priority, even when programs outside Tombolo are
         /// using them.
@@ -97,17 +97,20 @@ kernel::settings! {
         /// The Kubernetes Service through which other networks reach this node, if it runs in the cluster. The node
         /// announces the addresses of the Service's load balancer or node ports.
         pub kube_service: String,
-        /// Maximum number of Kubernetes Services created for customers. Each pod needs one. Each service name in a
-        /// contract also needs one, which uses a cluster IP address.
+        /// Maximum number of Kubernetes Services created for customers. Each pod needs one. Each service name that a
+        /// customer defines in a contract needs another Service, which takes up a cluster IP address.
         pub kube_services: u32,
-        /// Percentage of each machine of the cluster that this node never offers. The rest is offered, using the first
-        /// `[[offer]]` that runs containers as a template. That offer's price is scaled to the size of each machine.
+        /// Percentage of each cluster machine's capacity that is kept for your own use and never offered. The rest is
+        /// offered, using the first `[[offer]]` that runs containers as a template. That offer's price is scaled to the
+        /// size of each machine.
         pub keep_percent: u8,
-        /// Whether partners may buy the time-sliced GPUs of the cluster. All users of such a card share its memory and
-        /// its crashes, so this node otherwise offers them to its own domain only.
+        /// Whether partners may buy the time-sliced GPUs of the cluster. Workloads on a time-sliced GPU share its
+        /// memory, and a crash affects all of them. By default, these GPUs are therefore only offered within this
+        /// domain.
         pub time_sliced_for_partners: bool,
         /// Whether to let Liqo run a buyer's pods if the buyer's cluster is peered with this one through Liqo. The node
-        /// then answers all ResourceSlices of the class tombolo, so only one node of a cluster may have this setting.
+        /// then handles all of Liqo's ResourceSlice objects with the class "tombolo", so only enable this on one
+        /// Tombolo node per cluster.
         pub liqo: bool,
         /// The namespace in which Liqo is installed, used by runtime.liqo and virtual-nodes.liqo.
         pub liqo_namespace: String,

@@ -35,12 +35,13 @@ kernel::settings! {
         /// The port at which the API server reaches virtual nodes, for kubectl logs and exec. Cluster firewalls usually
         /// allow the default port. If the port is in use, another one is chosen.
         pub port: u16,
-        /// The ports for connections from the cluster's Services to remote pods, such as "20000-20999"; any port if it is
-        /// empty. Each port of each pod needs one.
+        /// The range of ports that this node uses to forward connections from the cluster's Services to remote pods,
+        /// such as "20000-20999". Each port of each remote pod takes one port from the range. If this is empty, any
+        /// free port is used.
         pub service_ports: String,
-        /// The address at which FLUIDOS buys virtual nodes, such as "[::]:3004". Leave it empty to disable FLUIDOS
-        /// support. Any program that can reach this address can buy capacity, up to the limits `nodes` and `max-price`,
-        /// so `max-price` is required.
+        /// The address on which this node accepts orders for virtual nodes from a FLUIDOS installation, such as
+        /// "[::]:3004". Leave it empty to disable FLUIDOS support. Any program that can reach this address can buy
+        /// capacity, up to the limits `nodes` and `max-price`. You must therefore also set `max-price`.
         pub fluidos: String,
         /// The ClusterRole that a node running in the cluster grants itself in the namespaces of pods on virtual nodes,
         /// to read their ConfigMaps and Secrets.

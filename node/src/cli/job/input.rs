@@ -30,8 +30,8 @@ const MAX_RULES: usize = 1 << 20;
 
 #[derive(Debug, Args)]
 pub(super) struct Sources {
-    /// A file, or a folder's contents, to copy to the working folder, or to PATH in it; can be repeated. Hidden files and those in
-    /// .tomboloignore are left out
+    /// Copy a file, or a folder's contents, to the job's working folder; can be repeated. Add :PATH to choose a
+    /// destination inside the working folder. Hidden files and files listed in .tomboloignore are left out
     #[arg(long = "in", id = "in", value_name = "SOURCE[:PATH]", value_parser = paths())]
     pub(super) paths: Vec<PathBuf>,
     /// Follow symbolic links in --in, and copy their targets instead of the links

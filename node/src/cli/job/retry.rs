@@ -20,7 +20,7 @@ use super::{
 use crate::cli::{Global, client::Client, complete, intents, logins::LoginArgs, terminal};
 
 #[derive(Debug, Args)]
-#[command(mut_arg("in", |arg| arg.help("Replace the whole working folder, as in `job run`; the tasks keep their --each values and standard input")))]
+#[command(mut_arg("in", |arg| arg.help("Replace all of the job's input files, using the same syntax as `job run --in`; the tasks keep their --each values and standard input")))]
 pub(crate) struct RetryArgs {
     /// The job
     #[arg(add = complete::intents())]
@@ -44,10 +44,10 @@ pub(crate) struct RetryArgs {
     from_start: bool,
     #[command(flatten)]
     logins: LoginArgs,
-    /// Remove the job once it has ended and its files are written
+    /// Remove the job once it has ended and its output files have been copied back
     #[arg(long, conflicts_with = "detach")]
     rm: bool,
-    /// Don't follow the job
+    /// Let the job run in the background
     #[arg(short, long)]
     detach: bool,
 }

@@ -28,7 +28,8 @@ use crate::cli::{
 
 #[derive(Debug, Args)]
 pub(crate) struct RunArgs {
-    /// The container image: from a registry, built on this machine, or a `docker save` file [default: one for Python, R or Node.js if the command needs it, else Debian]
+    /// The container image: from a registry, built on this machine, or a `docker save` file [default: a Python, R or
+    /// Node.js image if the command needs one, or otherwise Debian]
     #[arg(long)]
     image: Option<String>,
     #[command(flatten)]
@@ -56,19 +57,20 @@ pub(crate) struct RunArgs {
     /// Read all of standard input before the job starts, and give each task a copy
     #[arg(long)]
     stdin: bool,
-    /// A file, folder or pattern to copy back from the working folder, or . for all new files; with :DIR, all tasks
-    /// write to DIR. A PATH that ends in / is created as a folder
+    /// A file, folder or pattern to copy back from the working folder. Use '.' for all new or changed files. Add :DIR
+    /// to collect the results of all tasks in the local folder DIR. If PATH ends in /, that folder is created before
+    /// the task starts
     #[arg(long, value_name = "PATH[:DIR]")]
     out: Vec<Out>,
-    /// A file to copy back; its name is taken literally
+    /// A file to copy back from the working folder, given as an exact name rather than a pattern
     #[arg(long, value_name = "NAME", value_parser = Out::file, allow_hyphen_values = true)]
     out_file: Vec<Out>,
-    /// Mount files from the library in a folder, such as /models=library.internal/smollm2:1
+    /// Mount an item from the library at DIR in the container, such as /models=library.internal/smollm2:1
     #[arg(long, value_name = "DIR=REFERENCE", value_parser = mount)]
     mount: Vec<(String, String)>,
     /// Run a task for each line of a file, each file of --in that matches a pattern, or each value of a list; repeat
-    /// the option to run every combination. A CSV or TSV file is read as a table if the command names one of its
-    /// columns
+    /// the option to run every combination. If the command contains a column name as {NAME}, a CSV or TSV file is read
+    /// as a table, with one task per row
     #[arg(long, value_name = "FILE|'PATTERN'|NAME=A,B")]
     each: Vec<String>,
     /// Run this number of tasks
@@ -86,7 +88,8 @@ pub(crate) struct RunArgs {
     /// A shell command that runs once in each of the job's containers, before its first task
     #[arg(long, value_name = "COMMAND")]
     setup: Option<String>,
-    /// Let each task see the files and daemons that earlier tasks have left in its container, instead of undoing their changes
+    /// Don't reset the container between tasks, so that each task sees the files and background processes that earlier
+    /// tasks left there
     #[arg(long)]
     shared_folder: bool,
     /// The time limit for each task; a task that exceeds it gets SIGTERM, and has 30 seconds to exit
@@ -124,15 +127,15 @@ pub(crate) struct RunArgs {
     /// Print only the name of the job, and let it run in the background
     #[arg(short, long)]
     detach: bool,
-    /// Remove the job once it has ended and its files are written
+    /// Remove the job once it has ended and its output files have been copied back
     #[arg(long, conflicts_with = "detach")]
     rm: bool,
     /// Print the command of the first task, without sending or running anything
     #[arg(long)]
     dry_run: bool,
-    /// The program and its arguments, or a single string to run with sh. {} stands for the value of the task, {.} for
-    /// the value without its file extension, {/} without folders, {/.} without both, {NAME} for the value of a list or
-    /// column, and {#} for the number of the task
+    /// The program and its arguments, or a single string to run with sh. {} is replaced by the task's value from
+    /// --each. If that value is a path, {.} removes its extension, {/} removes its folders, and {/.} removes both.
+    /// {NAME} is replaced by the value from the list or column called NAME, and {#} by the task's number
     #[arg(trailing_var_arg = true, required_unless_present = "image")]
     command: Vec<String>,
 }

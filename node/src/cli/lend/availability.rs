@@ -40,7 +40,7 @@ pub(super) struct AvailabilityArgs {
     /// TIME is a duration such as 3h, or a time of day such as 18:00 [default: until --resume]
     #[arg(long, value_name = "TIME", value_parser = pause_length, conflicts_with_all = OTHERS)]
     pub(super) pause: Option<Option<Span>>,
-    /// End a pause
+    /// Resume lending after --pause
     #[arg(long, conflicts_with = "pause", conflicts_with_all = OTHERS)]
     pub(super) resume: bool,
     /// How long borrowers' workloads get to leave when you need the machine: 0s to 1h, or 'none' to never preempt them.

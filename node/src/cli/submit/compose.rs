@@ -24,7 +24,7 @@ use crate::{
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Compose files")]
 pub(super) struct ComposeArgs {
-    /// Also run the services of this profile [default: those of COMPOSE_PROFILES]
+    /// Also run the services in this compose profile [default: the profiles in COMPOSE_PROFILES]
     #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with = "image")]
     profile: Vec<String>,
     /// Leave out a service
