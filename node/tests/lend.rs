@@ -15,6 +15,12 @@ use crate::{
 
 const LOOPBACK: [&str; 2] = ["--listen", "/ip4/127.0.0.1/udp/0/quic-v1"];
 
+/// Waits for a condition, as `Node::until` does for daemons that the sandbox has started.
+async fn until(condition: impl AsyncFn() -> bool) {
+    let met = async { while !condition().await {} };
+    tokio::time::timeout(std::time::Duration::from_secs(90), met).await.unwrap();
+}
+
 /// A machine whose daemon the commands start in the background. The daemon ends with the test.
 struct Machine(Node);
 
@@ -39,7 +45,7 @@ impl Machine {
         self.run(submit).await;
         let intent = self.0.json(&["intents", "show", name]).await.unwrap();
         // A container runs before its program listens.
-        while !fetch(&intent).await.is_ok_and(|page| page.contains(part)) {}
+        until(async || fetch(&intent).await.is_ok_and(|page| page.contains(part))).await;
     }
 
     async fn status(&self) -> Value {
@@ -162,7 +168,7 @@ async fn a_member_gets_the_command_with_which_its_supernode_lends_it() {
     head.run(&["lend", "--to", "mira"]).await;
     let ended = head.run(&["lend", "--stop", "--node", command.split(' ').nth(3).unwrap()]).await;
     assert!(ended.contains("can still use other machines"), "{ended}");
-    while !member.active_contracts().await.is_empty() {}
+    until(async || member.active_contracts().await.is_empty()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -235,7 +241,7 @@ async fn a_pause_frees_the_machine_and_outlasts_a_restart() {
 
     ben.run(&["lend", "--notice", "none"]).await;
     ben.run(&["lend", "--resume"]).await;
-    while ben.active_contracts().await.is_empty() {}
+    until(async || !ben.active_contracts().await.is_empty()).await;
     let paused = ben.0.command(&["lend", "--pause"]).await.unwrap();
     assert!(paused.code == Some(1) && paused.stderr.contains("1 workload of mira will keep running"), "{paused:?}");
     assert_eq!(ben.status().await["lending"]["paused"], true);
@@ -253,7 +259,7 @@ async fn a_members_firm_loan_stays_firm_after_its_guests_have_left() {
     mira.first(&["join", &head.run(&["lend", "--node", id, "--to", "mira"]).await]).await;
     mira.run(&["submit", "--wait", page(&sandbox, "page").to_str().unwrap()]).await;
     mira.run(&["delete", "page", "--wait"]).await;
-    while !rows(&member.status().await["lending"]["guests"]).is_empty() {}
+    until(async || rows(&member.status().await["lending"]["guests"]).is_empty()).await;
     member.run(&["node", "stop"]).await;
     refused(&member.0.command(&["lend", "--pause"]).await.unwrap(), 3, &["may still be running"]);
     refused(&member.0.command(&["lend"]).await.unwrap(), 1, &["only a supernode"]);

@@ -76,6 +76,7 @@ impl IntentState {
     }
 
     pub(crate) fn ended(&mut self, cx: &mut Context<'_>, index: usize, reason: EndReason, text: String) {
+        self.set[index].note_loan_price();
         if let Some(batch) = &mut self.batch {
             batch.lose_slot(cx, &mut self.set, index, Some(reason));
         }
@@ -83,6 +84,7 @@ impl IntentState {
     }
 
     pub(crate) fn noticed(&mut self, cx: &mut Context<'_>, index: usize, left: Span, cause: NoticeCause) {
+        self.set[index].note_loan_price();
         match self.batch.as_mut().filter(|_| self.set[index].is_slot()) {
             Some(batch) => batch.slot_noticed(cx, &mut self.set, index),
             None => self.placer.noticed(cx, &mut self.set, index, left, cause),

@@ -130,6 +130,7 @@ impl ReplicaSet {
         service
             .and_then(|service| service.ceiling)
             .or_else(|| self.intent.ceiling_with(self.replicas[index].workload.resources.gpu))
+            .or_else(|| self.loan_ceiling(&self.replicas[index]))
     }
 
     /// Returns the needs of each replica.
@@ -384,6 +385,7 @@ impl Placer {
         replica.course.end_search();
         replica.course.node = Some(place.node);
         replica.course.has_gone_back = false;
+        replica.course.loan_price = None;
         replica.mark_placed(cx.now.since(set.arrived));
         replica.state = State::Placed { request, place, fresh };
         replica.silence = None;

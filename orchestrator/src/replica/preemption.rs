@@ -5,7 +5,7 @@
 
 use kernel::Span;
 use manager_messages::Outlook;
-use rear_proto::{Code, Refusal, lending::NoticeCause, local::Placement, workload::Status};
+use rear_proto::{Code, Refusal, lending::NoticeCause, local::Placement, price::Rate, workload::Status};
 
 use super::{
     data::{RESULT_RETRIES, SLOT_RETRIES},
@@ -15,10 +15,19 @@ use super::{
 };
 use crate::{context::Context, intent::Kind, view::Change};
 
+pub(super) const PAYING_REMEDY: &str = "to allow paid offers, submit it again with a maximum price";
+
 impl Replica {
     /// Returns why its provider has given notice on its present contract.
     pub(super) fn notice_cause(&self) -> Option<NoticeCause> {
         self.course.notice.filter(|(of, _)| Some(*of) == self.request()).map(|(_, cause)| cause)
+    }
+
+    /// Remembers the price of a place that it is losing, if that is a free loan.
+    pub(crate) fn note_loan_price(&mut self) {
+        if let Some(place) = self.place() {
+            self.course.loan_price = place.notice.and(place.price).filter(|price| price.amount.0 == 0);
+        }
     }
 
     fn stays_with_files(&self) -> bool {
@@ -74,10 +83,22 @@ impl ReplicaSet {
         self.shown().any(|(_, replica)| replica.notice_cause().is_some())
     }
 
+    /// Returns the ceiling that keeps a former guest from starting to pay, unless its user has set a maximum price. Any slot
+    /// may take over the tasks of another, so they share it.
+    pub(super) fn loan_ceiling(&self, replica: &Replica) -> Option<Rate> {
+        let slots = || self.replicas.iter().filter(|it| replica.is_slot() && it.is_slot());
+        let price = replica.course.loan_price.or_else(|| slots().find_map(|it| it.course.loan_price))?;
+        let pays = slots().filter_map(|it| it.place()?.price).any(|price| price.amount.0 > 0);
+        (!pays && self.intent.ceiling_with(replica.workload.resources.gpu).is_none()).then_some(price)
+    }
+
     /// Returns a warning for a replica that has received notice, or that a notice would harm.
     pub(super) fn preemption_note(&self, replica: &Replica) -> Option<String> {
         if let Some(cause) = replica.notice_cause() {
             return Some(format!("its provider has given notice, so it will stop soon: {}", cause.sentence()));
+        }
+        if replica.place().is_none() && !replica.is_slot() && self.is_live() && self.loan_ceiling(replica).is_some() {
+            return Some(format!("it ran on a free loan, so it only accepts free offers: {PAYING_REMEDY}"));
         }
         let notice = replica.place()?.notice.filter(|_| self.needs_firm_contract(replica))?;
         let harm = if !replica.policy.may_repeat() {

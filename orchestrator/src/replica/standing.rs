@@ -8,6 +8,7 @@ use rear_proto::{
 
 use super::{
     placer::Placer,
+    preemption::PAYING_REMEDY,
     set::{ReplicaSet, TargetState},
     state::{Replica, State, Trouble},
 };
@@ -177,7 +178,15 @@ impl Placer {
                         [] => String::new(),
                         needed => format!(", whose image needs {}", needed.join(" or ")),
                     };
-                    format!("no node{kind} has {} free for {name}{image}", amounts(&replica.workload.resources))
+                    let engine = if replica.workload.image.needs_compose() {
+                        " (it needs Docker or Podman, so clusters can't run it)"
+                    } else {
+                        ""
+                    };
+                    format!("no node{kind} has {} free for {name}{image}{engine}", amounts(&replica.workload.resources))
+                }
+                Code::PriceTooLow if set.loan_ceiling(replica).is_some() => {
+                    format!("{name} ran on a free loan, and only paid offers are left: {PAYING_REMEDY}")
                 }
                 Code::PriceTooLow => format!("the offers for {name} cost more than its maximum price"),
                 Code::QuotaExceeded => {

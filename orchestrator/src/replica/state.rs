@@ -239,6 +239,8 @@ pub(crate) struct Course {
     pub(super) unreachable: Option<RequestId>,
     /// The request whose provider has given notice.
     pub(super) notice: Option<(RequestId, NoticeCause)>,
+    /// The price of the free loan that it has lost, until it has another place.
+    pub(super) loan_price: Option<Rate>,
     /// Its latest search, if that has found something to wait for.
     pub(super) outlook: Option<(RequestId, Outlook)>,
     /// Whether an update has ended its contract, and it has yet to get the next one.

@@ -227,3 +227,28 @@ fn the_wait_for_a_lender_survives_a_restart() {
     assert_eq!(requests_in(&harness.restart()), ["look up 1"]);
     assert!(harness.view().standing.expects_capacity);
 }
+
+#[test]
+fn a_preempted_guest_only_pays_if_it_has_a_maximum_price() {
+    let free = "0EUR/h".parse().unwrap();
+    for ceiling in [None, Some(rate())] {
+        let mut harness = Harness::new();
+        harness.submit_intent(Intent { ceiling, ..server(1) });
+        let request = RequestId(1);
+        send(&mut harness, ToOrchestrator::LookedUp { request, local: None });
+        let ready = ToOrchestrator::Ready {
+            request,
+            contract: contract(4),
+            provider: PROVIDER,
+            price: free,
+            data: None,
+            place: None,
+            notice: Some(REPEAT),
+        };
+        send(&mut harness, ready);
+        send(&mut harness, ToOrchestrator::Status { request, status: Status::Running });
+        assert_eq!(harness.manager.intents[&ID].set.ceiling(0), ceiling);
+        give_notice(&mut harness);
+        assert_eq!(harness.manager.intents[&ID].set.ceiling(0), ceiling.or(Some(free)));
+    }
+}
