@@ -228,6 +228,7 @@ fn result(Entry { outcome, node, inline }: Entry, needs_reset: bool) -> TaskResu
         duration_ms: outcome.end.duration.0,
         archive: outcome.archive.map(|archive| ResultArchive { digest: archive.digest, size: archive.size, data }),
         interrupted: details.is_interrupted,
+        whole_output: details.has_whole_output,
         peak_memory: details.peak_memory,
         notes: details.notes,
     }

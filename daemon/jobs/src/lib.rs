@@ -152,7 +152,7 @@ impl Jobs {
             worker::archive::of_output(streams.each_ref().map(String::as_bytes)).ok().filter(|_| !lines.is_empty());
         let archive = bytes.as_ref().map(|bytes| Packed { size: bytes.len() as u64, digest: Digest::of(bytes) });
         let started: Time = self.0.parts.clock.read() - end.duration;
-        let details = Details { is_interrupted, ..Details::default() };
+        let details = Details { is_interrupted, has_whole_output: end.failure.is_none(), ..Details::default() };
         let outcome = Outcome { run: new_id(), end, started, value: String::new(), archive, details };
         self.job(intent).record(Entry { outcome, node, inline: bytes.unwrap_or_default() });
     }

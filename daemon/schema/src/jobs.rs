@@ -133,6 +133,10 @@ pub struct TaskResult {
     /// again with the same attempt number.
     #[serde(default)]
     pub interrupted: bool,
+    /// Whether the output is known to go back to the start of the task. Providers with Tombolo 0.3 leave out what a
+    /// resumed task had printed before its checkpoint.
+    #[serde(default)]
+    pub whole_output: bool,
     /// The peak memory use of the attempt's container in bytes; `null` if it wasn't measured.
     pub peak_memory: Option<u64>,
     /// Notes on how the attempt differed from running the command locally. They may come from the provider, so escape

@@ -26,6 +26,7 @@ mod output;
 mod packing;
 mod preview;
 mod progress;
+mod redirection;
 mod remarks;
 mod results;
 mod retry;
@@ -36,6 +37,7 @@ mod stdin;
 mod stop;
 mod stored;
 mod table;
+mod transcript;
 mod unpacking;
 mod values;
 

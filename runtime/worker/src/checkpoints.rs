@@ -3,7 +3,7 @@
 //! It prefers a moment when the whole folder is quiet. If none comes, it takes one when each changed file is either closed, or
 //! grows slowly like a log.
 //!
-//! A checkpoint includes the task's changes to its working folder, as they were at the same moment.
+//! A checkpoint includes the task's output and its changes to its working folder, as they were at the same moment.
 
 use std::{
     collections::BTreeSet,
@@ -181,7 +181,8 @@ fn copy(
     if listing.is_empty() || is_saving || is_writing && history.behind < OUTPUT_PATIENCE {
         return Err(io::ErrorKind::ResourceBusy.into());
     }
-    let mut scratch = shared.state.lock().saved.scratch.clone();
+    shared.pause.wait_for_output()?;
+    let Saved { mut scratch, streams, .. } = shared.state.lock().saved.clone();
     let fallback = scratch.record(&listing, &changes);
     let contents = resuming::contents(shared, &listing, work.as_deref(), &changes, fallback, scratch.findings)?;
     let file = tempfile::tempfile_in(&shared.settings.folder)?;
@@ -193,7 +194,7 @@ fn copy(
     } else {
         after == listing && list_changes() == changes
     };
-    let saved = Saved { listing, open: open.known, scratch, warning: fallback.map(Fallback::warning) };
+    let saved = Saved { listing, open: open.known, scratch, streams, warning: fallback.map(Fallback::warning) };
     is_consistent.then(|| packed.map(|packed| (file, packed, saved))).transpose()
 }
 

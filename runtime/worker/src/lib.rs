@@ -52,6 +52,7 @@ mod signals;
 mod snapshot;
 mod sqlite;
 mod state;
+mod streams;
 mod sudo;
 #[cfg(test)]
 mod tests;

@@ -129,6 +129,9 @@ pub struct Details {
     /// Whether it was killed because the provider's machine ran out of memory.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_shortage: bool,
+    /// Whether its output is known to go back to the start of the task, even if it has resumed from a checkpoint.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_whole_output: bool,
     /// The checkpoint that a stopped task has left, with its id. The worker removes it along with the result.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checkpoint: Option<(u64, Packed)>,

@@ -1,6 +1,6 @@
 //! Pauses a task that keeps changing its files, so that a checkpoint shows them all at the same moment.
 
-use std::{thread, time::Duration};
+use std::{io, thread, time::Duration};
 
 use parking_lot::Mutex;
 use rustix::process::Signal;
@@ -22,11 +22,13 @@ struct Target {
     family: Family,
     /// The stopped processes, parents first.
     generations: Vec<Vec<Member>>,
+    /// How often the worker has emptied the program's pipes.
+    reads: u64,
 }
 
 impl Pause {
     pub(crate) fn attach(&self, family: Family) {
-        *self.0.lock() = Some(Target { family, generations: Vec::new() });
+        *self.0.lock() = Some(Target { family, generations: Vec::new(), reads: 0 });
     }
 
     /// Ends any pause and prevents further ones, because the program needs its whole grace period.
@@ -42,6 +44,21 @@ impl Pause {
     /// Returns whether all processes have stopped.
     pub(crate) fn begin(&self) -> bool {
         self.0.lock().as_mut().is_some_and(Target::stop)
+    }
+
+    pub(crate) fn count_read(&self) {
+        self.0.lock().iter_mut().for_each(|it| it.reads += 1);
+    }
+
+    /// Waits until all that the program has printed so far is in the files of its streams.
+    pub(crate) fn wait_for_output(&self) -> io::Result<()> {
+        let reads = || self.0.lock().as_ref().map(|it| it.reads).ok_or(io::ErrorKind::Interrupted);
+        let first = reads()?;
+        // The read that is under way may have begun too early.
+        while (first..first + 2).contains(&reads()?) {
+            thread::sleep(STOP_INTERVAL);
+        }
+        Ok(())
     }
 
     pub(crate) fn end(&self) {

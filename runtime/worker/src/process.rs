@@ -4,7 +4,10 @@ use std::{
     collections::BTreeSet,
     fs::{self, File, OpenOptions},
     io::{self, Read as _, Write as _},
-    os::{fd::OwnedFd, unix::process::CommandExt as _},
+    os::{
+        fd::OwnedFd,
+        unix::{fs::MetadataExt as _, process::CommandExt as _},
+    },
     path::Path,
     process::{Command, Stdio},
     sync::{
@@ -49,6 +52,8 @@ const GRACE_PARTS: u32 = 3;
 const MEMORY_INTERVAL: Duration = Duration::from_millis(20);
 /// The time that the children of a finished program get to exit by themselves, as the readers of its output do.
 const CHILDREN_GRACE: Duration = Duration::from_millis(500);
+/// The largest pipe that Linux allows by default, so that one read empties it.
+const MAX_PIPE: usize = 1 << 20;
 /// The exit codes of shells for a program that is missing, and for one that can't be started.
 const NOT_FOUND: i32 = 127;
 const NOT_EXECUTABLE: i32 = 126;
@@ -299,9 +304,11 @@ impl Process<'_> {
     /// Copies the output until the program has ended.
     fn watch(&self, watched: &mut Watched<'_>, mut pipes: [Option<File>; 2]) {
         let Watched { began, has_ended, .. } = *watched;
-        let (mut files, mut buffer) = ([None, None], vec![0; 64 << 10]);
+        let mut files = [None, None];
+        let mut buffer = vec![0; MAX_PIPE];
         let (mut ended_at, mut next_measurement) = (None, began);
         loop {
+            self.pause.count_read();
             let is_open = pipes.iter().any(Option::is_some);
             if has_ended.load(Ordering::Relaxed) {
                 if !is_open || clock::now() - *ended_at.get_or_insert_with(clock::now) > LAST_OUTPUT {
@@ -354,8 +361,20 @@ impl Process<'_> {
     }
 }
 
-fn append(output: &Path, stream: usize) -> io::Result<File> {
-    OpenOptions::new().create(true).append(true).open(output.join(STREAMS[stream]))
+pub(crate) fn append(output: &Path, stream: usize) -> io::Result<File> {
+    open_stream(&output.join(STREAMS[stream]))
+}
+
+/// Opens a stream to change it. If a packed checkpoint links to its file, the stream gets a copy.
+pub(crate) fn open_stream(path: &Path) -> io::Result<File> {
+    let open = || OpenOptions::new().create(true).read(true).append(true).open(path);
+    let mut file = open()?;
+    if file.metadata()?.nlink() <= 1 {
+        return Ok(file);
+    }
+    fs::remove_file(path)?;
+    let mut copy = open()?;
+    io::copy(&mut file, &mut copy).map(|_| copy)
 }
 
 /// Adds a line of the worker to the standard error of a task.

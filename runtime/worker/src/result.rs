@@ -1,7 +1,7 @@
 //! Decides what goes into the result of a task, and names what doesn't.
 
 use std::{
-    fs::{self, OpenOptions},
+    fs,
     io::{self, Read as _, Seek as _, SeekFrom, Write as _},
     path::{Path, PathBuf},
 };
@@ -15,7 +15,7 @@ use crate::{
     folder::Written,
     messages::Outcome,
     parcel::{Item, Parcel},
-    process::note,
+    process::{note, open_stream},
 };
 
 /// The most files that a sentence names.
@@ -122,7 +122,8 @@ fn keep_smallest(files: &mut Vec<Item>, mut room: u64) -> Vec<PathBuf> {
 /// Cuts the middle out of a stream, after its first `head` bytes.
 fn shorten(stream: &Item, head: u64) -> io::Result<()> {
     let cut @ 1.. = stream.size.saturating_sub(head + TAIL) else { return Ok(()) };
-    let (mut file, mut tail) = (OpenOptions::new().read(true).append(true).open(&stream.path)?, Vec::new());
+    let mut file = open_stream(&stream.path)?;
+    let mut tail = Vec::new();
     file.seek(SeekFrom::Start(head + cut))?;
     file.read_to_end(&mut tail)?;
     file.set_len(head)?;

@@ -23,6 +23,7 @@ use crate::{
     result::name_some,
     scratch::{Fallback, Findings},
     state::{Saved, Shared},
+    streams::{self, Streams},
     sudo,
 };
 
@@ -30,7 +31,7 @@ use crate::{
 const OUTPUTS: &str = ".task-outputs";
 /// The folder with the other files that it has created or edited.
 const SCRATCH: &str = ".task-scratch";
-/// The file with the [`Manifest`], unless that is empty.
+/// The file with the [`Manifest`].
 const MANIFEST: &str = ".task-changes";
 /// The permissions that a folder gets by default, under either of the usual umasks.
 const USUAL_MODES: [u32; 2] = [0o755, 0o775];
@@ -42,7 +43,7 @@ const FRESH_SERVERS: &str = "the checkpoint doesn't include the setup's servers,
     may be missing: if it relies on that, start the server in the task, with its data in the working folder";
 
 /// What the files of a checkpoint don't show. Names needn't be valid UTF-8.
-#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Manifest {
     /// Folders come before their contents.
@@ -53,9 +54,10 @@ struct Manifest {
     attributes: Vec<(OsString, Attributes)>,
     fallback: Option<Fallback>,
     findings: Findings,
+    streams: Streams,
 }
 
-#[derive(PartialEq, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 struct Attributes {
     /// `None` for the worker's own user and group.
     owner: Option<(u32, u32)>,
@@ -114,8 +116,9 @@ pub(crate) fn contents(
         attributes: Vec::from_iter(Attributes::if_unusual(&top).map(|it| ("checkpoint".into(), it))),
         fallback,
         findings,
+        streams: shared.state.lock().saved.streams,
     };
-    let mut items = Vec::new();
+    let mut items = Vec::from_iter(streams::items(&shared.path("output")));
     let is_reset = !shared.settings.shares_folder;
     for (root, prefix, listing) in
         [("checkpoint", "", saved), ("work", OUTPUTS, &changes.outputs), ("work", SCRATCH, scratch)]
@@ -130,11 +133,9 @@ pub(crate) fn contents(
         }
     }
     let file = NamedTempFile::new_in(&shared.settings.folder)?;
-    if manifest != Manifest::default() {
-        let bytes = serde_json::to_vec(&manifest)?;
-        fs::write(&file, &bytes)?;
-        items.push(Item { path: file.path().into(), name: MANIFEST.into(), size: bytes.len() as u64, may_move: true });
-    }
+    let bytes = serde_json::to_vec(&manifest)?;
+    fs::write(&file, &bytes)?;
+    items.push(Item { path: file.path().into(), name: MANIFEST.into(), size: bytes.len() as u64, may_move: true });
     Ok(Contents { items, _manifest: file })
 }
 
@@ -154,6 +155,8 @@ pub(crate) fn restore(
     work: Option<&Folder>,
     baseline: Option<&Baseline>,
 ) -> io::Result<Resumed> {
+    let output = shared.path("output");
+    shared.state.lock().saved.streams = Streams::starting(&output);
     let Ok(archive) = File::open(shared.restored(task)) else { return Ok(Resumed::default()) };
     let saved = shared.path("checkpoint");
     // Without its name, the archive isn't charged to the job.
@@ -164,7 +167,7 @@ pub(crate) fn restore(
         fs::remove_file(saved.join(MANIFEST))?;
         manifest = serde_json::from_slice(&bytes)?;
     }
-    let logged = |text: String| note(&shared.path("output"), &text).map(|()| text);
+    let logged = |text: String| note(&output, &text).map(|()| text);
     let obstacle = match manifest.fallback {
         Some(Fallback::StartOver) => Some(Fallback::StartOver.report()),
         Some(Fallback::FreshFiles) | None => match work.zip(baseline) {
@@ -176,9 +179,10 @@ pub(crate) fn restore(
         folder::empty(&saved)?;
         return Ok(Resumed { notes: vec![logged(obstacle)?], saved: None });
     }
+    let streams = manifest.streams.restore(&saved, &output)?;
     let mut notes = work.map(|work| repeat_changes(&saved, &manifest, work)).transpose()?.unwrap_or_default();
     restore_attributes(&shared.settings.folder, &manifest);
-    let mut state = Saved { listing: folder::contents(&saved), ..Saved::default() };
+    let mut state = Saved { listing: folder::contents(&saved), streams, ..Saved::default() };
     state.scratch.findings = manifest.findings;
     state.scratch.findings.was_refreshed |= manifest.fallback.is_some();
     let summary = if state.scratch.findings.was_refreshed {

@@ -302,6 +302,7 @@ impl Runner<'_> {
         let skipped = std::env::var(SKIPPED_ENTRYPOINT_VARIABLE)
             .map(|it| format!("the image's entrypoint ({it}) was skipped: to run it, pass --use-entrypoint"));
         Details {
+            has_whole_output: self.shared.state.lock().saved.streams.are_whole,
             version: Some(messages::VERSION),
             is_interrupted: ended.failure == Some(Cause::Lost),
             is_shortage: ended.is_shortage,

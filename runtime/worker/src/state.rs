@@ -22,6 +22,7 @@ use crate::{
     pause::Pause,
     process::Halt,
     scratch::Scratch,
+    streams::Streams,
 };
 
 /// The lease before the customer has named its own.
@@ -46,6 +47,7 @@ pub(crate) struct Saved {
     /// The paths that were open for writing then, such as logs.
     pub(crate) open: BTreeSet<PathBuf>,
     pub(crate) scratch: Scratch,
+    pub(crate) streams: Streams,
     /// What is wrong with the latest one, for the task's result.
     pub(crate) warning: Option<String>,
 }

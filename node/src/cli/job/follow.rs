@@ -1,10 +1,11 @@
 //! Follows a job: reads its results in the order of their arrival, prints their output, and has their files written.
 
+mod final_output;
 mod summary;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    io::IsTerminal as _,
+    io,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -25,6 +26,7 @@ use super::{
     interrupts::{Interrupt, Signals, ask},
     output::Printer,
     progress::Progress,
+    redirection::Redirection,
     results::Writer,
     stop, stored,
     unpacking::{Unpacker, Uses},
@@ -149,6 +151,11 @@ struct Follower<'a> {
     job: Intent,
     /// The task whose output is printed live.
     single: Option<u32>,
+    /// Its success, or else its latest result.
+    last: Option<TaskResult>,
+    redirection: Option<Redirection>,
+    /// Whether what was printed differs from its final output.
+    has_stale_output: bool,
     unpacker: Unpacker,
     progress: Progress,
     /// The latest attempts that wait for earlier tasks or for another attempt, with the parts of them that are still to be used.
@@ -190,10 +197,14 @@ impl<'a> Follower<'a> {
         // Without `out`, only `fetch` writes files.
         let writes = plan.writes && (!outs.is_empty() || !plan.waits);
         let destinations = Destinations::new(outs, tasks.count > 1);
+        let single = plan.selection.single().or((tasks.count == 1).then_some(1)).filter(|_| plan.prints && !is_json);
         Ok(Self {
-            single: plan.selection.single().or((tasks.count == 1).then_some(1)).filter(|_| plan.prints && !is_json),
+            single,
+            last: None,
+            redirection: Redirection::find(io::stdout(), io::stderr()),
+            has_stale_output: false,
             unpacker: Unpacker {
-                printer: Printer::default(),
+                printer: if single.is_some() { Printer::for_one_task() } else { Printer::default() },
                 writer: writes.then(|| {
                     Writer::new(destinations, job.name.clone(), job.id, tasks.count, job.created_at.unwrap_or_default())
                 }),
@@ -291,6 +302,7 @@ impl<'a> Follower<'a> {
             }
             self.release(is_over).await?;
             if is_over {
+                self.correct_output().await?;
                 if ended && self.plan.selection.ranges.is_empty() {
                     self.expected = self.tasks().succeeded as usize;
                 }
@@ -347,6 +359,13 @@ impl<'a> Follower<'a> {
         };
         let later = Uses { streams: now.streams.map(|now| prints && !now), files: writes && !now.files };
         self.read(&result, now).await?;
+        if prints && self.single.is_some() && self.last.as_ref().is_none_or(|it| it.failure.is_some() || !has_failed) {
+            self.last = Some(result.clone());
+        }
+        if is_failure && let Some([_, errors]) = &mut self.unpacker.printer.transcripts {
+            // An error that occurs again is news.
+            errors.forget();
+        }
         if let Some(failure) = result.failure.as_ref().filter(|_| prints && !is_only && is_failure) {
             self.failures += 1;
             if self.failures <= MAX_NOTES {
@@ -365,8 +384,9 @@ impl<'a> Follower<'a> {
             }
         }
         let was_interrupted = self.held.get(&result.task).is_some_and(|(earlier, _)| earlier.interrupted);
-        if was_interrupted && !has_failed && (prints && self.plan.has_summary || is_new && writes && !is_only) {
-            self.note_split_output();
+        let may_lack_output = was_interrupted && !has_failed && !result.whole_output && self.single.is_none();
+        if may_lack_output && (prints || is_new && writes && !is_only) {
+            self.note_partial_output();
         }
         self.succeeded.extend((!has_failed).then_some(result.task));
         if has_failed || self.plan.keep_order {
@@ -377,20 +397,11 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Warns once that the standard output of an interrupted task differs from that of an uninterrupted one.
-    fn note_split_output(&mut self) {
-        let note = match self.single {
-            Some(_) if std::io::stdout().is_terminal() => return,
-            Some(_) => {
-                "the task was interrupted, so its standard output may repeat lines. For exact results, write to a file \
-                        and use --out"
-                    .to_owned()
-            }
-            None => format!(
-                "interrupted tasks only show the output of their last run; `tombolo job logs {}/TASK` shows all runs",
-                self.job.name.cell()
-            ),
-        };
+    fn note_partial_output(&mut self) {
+        let note = format!(
+            "tasks that resumed on an older version of Tombolo lack their earlier output; `tombolo job logs {}/TASK` shows it",
+            self.job.name.cell()
+        );
         if self.notes.insert(note.clone()) {
             self.progress.note(&self.job, &note);
         }

@@ -33,6 +33,8 @@ pub(super) struct Progress {
     printed: Printed,
     addresses: BTreeSet<String>,
     notes: BTreeSet<String>,
+    /// The bytes of all lines that it has printed.
+    pub(super) written: u64,
 }
 
 impl Progress {
@@ -43,6 +45,7 @@ impl Progress {
             printed: Printed::default(),
             addresses: BTreeSet::new(),
             notes: BTreeSet::new(),
+            written: 0,
         }
     }
 
@@ -53,7 +56,12 @@ impl Progress {
 
     pub(super) fn note(&mut self, job: &Intent, text: &str) {
         self.clear();
-        terminal::eprint_line(&format!("{}: {text}", job.name.cell()));
+        self.print(&format!("{}: {text}", job.name.cell()));
+    }
+
+    fn print(&mut self, line: &str) {
+        terminal::eprint_line(line);
+        self.written += line.len() as u64 + 1;
     }
 
     pub(super) fn show(&mut self, job: &Intent) {
@@ -82,7 +90,7 @@ impl Progress {
             return self.bar.get_or_insert_with(|| ProgressBar::new(0).with_style(style)).set_message(line);
         }
         if is_new {
-            terminal::eprint_line(&line);
+            self.print(&line);
         }
     }
 }

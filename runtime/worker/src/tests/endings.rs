@@ -53,9 +53,11 @@ fn interrupted_task_hands_over_its_work_and_can_run_again() {
     let (outcome, found) = customer.result();
     assert!(outcome.details.is_interrupted && outcome.end.failure == Some(Cause::Lost));
     assert_eq!(found, files(&[("stdout", "ready\n"), ("files/out/model", "best\n")]));
+    let mut saved = files_in(&worker.fetch(outcome.details.checkpoint.unwrap().0, 0));
+    saved.remove(".task-changes");
     assert_eq!(
-        files_in(&worker.fetch(outcome.details.checkpoint.unwrap().0, 0)),
-        files(&[("epoch", "7\n"), (".task-outputs/out/model", "best\n")])
+        saved,
+        files(&[("epoch", "7\n"), (".task-outputs/out/model", "best\n"), (".task-streams/stdout", "ready\n")])
     );
 
     customer.plan(&[1, 2], Share::default());

@@ -19,14 +19,25 @@ fn interrupt(folder: TempDir, script: &str, brief: Brief) -> (BTreeMap<String, S
     (files, worker.fetch(outcome.details.checkpoint.unwrap().0, 0))
 }
 
-/// Returns the output and the notes of a script that starts from a checkpoint.
-fn resume(folder: TempDir, script: &str, brief: Brief, checkpoint: &[u8]) -> (String, String) {
+fn resumed_result(
+    folder: TempDir,
+    script: &str,
+    brief: Brief,
+    checkpoint: &[u8],
+) -> (Outcome, BTreeMap<String, String>) {
     let worker = Worker::start_in(folder, script.to_owned());
     let (mut customer, _) = worker.connect(brief);
     fs::write(worker.shared.restored(1), checkpoint).unwrap();
     customer.plan(&[1], Share::default());
-    let (outcome, mut files) = customer.result();
-    (files.remove("stdout").unwrap_or_default(), outcome.details.notes.concat())
+    let (outcome, files) = customer.result();
+    let files = if files.is_empty() { files_in(&worker.fetch(outcome.run, 0)) } else { files };
+    (outcome, files)
+}
+
+/// Returns the new output and the notes of a script that starts from a checkpoint.
+fn resume(folder: TempDir, script: &str, brief: Brief, checkpoint: &[u8]) -> (String, String) {
+    let (outcome, files) = resumed_result(folder, &format!("echo RESUMED; {script}"), brief, checkpoint);
+    (files["stdout"].split_once("RESUMED\n").unwrap().1.to_owned(), outcome.details.notes.concat())
 }
 
 fn with_files(files: &[(&str, &str)]) -> TempDir {
@@ -139,4 +150,39 @@ fn open_sqlite_database_is_saved_but_an_unfinished_copy_of_one_is_not() {
         worker.shared.change(state::State::leave);
         assert_eq!(customer.result().0.details.checkpoint.is_some(), is_saved);
     }
+}
+
+#[test]
+fn resumed_task_continues_its_output_from_the_checkpoint() {
+    let brief = || Brief { setup: Some("echo setup".to_owned()), ..brief(&[]) };
+    let worker = Worker::start("seq 200000; echo early >&2; touch $TOMBOLO_CHECKPOINT/a; exec sleep 600");
+    let (mut customer, _) = worker.connect(brief());
+    customer.plan(&[1], Share::default());
+    let id = customer.report(|report| if let Report::Checkpoint { id, .. } = report { Some(id) } else { None });
+    let periodic = worker.fetch(id, 0);
+    worker.shared.change(state::State::leave);
+    let outcome = customer.result().0;
+    let before = files_in(&worker.fetch(outcome.run, 0));
+    for checkpoint in [periodic, worker.fetch(outcome.details.checkpoint.unwrap().0, 0)] {
+        let (outcome, found) =
+            resumed_result(with_files(&[]), "ls -A $TOMBOLO_CHECKPOINT; echo late >&2", brief(), &checkpoint);
+        assert!(found["stdout"] == format!("{}a\n", before["stdout"]) && outcome.details.has_whole_output);
+        assert_eq!(found["stderr"], "setup\nearly\nlate\n");
+    }
+}
+
+#[test]
+fn checkpoint_of_an_earlier_version_resumes_without_its_output() {
+    let checkpoint = fs::read(with_files(&[("n", "7")]).path().join("input/1.tar")).unwrap();
+    let (outcome, found) = resumed_result(with_files(&[]), "cat $TOMBOLO_CHECKPOINT/n", brief(&[]), &checkpoint);
+    assert!(found["stdout"] == "7" && !outcome.details.has_whole_output);
+}
+
+#[test]
+fn note_leaves_the_stream_in_a_packed_checkpoint_alone() {
+    let folder = with_files(&[("stderr", "old\n")]);
+    let at = |name| folder.path().join(name);
+    fs::hard_link(at("stderr"), at("part")).unwrap();
+    crate::process::note(folder.path(), "new").unwrap();
+    assert_eq!(["part", "stderr"].map(|name| fs::read_to_string(at(name)).unwrap()), ["old\n", "old\ntombolo: new\n"]);
 }

@@ -75,6 +75,8 @@ impl Follower<'_> {
             "its files haven't been fetched"
         } else if self.unpacker.writer.as_ref().is_some_and(|writer| !writer.remarks.left_out.is_empty()) {
             "some of its files were left out"
+        } else if self.has_stale_output {
+            "you may still need its final output"
         } else if !stored.checkpoints.is_empty() {
             "a failed task has a checkpoint"
         } else {

@@ -1,0 +1,44 @@
+//! Makes sure that the output of abandoned runs doesn't pass for the result of a single task.
+
+use std::io::{self, IsTerminal as _};
+
+use super::{Follower, MAX_NOTES};
+use crate::cli::{cells::Cell as _, job::unpacking::Uses};
+
+impl Follower<'_> {
+    /// Rewrites a file that differs from the task's final output, or else warns about the difference.
+    pub(super) async fn correct_output(&mut self) -> anyhow::Result<()> {
+        let Some(result) = self.last.take().filter(|_| self.unreadable.is_empty()) else { return Ok(()) };
+        // The output of earlier runs is all that is left of a task that was cut short.
+        let is_final = result.failure.is_none() || self.tasks().ended && !result.interrupted && result.whole_output;
+        let mut printer = std::mem::take(&mut self.unpacker.printer);
+        printer.begin(result.run);
+        if !is_final || printer.runs < 2 || io::stdout().is_terminal() {
+            return Ok(());
+        }
+        let is_exact = printer.transcripts.map_or(Ok(true), |[output, _]| output.finish())?;
+        let [output, errors] = printer.sent;
+        if let Some(mut file) = self.redirection.take()
+            && result.whole_output
+            && (!is_exact || file.has_errors)
+            && file.rewind(output, errors + self.progress.written)?
+        {
+            self.read(&result, Uses { streams: [true, file.has_errors], files: false }).await?;
+            let notes = result.notes.iter().take(MAX_NOTES).filter(|_| file.has_errors && self.plan.has_summary);
+            notes.for_each(|note| self.progress.note(&self.job, &note.cell()));
+        } else if !is_exact {
+            let remedy = if result.whole_output {
+                format!(
+                    "`tombolo job logs {}/{} > FILE` saves only the final output",
+                    self.job.name.cell(),
+                    result.task
+                )
+            } else {
+                "an older version of Tombolo ran the task, so check the output for repeated or missing lines".to_owned()
+            };
+            self.progress.note(&self.job, &format!("the output differs from that of the task's last run; {remedy}"));
+            self.has_stale_output = true;
+        }
+        Ok(())
+    }
+}
