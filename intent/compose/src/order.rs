@@ -61,6 +61,19 @@ pub(crate) fn resolve<'a>(services: &mut [Service<'a>], top: &Field<'a>, without
     }
 }
 
+/// Returns the services in `depends_on`, and those that other keys imply.
+///
+/// The implied ones aren't needs, which also decide the order of a pod's containers, and must not form a cycle.
+pub(crate) fn dependencies(service: &Service<'_>, services: &[Service<'_>]) -> Vec<usize> {
+    let mut found = Vec::from_iter(service.needs.iter().map(|need| need.service));
+    let references = Vec::from_iter(["links", "volumes_from"].into_iter().flat_map(|key| service.field.texts(key)));
+    for name in references.iter().filter_map(|it| it.split(':').next()).chain(service.host("network_mode")) {
+        let other = services.iter().position(|other| other.name == name && other.replicas > 0);
+        found.extend(other.filter(|number| !found.contains(number)));
+    }
+    found
+}
+
 fn read_condition(field: &Field<'_>) -> Option<Option<Condition>> {
     field.parse("service_started, service_healthy or service_completed_successfully", |text| match text {
         "service_started" => Some(None),

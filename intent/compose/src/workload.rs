@@ -74,8 +74,8 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
     component.workload.data = DataRules { disk, ..keeper.data };
     for service in members() {
         add_ports(service, &mut component);
-        for need in &service.needs {
-            let needed = services[need.service].container.name.clone();
+        for number in order::dependencies(service, services) {
+            let needed = services[number].container.name.clone();
             component.depends_on.entry(service.container.name.clone()).or_default().push(needed);
         }
         let reach = &mut component.workload.reach;

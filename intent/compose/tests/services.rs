@@ -140,6 +140,20 @@ fn workloads_wait_for_health_and_success() {
 }
 
 #[test]
+fn references_to_other_services_imply_dependencies() {
+    for key in ["links: ['db:sql', db]", "volumes_from: ['db:ro']", "network_mode: 'service:db'"] {
+        let app = sample(&format!("services: {{ db: {{ image: a }}, web: {{ image: a, {key} }} }}")).runs();
+        assert_eq!(app.0.intent.workloads.iter().find_map(|it| it.depends_on.get("web")).unwrap(), &["db"], "{key}");
+    }
+}
+
+#[test]
+fn dependency_that_stops_with_its_dependent_gets_a_note() {
+    let text = "services: { db: { image: a }, web: { image: a, network_mode: 'service:db', depends_on: [db] } }";
+    sample(text).runs().has_note("they stop at the same time");
+}
+
+#[test]
 fn containers_of_one_pod_keep_their_order() {
     let changes = "services: { migrate: { network_mode: 'service:web' }, db: { network_mode: 'service:web' } }";
     let app = sample(ORDERED).file("compose.override.yaml", changes).runs();
