@@ -231,6 +231,11 @@ impl State {
         self.is_leaving && self.customer_version == 0
     }
 
+    /// Returns whether the customer prints each run in full, and so would repeat the output in a checkpoint.
+    pub(crate) fn prints_every_run(&self) -> bool {
+        self.customer_version == 0 && self.brief.as_ref().is_some_and(|brief| brief.count == 1)
+    }
+
     /// Ends the running task without a result. Only a job whose tasks may be repeated gives its workers a share.
     pub(crate) fn hand_back(&mut self) -> io::Result<()> {
         self.abandoned = self.attempt().filter(|_| self.share == Share::default());

@@ -32,12 +32,9 @@ impl Streams {
     /// Moves the streams out of an unpacked checkpoint, and describes the result.
     pub(crate) fn restore(self, saved: &Path, output: &Path) -> io::Result<Self> {
         let restored = Self { are_whole: self.are_whole, ..Self::starting(output) };
-        let saved = saved.join(FOLDER);
-        let files = STREAMS.map(|name| File::open(saved.join(name)).ok());
-        if saved.exists() {
-            // Without their names, the files aren't charged to the job twice.
-            folder::remove_any(&saved)?;
-        }
+        let files = STREAMS.map(|name| File::open(saved.join(FOLDER).join(name)).ok());
+        // Without their names, the files aren't charged to the job twice.
+        discard(saved)?;
         for (stream, (file, start)) in files.into_iter().zip([0, self.preamble]).enumerate() {
             let Some(mut file) = file else { continue };
             file.seek(SeekFrom::Start(start))?;
@@ -50,4 +47,10 @@ impl Streams {
 /// Lists the streams for a checkpoint.
 pub(crate) fn items(output: &Path) -> impl Iterator<Item = Item> {
     result::streams(output).into_iter().map(|item| Item { name: Path::new(FOLDER).join(&item.name), ..item })
+}
+
+/// Removes the streams from an unpacked checkpoint.
+pub(crate) fn discard(saved: &Path) -> io::Result<()> {
+    let path = saved.join(FOLDER);
+    if path.exists() { folder::remove_any(&path) } else { Ok(()) }
 }
