@@ -123,6 +123,7 @@ impl Replica {
         options.expects_data = self.own_data().is_some_and(|data| data.volumes == Volumes::Certain);
         options.allowance = options.allowance.saturating_add(self.course.unmounted_bytes);
         options.stop_order = self.course.stop_order;
+        options.application = intent.name.parse().ok();
         options.renews_images = self.renews_images;
         options.wants_sudo = intent.component(&self.component).is_some_and(|it| it.workload.is_plain_image());
         options
@@ -237,7 +238,7 @@ impl ReplicaSet {
         let is_bound = replica.own_data().is_some() || replica.needed_data().is_some() && has_results(replica);
         if let Some(data) = replica.data.as_mut().filter(|_| is_bound) {
             data.is_gone = false;
-            data.is_preempted = false;
+            replica.course.is_preempted |= std::mem::take(&mut data.is_preempted);
         } else if let Some(place) = place {
             let is_in_engine = self.contract.is_none() && replica.workload.image.needs_compose();
             replica.data = Some(ReplicaData { is_in_engine, ..ReplicaData::new(place, node, Span::ZERO) });
@@ -393,9 +394,9 @@ impl Placer {
             left
         };
         let text = refusal.text();
-        let has_outlook = set[index].course.outlook.is_some();
+        let is_explained = set[index].course.outlook.is_some() || refusal.is_eviction();
         let (cause, obstacle) = match refusal.code() {
-            _ if has_outlook => (&*text, text.clone()),
+            _ if is_explained => (&*text, text.clone()),
             Code::Timeout => (Code::Timeout.sentence(), "the node does not respond".to_owned()),
             Code::Unavailable => {
                 ("the provider is offline, drained or full, or its loan has ended", refusal.to_string())
@@ -421,7 +422,7 @@ impl Placer {
         if data.is_overdue(cx.now) {
             waits += ". The data's retention period has ended, so the provider may delete it";
         }
-        if has_own_data && has_outlook && !data.is_claimed {
+        if has_own_data && is_explained && !data.is_claimed {
             why += &format!(". To run it elsewhere, use `tombolo move {} --to DOMAIN`", set.intent.name);
         } else if has_own_data && data.is_claimed && refusal.code() != Code::NotShared {
             let remedy = format!(
@@ -439,7 +440,7 @@ impl Placer {
             waits += &remedy;
             why += &remedy;
         }
-        if has_own_data && !has_outlook {
+        if has_own_data && !is_explained {
             let remedy = format!("{EMPTY_START}, which deletes the data");
             why = format!("{why}. {remedy}");
             if replica.has_only_image_volumes() {

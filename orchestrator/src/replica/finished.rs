@@ -85,6 +85,7 @@ impl ReplicaSet {
 
     /// Counts the failure in a new status, and ends a replica that has failed more often than its workload may.
     pub(super) fn limit_retries(&mut self, cx: &mut Context<'_>, index: usize) {
+        let is_excused = self.lacks_dependency(&self[index]);
         let Replica { state: State::Deployed { request, run, .. }, failures, component, slot: None, .. } =
             &mut self.replicas[index]
         else {
@@ -93,7 +94,7 @@ impl ReplicaSet {
         let Some(retries) = self.intent.component(component).and_then(|it| it.workload.retries) else { return };
         let pause = run.own_failure().map(|(_, pause)| pause);
         if std::mem::replace(&mut failures.pause, pause) != pause {
-            failures.count += u32::from(pause.is_some());
+            failures.count += u32::from(pause.is_some() && !is_excused);
             cx.is_dirty = true;
         }
         if let Some((reason, _)) = run.own_failure().filter(|_| failures.count > retries) {

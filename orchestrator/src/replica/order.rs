@@ -1,5 +1,5 @@
 //! Replicas that start after other workloads. They hold their places meanwhile. The order applies to the first start of a
-//! replica only: after a loss or a restart, it starts at once.
+//! replica. In a later place, it only waits for workloads that are returning from a preemption.
 
 use rear_proto::workload::{Cause, Reason, Status};
 
@@ -20,18 +20,28 @@ impl Replica {
     }
 
     /// Returns whether only other workloads may keep it from its start.
-    const fn is_placed_early(&self) -> bool {
-        self.awaits_others && matches!(self.state, State::Placed { .. })
+    fn is_placed_early(&self) -> bool {
+        self.awaits_others && matches!(self.state, State::Placed { .. }) || self.is_about_to_start()
+    }
+
+    /// Returns whether it has a new place to run in, rather than to fetch the result of its only run.
+    fn is_about_to_start(&self) -> bool {
+        matches!(self.state, State::Placed { fresh: true, .. }) && self.policy.may_repeat() && !self.is_slot()
     }
 }
 
 impl ReplicaSet {
     /// Returns the replicas that one still waits for, each with the state that it lacks.
     pub(super) fn awaited(&self, replica: &Replica) -> impl Iterator<Item = (&Replica, Condition)> + use<'_> {
-        let component = replica.awaits_others.then(|| self.intent.component(&replica.component)).flatten();
+        let is_first_start = replica.awaits_others;
+        let component = (is_first_start || replica.is_about_to_start())
+            .then(|| self.intent.component(&replica.component))
+            .flatten();
         component.into_iter().flat_map(|component| &component.after).flat_map(move |(name, &condition)| {
             let lacking = self.replicas.iter().filter(move |first| first.component == *name && !first.meets(condition));
-            lacking.map(move |first| (first, condition))
+            let applies =
+                move |first: &&Replica| is_first_start || condition == Condition::Ready && first.is_preempted();
+            lacking.filter(applies).map(move |first| (first, condition))
         })
     }
 

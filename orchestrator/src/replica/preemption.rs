@@ -12,6 +12,7 @@ use super::{
     placer::Placer,
     set::ReplicaSet,
     state::Replica,
+    stop_order::depends_on,
 };
 use crate::{context::Context, intent::Kind, view::Change};
 
@@ -30,6 +31,11 @@ impl Replica {
         }
     }
 
+    /// Returns whether it is expected back after a preemption.
+    pub(super) fn is_preempted(&self) -> bool {
+        self.exit.is_none() && (self.course.is_preempted || self.data.is_some_and(|data| data.is_preempted))
+    }
+
     fn stays_with_files(&self) -> bool {
         self.policy.stays_with_files(self.has_siblings) && self.container_files().is_some()
     }
@@ -40,6 +46,7 @@ impl Replica {
     }
 
     fn note_preemption(&mut self) {
+        self.course.is_preempted = true;
         let stays = self.stays_with_files();
         if let Some(data) = &mut self.data {
             data.is_preempted = true;
@@ -79,6 +86,12 @@ impl Replica {
 }
 
 impl ReplicaSet {
+    /// Returns whether a preemption has taken away something that a replica depends on.
+    pub(super) fn lacks_dependency(&self, replica: &Replica) -> bool {
+        let mut preempted = self.replicas.iter().filter(|it| it.is_preempted());
+        preempted.any(|it| depends_on(&self.intent, &replica.component, &it.component))
+    }
+
     pub(crate) fn has_notice(&self) -> bool {
         self.shown().any(|(_, replica)| replica.notice_cause().is_some())
     }

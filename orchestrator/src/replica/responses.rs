@@ -159,6 +159,7 @@ impl ReplicaSet {
 
         if matches!(&self.replicas[index].state, State::Deployed { run, .. } if run.status == Status::Running) {
             let replica = &mut self.replicas[index];
+            replica.course.is_preempted &= replica.notice_cause().is_some();
             replica.is_trial = false;
             replica.renews_images = false;
             if let Some(data) = replica.data.as_mut().filter(|data| data.volumes != Volumes::None && !data.is_in_engine)
@@ -281,7 +282,10 @@ impl Placer {
             set[index].losses = 0;
             self.wait_anew(set, cx.now);
         }
-        let text = cause.map_or(text, |cause| cause.sentence().to_owned());
+        // This node may have missed the notice.
+        let is_taken_back = reason == EndReason::Released && set[index].place().is_some_and(|it| it.notice.is_some());
+        set[index].course.is_preempted |= is_taken_back;
+        let text = set[index].eviction().or_else(|| cause.map(|cause| cause.sentence().to_owned())).unwrap_or(text);
         // A provider that has ended the contract on purpose won't sell another one soon.
         let replica = &mut set.replicas[index];
 

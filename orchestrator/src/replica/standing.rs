@@ -144,6 +144,14 @@ impl Placer {
 
     pub(crate) fn sentence(&self, set: &ReplicaSet, replica: &Replica, trouble: &Trouble) -> String {
         let name = replica.name_for_people();
+        if let (Trouble::Refused(_), Some(limit)) = (trouble, &replica.course.exceeded_limit) {
+            return format!("{name} would exceed {limit}");
+        }
+        if let Trouble::Refused(refusal) = trouble
+            && refusal.is_eviction()
+        {
+            return format!("{name} was {}; it waits for another machine", refusal.text());
+        }
         if let (Trouble::Refused(_), Some(_), Some(survey)) = (trouble, &replica.slot, self.queue.survey())
             && !replica.stands_by()
         {
@@ -205,7 +213,9 @@ impl Placer {
         let problems = set.replicas.iter().rev().filter_map(|replica| {
             let condition = set.condition_of(replica, works);
             let is_spare = replica.is_slot() && works && condition == Condition::Waiting;
-            let rank = (condition, replica.exit.is_some(), is_cause(replica));
+            let is_symptom =
+                matches!(condition, Condition::Starting | Condition::Restarting) && set.lacks_dependency(replica);
+            let rank = (!is_symptom, condition, replica.exit.is_some(), is_cause(replica));
             Some((rank, self.problem_of(set, replica, condition).filter(|_| !is_spare)?))
         });
         problems.max_by_key(|(rank, _)| *rank).map(|(_, problem)| problem)

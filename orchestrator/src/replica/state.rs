@@ -228,6 +228,8 @@ pub(crate) struct Run {
 /// The past of a replica, as far as people ask for it. It is in memory only.
 #[derive(Debug, Default)]
 pub(crate) struct Course {
+    /// The user's limit, if that has prevented its latest search.
+    pub(super) exceeded_limit: Option<String>,
     pub(super) restarts: u32,
     /// The latest cause that has kept it from running.
     pub(super) trouble: Option<Trouble>,
@@ -239,6 +241,10 @@ pub(crate) struct Course {
     pub(super) unreachable: Option<RequestId>,
     /// The request whose provider has given notice.
     pub(super) notice: Option<(RequestId, NoticeCause)>,
+    /// The request whose provider has evicted it, with the explanation.
+    pub(super) eviction: Option<(RequestId, String)>,
+    /// Whether it has yet to run again after a preemption.
+    pub(super) is_preempted: bool,
     /// The price of the free loan that it has lost, until it has another place.
     pub(super) loan_price: Option<Rate>,
     /// Its latest search, if that has found something to wait for.

@@ -7,12 +7,21 @@ use rear_proto::data::StopOrder;
 
 use crate::intent::{Component, Intent};
 
-/// Returns the position of a workload; `None` if it has neither dependencies nor dependents.
+/// Returns the position of a workload; `None` if its intent has no dependencies at all.
+///
+/// One without declared relations is among the first to stop, because it may still be using the others.
 pub(super) fn stop_order(id: IntentId, intent: &Intent, name: &str) -> Option<StopOrder> {
     let all = &intent.workloads[..];
     let own = all.iter().position(|it| it.workload.name == name)?;
-    let is_related = all.iter().any(|other| needs(other, &all[own]) || needs(&all[own], other));
-    is_related.then(|| StopOrder::new(Key::derive("stop order", &[id.as_bytes()]), rank(all, own)))
+    let has_order = all.iter().any(|dependent| all.iter().any(|other| needs(dependent, other)));
+    has_order.then(|| StopOrder::new(Key::derive("stop order", &[id.as_bytes()]), rank(all, own)))
+}
+
+/// Returns whether a workload depends on another one, directly or not.
+pub(super) fn depends_on(intent: &Intent, dependent: &str, other: &str) -> bool {
+    let all = &intent.workloads[..];
+    let other = all.iter().position(|it| it.workload.name == other && other != dependent);
+    other.is_some_and(|other| with_dependents(all, other).iter().any(|it| all[*it].workload.name == dependent))
 }
 
 fn needs(dependent: &Component, other: &Component) -> bool {

@@ -100,6 +100,7 @@ impl ReplicaSet {
             replica.renews_images = renews_images;
         }
         let mut in_place = Vec::new();
+        let mut moved = Vec::new();
         for (before, mut replica) in std::mem::take(&mut self.replicas).into_iter().enumerate() {
             let Some((&index, fate)) = successors.get(&before).zip(fates.get(&before)) else { continue };
             let next = &mut new.replicas[index];
@@ -110,6 +111,8 @@ impl ReplicaSet {
                     replica.renews_images |= renews_images;
                 }
                 Fate::Replaced => {
+                    let moves = self.intent.place.moves(&new.intent.place, !next.workload.resources.gpu.is_zero());
+                    moved.extend((moves && self.has_run && replica.policy.data.keeps_files()).then_some(index));
                     next.last_ports = replica.last_ports;
                     continue;
                 }
@@ -137,6 +140,7 @@ impl ReplicaSet {
         self.apply_rules(cx);
         self.steps = Steps::default();
         self.events.add(cx.now, None, crate::view::Change::Changed);
+        moved.into_iter().for_each(|index| self.note_fresh_start(cx, index, "it wrote outside volumes"));
         self.unsaved_exits = (0..self.replicas.len()).filter(|index| self.replicas[*index].exit.is_some()).collect();
         self.reason = None;
         self.update_restart_reason();

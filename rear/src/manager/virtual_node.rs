@@ -212,7 +212,7 @@ impl Manager {
         if let Some(allocation) = self.bought.get(&key).copied().filter(|_| !planted::is(Bug::KeepVirtualNode)) {
             let users = self.users_of(&allocation);
             self.drop_virtual_node(cx, allocation);
-            let refusal = Refusal::new(Code::Closed, format!("the contract has ended: {}", reason.name()));
+            let refusal = Refusal::new(Code::Closed, ending(reason));
             for id in users {
                 self.remove_placement(cx, id, reason, refusal.clone());
             }
@@ -317,5 +317,17 @@ impl Manager {
             Role::VirtualNode { origin, .. } => origin,
             Role::Node { .. } | Role::Forwarding { .. } | Role::Local { .. } | Role::Found { .. } => None,
         }
+    }
+}
+
+/// Returns why a workload has lost its contract.
+const fn ending(reason: EndReason) -> &'static str {
+    match reason {
+        EndReason::Released => "the contract was ended early, for example because the owner needs the machine",
+        EndReason::Expired => "the contract has expired",
+        EndReason::Lost => "the contract has ended, because the provider couldn't be reached",
+        EndReason::NotActivated => "the contract has ended, because it wasn't activated in time",
+        EndReason::Forgotten => "the provider no longer has the contract",
+        EndReason::Removed => "the contract has ended, because the provider was removed",
     }
 }

@@ -201,5 +201,45 @@ fn stop_order_follows_the_longest_chain_of_dependents_and_tolerates_cycles() {
             }
         }
     }
-    assert_eq!(ranks, [Some(0), Some(1), Some(1), Some(2), None]);
+    assert_eq!(ranks, [0, 1, 1, 2, 0].map(Some));
+}
+
+/// Runs `web` after `db`, and then preempts `db`, whose next request is number 3.
+fn with_preempted_database() -> Harness {
+    let mut shop = intent(&[("db", 1), ("web", 1)]);
+    shop.workloads[1].after = [("db".to_owned(), Condition::Ready)].into();
+    shop.workloads[1].workload.retries = Some(1);
+    let mut harness = Harness::new();
+    let requests = harness.submit_intent(shop);
+    place(&mut harness, &requests);
+    report(&mut harness, requests[0], Status::Running);
+    report(&mut harness, requests[1], Status::Running);
+    super::preemption::give_notice(&mut harness);
+    harness.handle(ended(requests[0]));
+    harness
+}
+
+#[test]
+fn dependent_waits_again_for_a_preempted_workload() {
+    let mut harness = with_preempted_database();
+    harness.handle(ended(RequestId(2)));
+    assert_eq!(place(&mut harness, &[RequestId(4), RequestId(3)]), ["db"]);
+    assert_eq!(report(&mut harness, RequestId(3), Status::Running), ["web"]);
+}
+
+#[test]
+fn crashes_are_blamed_on_a_preempted_dependency_until_it_is_back() {
+    let mut harness = with_preempted_database();
+    let gives_up = |harness: &mut Harness, seconds| {
+        let status = Status::BackingOff { reason: Reason::new(Cause::Exited(1), "exit"), delay: Span::secs(seconds) };
+        let out = harness.handle(Input::Manager(ToOrchestrator::Status { request: RequestId(2), status }));
+        out.iter().any(|effect| matches!(effect, Effect::Vfabric(ToVfabric::GiveUp { .. })))
+    };
+    assert_eq!([1, 2, 4].map(|seconds| gives_up(&mut harness, seconds)), [false; 3]);
+    super::preemption::refuse(&mut harness, 3, Some(manager_messages::Outlook::NextInLine));
+    assert!(harness.view().standing.problem.unwrap().starts_with("no room for db"));
+    assert!((0..5).any(|_| requests_in(&harness.wake()).contains(&"look up 4".to_owned())));
+    place(&mut harness, &[RequestId(4)]);
+    report(&mut harness, RequestId(4), Status::Running);
+    assert_eq!([8, 16].map(|seconds| gives_up(&mut harness, seconds)), [false, true]);
 }

@@ -85,3 +85,11 @@ fn the_stop_of_a_preempted_server_needs_no_confirmation() {
     control(&mut harness, Control::Stop(Vec::new()));
     assert_eq!(harness.view().standing.problem, None);
 }
+
+#[test]
+fn a_move_reports_that_the_files_stay_behind() {
+    let mut harness = preempted(service());
+    control(&mut harness, Control::Move("second".into()));
+    let events = format!("{:?}", Vec::from_iter(harness.manager.events(&ID)));
+    assert!(events.contains("without the files"), "{events}");
+}
