@@ -268,6 +268,7 @@ pub(crate) fn vfabric(effect: vfabric::Effect, out: &mut Vec<Destination>) {
 pub(crate) fn federation(effect: federation::Effect, out: &mut Vec<Destination>) {
     use federation::Effect as E;
     let last = match effect {
+        E::Orchestrator(message) => message.into(),
         E::Rear(message) => message.into(),
         E::Discovery(message) => message.into(),
         E::Contract(message) => message.into(),

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use kernel::{ContractId, Digest, DomainKey, FederationId, NodeId, Resources, Span};
+use kernel::{ContractId, Digest, DomainKey, FederationId, NodeId, Quantity, Resource, Resources, Span};
 use rear_proto::{
     Flavour,
     flavour::Party,
     governance::Change,
     operator::{Description, Federator, Quota, Zone, ZoneId},
+    user::UserName,
 };
 
 use crate::interconnect::{HttpPartner, Obstacle, PartnerContact};
@@ -15,6 +16,8 @@ use crate::interconnect::{HttpPartner, Obstacle, PartnerContact};
 /// An operator command for zones or partner domains. Partners are given by their local names.
 #[derive(Debug, Clone)]
 pub enum OperatorCommand {
+    /// Replace a user's limit. This doesn't need a supernode.
+    LimitUser(UserName, Resources),
     /// Set this domain's description; partners receive it.
     Describe(Federator),
     /// Create a secret with which domains that are planned here can connect to this one. It replaces the previous
@@ -136,8 +139,8 @@ pub enum OperatorCommand {
         zone: Zone,
         /// The borrower's local name; by default the zone's only borrower, or else a new one.
         to: Option<String>,
-        /// The borrower's limit; by default the previous one, or else the whole zone.
-        limit: Option<Resources>,
+        /// The amounts of the borrower's limit that change, in order. The others stay, and are unlimited at first.
+        limit: Vec<(Resource, Quantity)>,
         /// The lifetime of the invitation.
         ttl: Span,
     },

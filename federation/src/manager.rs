@@ -34,6 +34,7 @@ mod requests;
 mod restore;
 mod shares;
 mod status;
+mod user_limits;
 mod waiting;
 mod zone_commands;
 mod zone_sharing;
@@ -43,7 +44,7 @@ use std::{
     sync::Arc,
 };
 
-use kernel::{ClockCorrection, DomainKey, NodeId, OutgoingRequestId, RateLimit, Rng, Time, Timers, Wake};
+use kernel::{ClockCorrection, DomainKey, NodeId, OutgoingRequestId, RateLimit, Resources, Rng, Time, Timers, Wake};
 use manager_messages::{Partner, ToContract, ToDiscovery, ToFederation};
 use rear_proto::{
     Refusal, Response, Signed, Signer, Table,
@@ -51,6 +52,7 @@ use rear_proto::{
     local::DomainSecret,
     membership::{Certificate, Role},
     partner::PartnerState,
+    user::UserName,
 };
 
 use crate::{
@@ -136,6 +138,7 @@ pub struct Manager {
     sharing: RoundLimit,
     last_described: Option<Time>,
     tokens: Tokens,
+    user_limits: BTreeMap<UserName, Resources>,
     timers: Timers<Timer>,
     hellos: RateLimit<NodeId>,
     joins: RateLimit<NodeId>,
@@ -196,6 +199,7 @@ impl Manager {
             sharing: RoundLimit::default(),
             last_described: None,
             tokens: Tokens::new(),
+            user_limits: BTreeMap::new(),
             timers: Timers::default(),
             pending_requests: BTreeMap::new(),
             next_request: 0,
@@ -247,6 +251,11 @@ impl Manager {
         match message {
             ToFederation::TakeQuota { order, quota_order, route } => self.take_quota(cx, order, *quota_order, route),
             ToFederation::ContractMade { order, contract } => self.contract_made(cx, order, contract),
+            ToFederation::LookUpName { node } => {
+                let named =
+                    self.name(&node).map(|name| manager_messages::ToContract::Named { node, name: name.to_owned() });
+                cx.emit_all(named.map(Effect::Contract));
+            }
             ToFederation::ReturnQuota { order } => self.return_quota(cx, order),
         }
     }

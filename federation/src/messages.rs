@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kernel::{AllocationId, Digest, NodeId, OutgoingRequestId, Span, Ticket, Time};
-use manager_messages::{Partner, ToContract, ToDiscovery, ToFederation, ToRear};
+use manager_messages::{Partner, ToContract, ToDiscovery, ToFederation, ToOrchestrator, ToRear};
 use rear_proto::{
     Refusal, Request, Response, Row,
     flavour::{Domain, Party},
@@ -176,6 +176,8 @@ pub enum Effect {
     Contract(ToContract),
     /// A message to REAR.
     Rear(ToRear),
+    /// A message to the orchestrator.
+    Orchestrator(ToOrchestrator),
     /// Sends a request to another node.
     SendRequest {
         /// The request's number; it comes back with the response.

@@ -11,6 +11,7 @@ use rear_proto::{
     operator::{Description, Federator, ManagedState, PartnerLinkState, Zone, ZoneId},
     partner::PartnerRecord,
     record::{decode, encode},
+    user::UserName,
     wire::codec,
 };
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,8 @@ pub(crate) const PEERS: &[u8] = b"peers";
 pub(crate) const SECRET: &[u8] = b"secret";
 /// Prefix for the id of a removed node.
 pub(crate) const REVOKED: &[u8] = b"revoked/";
+/// Prefix for the name of a user who has a limit.
+pub(crate) const USER_LIMIT: &[u8] = b"user-limit/";
 /// Keys of table `partners`: prefixes for a partner's domain, for the digest of an invitation's secret, and for a
 /// partner's supernode.
 pub(crate) const PARTNER: &[u8] = b"partner/";
@@ -116,6 +119,20 @@ pub(crate) struct FederationSharesRecord {
 }
 
 impl Record for FederationSharesRecord {}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct UserLimitRecord {
+    pub(crate) user: UserName,
+    pub(crate) limit: Resources,
+}
+
+impl Record for UserLimitRecord {}
+
+/// Creates or deletes the row of a user's limit.
+pub(crate) fn user_limit(user: UserName, limit: Option<Resources>) -> Row {
+    let record = limit.map(|limit| UserLimitRecord { user, limit });
+    row(Table::Membership, USER_LIMIT, user.as_str().as_bytes(), record.as_ref())
+}
 
 /// A partner link.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -10,6 +10,7 @@
 //! | `parse.rs`, `yaml.rs`, `table.rs` | intent files; reading YAML within limits; reading CSV and TSV |
 //! | `forms.rs`, `selector.rs` | the message that a provider gets; the offers that suit a replica |
 //! | `ports.rs`, `services.rs`, `aliases.rs`, `networks.rs`, `uses.rs` | how workloads reach each other, and services of other nodes |
+//! | `full_name.rs` | tells apart the intents of different users |
 //! | `service_names.rs` | finds the workload and the container of a compose file's service |
 //! | `tasks.rs`, `out.rs` | jobs with tasks; the files that they return |
 //! | `schedule.rs`, `calendar.rs`, `order.rs`, `stopping.rs` | when workloads start; what is left to run after a stop |
@@ -25,6 +26,7 @@ mod check;
 mod data;
 mod defaults;
 mod forms;
+mod full_name;
 mod gpus;
 mod image_needs;
 pub mod image_source;
@@ -55,6 +57,7 @@ use rear_proto::{
     library::Reference,
     pod::{Container, Pod, Value, Variable},
     price::Rate,
+    user::UserName,
     workload::{self as message, Restart},
 };
 use serde::{Deserialize, Serialize};
@@ -64,6 +67,7 @@ pub use calendar::Calendar;
 pub use check::InvalidIntent;
 pub use data::DataRules;
 pub use defaults::*;
+pub use full_name::{full_name, split_name};
 pub use gpus::GpuFilters;
 pub use image_needs::{ImageNeeds, rebuild_remedy};
 pub use kind::Kind;
@@ -110,6 +114,9 @@ pub const CAPACITY: &str = "room";
 pub struct Intent {
     /// Name given by the user.
     pub name: String,
+    /// The user whose token submitted it. The API sets this, and it never changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<UserName>,
     /// Workloads to run; at least one, unless the intent buys `capacity`.
     pub workloads: Vec<Component>,
     /// Constraints on the place.
@@ -285,6 +292,7 @@ impl Intent {
     pub fn new(name: impl Into<String>, workloads: Vec<Component>) -> Self {
         Self {
             name: name.into(),
+            user: None,
             workloads,
             place: Constraints::default(),
             ceiling: None,

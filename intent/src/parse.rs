@@ -203,6 +203,7 @@ fn read_intent(document: &Node) -> Result<Parsed, ParseError> {
         schedules: Vec::new(),
         run: None,
         uses: spec.each("uses", read_use)?,
+        user: None,
     };
     intent.check().map_err(|invalid| root.fail_at(&invalid.path, invalid.why))?;
     Ok(Parsed { intent, files, job_files })

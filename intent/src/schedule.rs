@@ -90,6 +90,7 @@ impl Intent {
     pub fn run(&self, schedule: &Schedule, run: Run) -> Self {
         Self {
             name: format!("{}-{}", schedule.name, run.at.0 / 60_000),
+            user: self.user,
             workloads: schedule.workloads.clone(),
             place: self.place.clone(),
             ceiling: self.ceiling,

@@ -9,6 +9,7 @@ mod queue;
 mod revisions;
 mod turns;
 mod updates;
+mod user_limits;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -22,7 +23,10 @@ use crate::{
     context::{Context, Requests, Timer, TimerKind},
     intent_state::IntentState,
     messages::{Effect, Input},
-    queue::{demand::rank, line::Line},
+    queue::{
+        demand::{held, rank},
+        line::Line,
+    },
     replica::{
         capacity::CapacityState,
         finished::{MAX_LOG_BYTES, SHORT_LOG, replica_of},
@@ -107,6 +111,10 @@ impl Manager {
     pub fn start(&mut self, now: Time, _starts: u32, out: &mut Vec<Effect>) {
         self.clock_since = now;
         let cx = &mut kernel::Context::new(now, out);
+        // An intent that resumes early must leave room for those that were running.
+        for IntentState { set, .. } in self.intents.values() {
+            self.line.shares.set(set.id(), set.intent().user, held(set));
+        }
         for rank in self.intents.values().map(|state| rank(&state.set)).collect::<BTreeSet<_>>() {
             self.with(cx, rank.intent, IntentState::resume);
             self.with(cx, rank.intent, |state, _| state.placer.queue.rejoin_line(&state.set));
@@ -154,6 +162,9 @@ impl Manager {
         }
         if let Some(capacity) = capacity {
             self.report_capacity(cx, id, &capacity);
+        }
+        for (request, refusal) in std::mem::take(&mut self.line.over_limit) {
+            self.handle_message(cx, ToOrchestrator::Failed { request, refusal });
         }
     }
 
@@ -227,6 +238,7 @@ impl Manager {
                     state.placer.looked_up(cx, &mut state.set, index, request, local)
                 });
             }
+            ToOrchestrator::UserLimits(limits) => self.apply_limits(cx, limits),
             ToOrchestrator::Held { request } => {
                 self.with_replica(cx, request, |state, cx, index| {
                     state.placer.held(cx, &mut state.set, index, request)
@@ -241,6 +253,9 @@ impl Manager {
             }
             ToOrchestrator::Outlook { request, outlook } => {
                 self.with_replica(cx, request, |state, _, index| state.set[index].note_outlook(outlook));
+            }
+            ToOrchestrator::Evicted { request, refusal } => {
+                self.with_replica(cx, request, |state, cx, index| state.evicted(cx, index, &refusal));
             }
             ToOrchestrator::Notice { request, left, cause } => {
                 self.with_replica(cx, request, |state, cx, index| state.noticed(cx, index, left, cause));

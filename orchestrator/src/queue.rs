@@ -3,3 +3,4 @@
 pub(crate) mod demand;
 pub(crate) mod entry;
 pub(crate) mod line;
+pub(crate) mod shares;

@@ -9,6 +9,7 @@ use rear_proto::{
     Action, Code, Selector, StepManager,
     local::Placement,
     price::Rate,
+    user::UserName,
     workload::{Cause, LogLine},
 };
 use serde::{Deserialize, Serialize};
@@ -84,6 +85,9 @@ pub struct IntentView {
     pub id: IntentId,
     /// Name given by the user.
     pub name: String,
+    /// The user who submitted it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<UserName>,
     /// Current phase.
     pub phase: Phase,
     /// Reason for the phase, if it needs one.
@@ -206,6 +210,10 @@ pub struct FailedTask {
 }
 
 impl IntentView {
+    pub fn full_name(&self) -> String {
+        crate::intent::full_name(&self.name, self.user)
+    }
+
     /// Returns the code of the refusal for which the intent lacks a place.
     pub const fn refusal(&self) -> Option<Code> {
         match self.obstacle {
@@ -291,8 +299,8 @@ pub struct Silence {
 }
 
 /// Returns the host name under which browsers of this machine open a replica's pages.
-pub fn page_host(intent: &str, replica: &str) -> String {
-    format!("{replica}.{intent}.localhost")
+pub fn page_host(full_name: &str, replica: &str) -> String {
+    format!("{replica}.{}.localhost", full_name.replace('@', "."))
 }
 
 /// The capacity that a replica needs.

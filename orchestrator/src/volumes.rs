@@ -24,6 +24,7 @@ impl From<DataPlace> for PlaceId {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeView {
     pub intent: IntentId,
+    /// The application's [full name](crate::intent::full_name).
     pub application: String,
     /// Whether the application was deleted.
     pub is_deleted: bool,

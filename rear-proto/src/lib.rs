@@ -14,14 +14,15 @@
 //! | offers | `flavour.rs`, `partition.rs`, `price.rs`, `selector.rs`, `published.rs`, `capacity.rs`, `stub.rs` |
 //! | GPUs | `gpu.rs`, `gpu/filter.rs`, `gpu/price.rs`, `gpu/mig.rs` |
 //! | contracts | `contract.rs`, `unused.rs`, `away.rs`, `lending.rs`, `account.rs` |
-//! | workloads | `workload.rs`, `pod.rs`, `tasks.rs`, `data.rs`, `cause.rs` |
-//! | domains and federations | `membership.rs`, `operator.rs`, `partner.rs`, `governance.rs` |
+//! | workloads | `workload.rs`, `application.rs`, `pod.rs`, `tasks.rs`, `data.rs`, `cause.rs` |
+//! | domains and federations | `membership.rs`, `user.rs`, `operator.rs`, `partner.rs`, `governance.rs` |
 //! | shared models and files | `library.rs` |
 //! | stored records | `record.rs`, `record/stored.rs` |
 //! | types that the agent shares with its host | `local.rs`, `story.rs` |
 #![warn(missing_docs)]
 
 pub mod account;
+pub mod application;
 pub mod away;
 pub mod capacity;
 mod cause;
@@ -61,6 +62,7 @@ pub mod stub;
 pub mod tasks;
 pub mod tunnel;
 pub mod unused;
+pub mod user;
 pub mod wire;
 pub mod workload;
 

@@ -4,7 +4,10 @@ use std::borrow::Cow;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 
-use crate::price::{Currency, Money};
+use crate::{
+    price::{Currency, Money},
+    user::UserName,
+};
 
 impl JsonSchema for Currency {
     fn inline_schema() -> bool {
@@ -31,5 +34,19 @@ impl JsonSchema for Money {
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({ "type": "string", "examples": ["0.10"] })
+    }
+}
+
+impl JsonSchema for UserName {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        "UserName".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "type": "string", "pattern": "^[a-z0-9]+([-_.][a-z0-9]+)*$", "maxLength": 32 })
     }
 }

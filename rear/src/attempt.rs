@@ -67,8 +67,12 @@ impl Attempt {
         self.price.amount.0 > 0
     }
 
+    pub(crate) const fn is_of_domain(&self) -> bool {
+        matches!(self.source, Source::Member(_))
+    }
+
     pub(crate) const fn is_free_at_home(&self) -> bool {
-        matches!(self.source, Source::Member(_)) && !self.is_priced()
+        self.is_of_domain() && !self.is_priced()
     }
 
     /// Returns the same order for the next of the other sellers.

@@ -4,8 +4,12 @@ use kernel::{Key, NodeId, OutgoingRequestId, RequestId, Span, Time};
 use manager_messages::{OrderPlan, PeerOutcome, ToDiscovery, ToRear};
 use rear_proto::{
     Code, Endorsement, Extensions, Order, Purchase, Refusal, Response, Signed, Trace, away,
-    extensions::{Extended as _, order::PROBE},
+    extensions::{
+        Extended as _,
+        order::{PROBE, USER, WORKLOAD},
+    },
     local::PathNews,
+    membership::Role,
     message::EndReason,
     story::Action,
     tunnel,
@@ -56,6 +60,15 @@ impl Manager {
                 Some(plan.renewal).filter(|renewal| *renewal != plan.term),
             )),
         };
+        // A plain node buys the capacity of other domains from its own supernode.
+        if let Some(user) = plan.user.filter(|_| plan.is_of_domain || self.role == Role::Node) {
+            order.set(USER, &user);
+        }
+        if let Some(workload) = plan.workload {
+            // Without this node's secret, a seller could guess the names behind the id.
+            let secret = self.signer.derive("tombolo workload 1", &[workload.as_bytes()]);
+            order.set(WORKLOAD, &Key::derive("workload", &[&secret]));
+        }
         if plan.is_probe {
             order.mark(PROBE);
         }
@@ -70,6 +83,7 @@ impl Manager {
             endorsement: None,
             mode: plan.mode,
             renew: plan.renew,
+            user: plan.user,
             stage: Stage::Reserving(Tries::new(now, now + self.config.answer_within)),
         };
         self.own_orders.add(key, own_order);

@@ -79,7 +79,10 @@ pub(super) fn party(node: NodeId) -> Party {
 
 pub(super) fn order_plan(seller: NodeId, key: u8, mode: Mode) -> OrderPlan {
     OrderPlan {
+        is_of_domain: false,
+        user: None,
         is_probe: false,
+        workload: None,
         standby: None,
         key: Key([key; 16]),
         seller: party(seller),

@@ -15,7 +15,10 @@ use crate::{
     domain_trust::DomainTrust,
     member_table::Member,
     messages::{Context, Effect},
-    record::{self, DescriptorRecord, MemberRecord, OwnRecord, PeersRecord, RevokedRecord, SecretRecord, TokenRecord},
+    record::{
+        self, DescriptorRecord, MemberRecord, OwnRecord, PeersRecord, RevokedRecord, SecretRecord, TokenRecord,
+        UserLimitRecord,
+    },
     timers::Timer,
 };
 
@@ -92,6 +95,9 @@ impl Manager {
         } else if key == record::PEERS {
             let PeersRecord { peers } = decode(table, value)?;
             self.bootstrap = peers;
+        } else if key.starts_with(record::USER_LIMIT) {
+            let UserLimitRecord { user, limit } = decode(table, value)?;
+            self.user_limits.insert(user, limit);
         } else if let Some(node) = key.strip_prefix(record::REVOKED) {
             let RevokedRecord { until } = decode(table, value)?;
             self.restored.revoked.push((NodeId(record::key32(table, node)?), until));
@@ -118,6 +124,9 @@ impl Manager {
         self.send_credentials(cx);
         self.create_secret(cx);
         self.send_secret(cx);
+        if !self.user_limits.is_empty() {
+            self.announce_user_limits(cx);
+        }
         let removals: Vec<(NodeId, Time)> = self.revoked().map(|(node, until)| (*node, *until)).collect();
         for (node, until) in removals {
             self.timers.set(Timer::RevocationEnds(node), until);

@@ -87,10 +87,14 @@ impl Manager {
         command: OperatorCommand,
         context: &CommandContext,
     ) -> Result<NextStep, Refusal> {
-        let own = self.acting_domain()?;
+        if !matches!(command, OperatorCommand::LimitUser(..)) {
+            self.acting_domain()?;
+        }
+        let own = self.own_trust()?.domain().clone();
         let request = self.new_request_number();
         let ours = self.uses(&context.uses);
         match command {
+            OperatorCommand::LimitUser(user, limit) => self.limit_user(cx, user, limit).map(|()| DONE),
             OperatorCommand::Describe(federator) => self.describe_self(cx, &own, federator),
             OperatorCommand::MakeSecret => self.make_secret(cx),
             OperatorCommand::DeleteDescription => {

@@ -233,6 +233,7 @@ fn convert_objects(
         namespace: (namespace != DEFAULT_NAMESPACE).then_some(namespace),
         schedules,
         uses: conditions.uses,
+        user: None,
         ..Intent::new(name, workloads)
     };
     // Only a complete intent can be checked.

@@ -9,6 +9,11 @@ use crate::{
 };
 
 impl Batch {
+    /// Returns whether tasks are waiting for a slot. Otherwise, each slot closes after its task anyway.
+    pub(crate) fn has_backlog(&self, set: &ReplicaSet) -> bool {
+        self.table.left() as usize > set.placed_slots()
+    }
+
     /// Returns whether the job can lend a slot to an intent of the same priority.
     pub(crate) fn can_lend(&self, set: &ReplicaSet) -> bool {
         !self.has_lent && working_slots(set).nth(1).is_some()

@@ -66,7 +66,7 @@ impl Endpoints {
                 workload: workload.clone(),
                 port: port.clone(),
                 local: chosen.or(last.map(LocalPort::Last)).unwrap_or(LocalPort::Free),
-                host: crate::page_host(&set.intent().name, workload),
+                host: crate::page_host(&set.intent().full_name(), workload),
                 backends: ready_replicas(set, workload, port),
             }
         };

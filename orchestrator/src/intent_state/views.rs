@@ -50,6 +50,7 @@ impl IntentState {
         IntentView {
             id: self.set.id(),
             name: self.set.intent().name.clone(),
+            user: self.intent().user,
             phase: self.phase(),
             reason: self.reason().map(str::to_owned),
             obstacle: self.set.obstacle(),
@@ -104,7 +105,7 @@ impl IntentState {
 
     /// Returns the host name of a replica's pages.
     pub(crate) fn page_host(&self, index: usize) -> Option<String> {
-        Some(crate::page_host(&self.set.intent().name, &self.set.replicas().get(index)?.workload().name))
+        Some(crate::page_host(&self.intent().full_name(), &self.set.replicas().get(index)?.workload().name))
     }
 
     /// Returns the first log of any replica, or the first one of the named workload or replica.

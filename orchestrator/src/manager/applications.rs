@@ -6,7 +6,7 @@ use kernel::IntentId;
 
 use super::Manager;
 use crate::{
-    intent::{Component, DataRules, Image, Intent},
+    intent::{Component, DataRules, Image, Intent, split_name},
     intent_state::IntentState,
 };
 
@@ -34,31 +34,34 @@ impl Manager {
             number.is_some_and(|number| number.parse::<usize>().is_ok())
         };
         let is_own = |name: &String| names.contains(name) || is_numbered(name);
-        if let Some((id, known)) = self.live().find(|(_, it)| is_own(&it.name) && is_same(it, application)) {
+        let of_user = || self.live().filter(|(_, it)| it.user == application.user);
+        if let Some((id, known)) = of_user().find(|(_, it)| is_own(&it.name) && is_same(it, application)) {
             return Destination::Live(id, known.name.clone());
         }
-        let taken: BTreeSet<&str> = self.live().map(|(_, intent)| intent.name.as_str()).collect();
+        let taken: BTreeSet<&str> = of_user().map(|(_, intent)| intent.name.as_str()).collect();
         let numbered = (2..taken.len() + 3).map(|number| format!("{stem}-{number}"));
         let free = names.iter().cloned().chain(numbered).find(|name| !taken.contains(name.as_str()));
         Destination::New(free.unwrap_or_else(|| application.name.clone()))
     }
 
-    /// Finds the live intent that has the name which the user gives to an application.
+    /// Finds the live intent with this full name.
     pub fn named(&self, name: &str) -> Destination {
-        let named = self.known().filter(|(_, it)| it.intent().name == name && it.intent().run.is_none() && is_live(it));
+        let named =
+            self.known().filter(|(_, it)| it.intent().is_named(name) && it.intent().run.is_none() && is_live(it));
         let newest = named.max_by_key(|(_, it)| it.set.arrived());
+        let (name, _) = split_name(name);
         newest.map_or_else(|| Destination::New(name.to_owned()), |(id, _)| Destination::Live(id, name.to_owned()))
     }
 
-    /// Returns whether a live intent of this name has containers.
+    /// Returns whether a live intent with this full name has containers.
     pub fn has_containers(&self, name: &str) -> bool {
-        let mut workloads = self.live().filter(|(_, it)| it.name == name).flat_map(|(_, it)| &it.workloads);
+        let mut workloads = self.live().filter(|(_, it)| it.is_named(name)).flat_map(|(_, it)| &it.workloads);
         workloads.any(|it| matches!(it.workload.image, Image::Oci(_) | Image::Pod(_)))
     }
 
     /// Returns whether a live intent of the same name already has all the images of this one.
     pub fn has_images(&self, intent: &Intent) -> bool {
-        let live = self.live().filter(|(_, it)| it.name == intent.name).flat_map(|(_, it)| it.all_workloads());
+        let live = self.live().filter(|(_, it)| it.is_namesake(intent)).flat_map(|(_, it)| it.all_workloads());
         let known: Vec<_> = live.flat_map(|it| it.image.references()).collect();
         intent.all_workloads().flat_map(|it| it.image.references()).all(|image| known.contains(&image))
     }

@@ -34,7 +34,7 @@ impl Manager {
         }
         intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
         let is_in_the_way = |it: &IntentState| {
-            it.intent().name == intent.name && !it.set.is_deleting() && (is_live(it) || !it.set.holdings().is_empty())
+            it.intent().is_namesake(&intent) && !it.set.is_deleting() && (is_live(it) || !it.set.holdings().is_empty())
         };
         if backup.is_some() && self.intents.values().any(is_in_the_way) {
             let text = format!(
@@ -43,6 +43,7 @@ impl Manager {
             );
             return Err(Refusal::new(Code::Closed, text));
         }
+        self.check_submission_limit(&intent)?;
         let requests = intent.requests();
         if contract.is_some() && intent.port_words().contains(&crate::intent::UDP) {
             let text =

@@ -25,7 +25,7 @@ impl Manager {
                 (earlier.of, &earlier.schedule) == (run.of, &run.schedule)
             }
             (old @ Intent { run: None, .. }, None) => {
-                old.name == new.name
+                old.is_namesake(new)
                     && old.namespace() == new.namespace()
                     && !state.set.is_deleting()
                     && !is_live(state)

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use kernel::{IntentId, RequestId};
-use rear_proto::workload::Status;
+use rear_proto::workload::{Status, Workload};
 
 use super::Manager;
 use crate::{
@@ -26,9 +26,9 @@ impl Manager {
         jobs.into_iter().map(|(id, _)| id).collect()
     }
 
-    /// Returns whether the live job with this name has workers.
+    /// Returns whether the live job with this full name has workers.
     pub fn has_workers(&self, name: &str) -> Option<bool> {
-        self.live().filter(|(_, it)| it.name == name).find_map(|(_, it)| Some(it.job()?.1.worker.is_some()))
+        self.live().filter(|(_, it)| it.is_named(name)).find_map(|(_, it)| Some(it.job()?.1.worker.is_some()))
     }
 
     /// Returns the state of an intent; cheaper than [`intent`](Self::intent).
@@ -58,6 +58,19 @@ impl Manager {
             (run.status == Status::Running).then(|| Running { replica: name.clone(), on: place.on, resources })
         });
         running.collect()
+    }
+
+    /// Returns the intent that has made a request.
+    pub fn requester(&self, request: RequestId) -> Option<IntentId> {
+        self.requests.owner(request).map(|owner| owner.intent)
+    }
+
+    /// Returns the programs of an intent that are deployed, or were left with a provider that doesn't respond.
+    pub fn deployed(&self, id: &IntentId) -> impl Iterator<Item = (&Workload, Option<RequestId>)> {
+        let state = self.intents.get(id).filter(|state| !state.set.buys_capacity());
+        let programs = state.into_iter().flat_map(|state| state.set.replicas()).filter(|it| !it.is_service());
+        let deployed = programs.filter(|it| matches!(it.state(), State::Deployed { .. }) || it.silence().is_some());
+        deployed.map(|replica| (replica.workload(), replica.request()))
     }
 
     /// Returns the ids of all intents that this node still manages, beginning after one of them and ending with it.

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | has a higher priority than a job | its slots, one after the other |
 //! | has no place, and the priority of a job with several slots | one of them, so that a short test doesn't wait for a long batch |
+//! | belongs to a user who holds less than the job's user | its slots, until their [shares](crate::queue::shares) are even |
 //! | can only run where its data is | as many slots on that machine as it needs |
 //! | has found no place for ten minutes | all places that later jobs have on one machine, which the intents behind it avoid |
 //!
@@ -30,8 +31,9 @@ use crate::{
 const PATIENCE: Span = Span::secs(600);
 /// The longest turn, and the pause after one that didn't help.
 const TURN: Span = Span::secs(3600);
-/// That pause for a replica that can only run where its data is. It is short, because the lender may merely have paused.
-const STRANDED_RETRY_PAUSE: Span = Span::secs(120);
+/// That pause for a replica that can only run where its data is, since the lender may merely have paused. It also applies between
+/// users, since a third one may have taken the place.
+const SHORT_RETRY_PAUSE: Span = Span::secs(120);
 /// A turn ends after this many refusals for the places that were given up. News of them takes a moment to arrive.
 const MAX_MISSES: u32 = 3;
 /// The most intents that search first, when the pause of a later one is over.
@@ -43,6 +45,19 @@ type Donors = BTreeMap<IntentId, Vec<usize>>;
 /// Returns whether the provider of a place for one runtime probably has another. Nearly all run components.
 fn also_runs(runtime: &str, other: &str) -> bool {
     runtime == other || other == "wasm"
+}
+
+/// Returns the fewest slots of a job that cover a need on one machine, with that machine and their resources.
+fn slots_covering(job: &IntentState, runtime: &str, need: &Resources) -> Option<(Option<Site>, Vec<usize>, Resources)> {
+    let mut sites = BTreeMap::<_, (Vec<usize>, Resources)>::new();
+    working_slots(&job.set).find_map(|(slot, node)| {
+        let workload = job.set[slot].workload();
+        let site = job.set[slot].site();
+        let (slots, sum) = sites.entry((node, site)).or_default();
+        slots.push(slot);
+        *sum = sum.saturating_add(&workload.resources);
+        (also_runs(workload.image.runtime(), runtime) && sum.holds(need).is_ok()).then(|| (site, slots.clone(), *sum))
+    })
 }
 
 impl Manager {
@@ -81,8 +96,10 @@ impl Manager {
         let Some(turn) = self.line.turn.take() else { return };
         turn.donors.iter().for_each(|donor| self.with(cx, *donor, |state, _| keep_slots(&mut state.set)));
         if was_in_vain {
+            let is_between_users =
+                turn.donors.iter().filter_map(|id| self.intents.get(id)).any(|it| it.intent().user != turn.rank.user);
             self.with(cx, turn.rank.intent, |state, cx| {
-                let pause = if state.set.stranded().is_some() { STRANDED_RETRY_PAUSE } else { TURN };
+                let pause = if is_between_users || state.set.stranded().is_some() { SHORT_RETRY_PAUSE } else { TURN };
                 state.placer.queue.postpone_turn(cx.now + pause);
             });
         }
@@ -112,34 +129,62 @@ impl Manager {
         let at_data = self.slots_at_data(state).map(|(donors, site)| (donors, Some(site)));
         let lent = || self.slot_for(state).map(|donors| (donors, None));
         let cleared = || self.site_for(state, cx.now).map(|site| (self.donors_at(state, site), Some(site)));
-        let Some((donors, site)) = at_data.or_else(lent).or_else(cleared) else {
+        let Some((donors, site)) =
+            at_data.or_else(|| self.slots_of_other_user(state, cx.now)).or_else(lent).or_else(cleared)
+        else {
             return;
         };
         let (rank, placed, until) = (rank(&state.set), placed(&state.set), cx.now + TURN);
         let named: BTreeSet<_> = donors.keys().copied().collect();
         self.line.turn = Some(Turn { rank, placed, donors: named, site, until, misses: 0 });
         for (donor, slots) in donors {
-            self.with(cx, donor, |state, cx| {
-                if let Some(batch) = &mut state.batch {
-                    batch.retire(cx, &mut state.set, &slots);
-                }
-            });
+            self.retire(cx, donor, &slots);
         }
+    }
+
+    /// Closes slots of a job after their tasks.
+    pub(super) fn retire(&mut self, cx: &mut kernel::Context<'_, Effect>, job: IntentId, slots: &[usize]) {
+        self.with(cx, job, |state, cx| {
+            if let Some(batch) = &mut state.batch {
+                batch.retire(cx, &mut state.set, slots);
+            }
+        });
+    }
+
+    /// Returns whether an intent may get the places of another one. Those of other users don't help against a limit.
+    fn is_ahead(&self, state: &IntentState, other: &IntentState) -> bool {
+        (state.intent().user == other.intent().user || !state.set.is_over_limit())
+            && self.line.order(rank(&state.set)) < self.line.order(rank_when_running(&other.set))
+    }
+
+    /// Finds enough slots on one machine that another user should give up, preferring the user who holds the most.
+    fn slots_of_other_user(&self, state: &IntentState, now: Time) -> Option<(Donors, Option<Site>)> {
+        let (runtime, _, need) = lacking(&state.set)?;
+        let need = Resources { storage: Default::default(), ..need };
+        let ours = rank(&state.set);
+        let offer = |(id, job): (IntentId, &IntentState)| {
+            job.batch.as_ref().filter(|batch| job.intent().user != ours.user && batch.has_backlog(&job.set))?;
+            let theirs = rank(&job.set);
+            let (site, slots, part) = slots_covering(job, runtime, &need)?;
+            let gives = theirs.public_priority() < ours.public_priority()
+                || self.line.shares.gives_way((theirs.user, part), (ours.user, need), now);
+            gives.then(|| (self.line.order(theirs), Donors::from([(id, slots)]), site))
+        };
+        self.behind(state).filter_map(offer).max().map(|(_, donors, site)| (donors, site))
     }
 
     /// Returns the intents behind one whose places may suit it.
     fn behind<'a>(&'a self, state: &'a IntentState) -> impl Iterator<Item = (IntentId, &'a IntentState)> {
-        let (rank, place) = (rank(&state.set), &state.intent().place);
+        let place = &state.intent().place;
         let suits = move |other: &IntentState| *place == Constraints::default() || *place == other.intent().place;
-        self.known()
-            .filter(move |(_, other)| placed(&other.set) > 0 && suits(other) && rank_when_running(&other.set) > rank)
+        self.known().filter(move |(_, other)| placed(&other.set) > 0 && suits(other) && self.is_ahead(state, other))
     }
 
     /// Finds the slots that keep a replica from its data. A lender can't help, since they belong to the same borrower.
     fn slots_at_data(&self, state: &IntentState) -> Option<(Donors, Site)> {
         let (site, mut lack) = state.set.stranded()?;
         let mut donors = Donors::new();
-        for (id, job) in self.known().filter(|(_, job)| rank_when_running(&job.set) > rank(&state.set)) {
+        for (id, job) in self.known().filter(|(_, job)| self.is_ahead(state, job)) {
             for (slot, _) in working_slots(&job.set).filter(|(slot, _)| job.set[*slot].site() == Some(site)) {
                 let size = job.set[slot].workload().resources;
                 if !size.min(&lack).is_zero() {
@@ -151,7 +196,7 @@ impl Manager {
         (!donors.is_empty()).then_some((donors, site))
     }
 
-    /// Finds a slot that is large enough for an intent.
+    /// Finds a slot of the same user that is large enough for an intent.
     fn slot_for(&self, state: &IntentState) -> Option<Donors> {
         let (runtime, _, need) = lacking(&state.set)?;
         let has_none = rank(&state.set).claim != Claim::MoreSlots;
@@ -162,7 +207,8 @@ impl Manager {
         let fits = |job: &IntentState| {
             passing_places(&job.set).any(|(_, of, size)| also_runs(of, runtime) && size.holds(&need).is_ok())
         };
-        let jobs = self.behind(state).filter(|(_, job)| gives(job) && fits(job));
+        let jobs =
+            self.behind(state).filter(|(_, job)| job.intent().user == state.intent().user && gives(job) && fits(job));
         let slots = jobs.filter_map(|(id, job)| Some((rank(&job.set), id, working_slots(&job.set).last()?.0)));
         slots.max().map(|(_, id, slot)| Donors::from([(id, vec![slot])]))
     }

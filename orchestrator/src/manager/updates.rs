@@ -22,7 +22,7 @@ impl Manager {
         cx: &mut kernel::Context<'_, Effect>,
         ticket: Ticket,
         id: IntentId,
-        intent: Intent,
+        mut intent: Intent,
         deletes_data: bool,
     ) {
         if let Err(invalid) = intent.check() {
@@ -31,6 +31,7 @@ impl Manager {
         let Some(state) = self.intents.get(&id) else {
             return respond(ticket, id, Err(Refusal::new(Code::NotFound, format!("there is no live intent {id}"))), cx);
         };
+        intent.user = state.intent().user;
         let revision = Revision::submission(state.submissions.as_stored(&state.set, intent.clone()), deletes_data);
         if !deletes_data
             && state.relocation.as_ref().is_some_and(|it| it.intent == revision.intent && it.stopped.is_empty())
@@ -94,8 +95,10 @@ impl Manager {
 
     fn propose(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, proposal: Proposal) {
         let ticket = proposal.ticket;
-        let mut result = Ok(());
-        self.with(cx, id, |state, cx| result = state.propose(cx, proposal));
+        let mut result = self.check_growth_limit(id, &proposal.revision);
+        if result.is_ok() {
+            self.with(cx, id, |state, cx| result = state.propose(cx, proposal));
+        }
         if result.is_ok() { self.apply_if_confirmed(cx, id) } else { respond(ticket, id, result, cx) }
     }
 

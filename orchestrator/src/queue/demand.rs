@@ -6,8 +6,11 @@ use kernel::{Key, Resources, Span};
 use manager_messages::Site;
 
 use crate::{
-    queue::line::{Claim, Rank},
-    replica::set::ReplicaSet,
+    queue::{
+        line::{Claim, Rank},
+        shares::{Held, Shares},
+    },
+    replica::{set::ReplicaSet, state::Replica},
 };
 
 pub(crate) fn rank(set: &ReplicaSet) -> Rank {
@@ -19,7 +22,13 @@ pub(crate) fn rank(set: &ReplicaSet) -> Rank {
     } else {
         Claim::FirstPlace
     };
-    Rank { priority: Reverse(set.intent().priority), claim, number: set.number(), intent: set.id() }
+    Rank {
+        priority: Reverse(set.intent().priority),
+        claim,
+        number: set.number(),
+        intent: set.id(),
+        user: set.intent().user,
+    }
 }
 
 /// Returns the rank by which an intent that has places gives them up. For a single job, only its age counts.
@@ -28,7 +37,7 @@ pub(crate) fn rank_when_running(set: &ReplicaSet) -> Rank {
     Rank { claim, ..rank(set) }
 }
 
-/// Returns a key that is the same for intents that the same places suit. Before their first start, all replicas count.
+/// Returns a key that is the same for a user's intents that the same places suit. Before their first start, all replicas count.
 pub(super) fn need(set: &ReplicaSet, index: usize) -> Key {
     let of = |index: usize| {
         let selector = set.intent().selector(set[index].component(), set[index].workload());
@@ -38,7 +47,8 @@ pub(super) fn need(set: &ReplicaSet, index: usize) -> Key {
     };
     let together = (0..set.replicas().len()).filter(|other| !set[*other].is_slot());
     let text: String = if set.was_placed() { of(index) } else { together.map(of).collect() };
-    Key::derive("need", &[text.as_bytes()])
+    let user = set.intent().user.as_ref().map_or("", |user| user.as_str());
+    Key::derive("need", &[text.as_bytes(), user.as_bytes()])
 }
 
 /// Returns whether other places than those of the queue decide about a replica.
@@ -71,4 +81,22 @@ pub(crate) fn placed(set: &ReplicaSet) -> usize {
 pub(crate) fn passing_places(set: &ReplicaSet) -> impl Iterator<Item = (Option<Site>, &'static str, Resources)> {
     let passing = set.replicas().iter().filter(|it| it.policy().ends_by_itself() && it.place().is_some());
     passing.map(|it| (it.site(), it.workload().image.runtime(), it.workload().resources))
+}
+
+/// Returns the resources of some of its replicas. The capacity of another intent counts for that intent.
+pub(crate) fn sum(set: &ReplicaSet, counts: impl Fn(&Replica) -> bool) -> Resources {
+    let counted = set.replicas().iter().filter(|it| set.intent().within.is_none() && !it.is_service() && counts(it));
+    counted.fold(Resources::default(), |sum, it| sum.saturating_add(&it.workload().resources))
+}
+
+pub(crate) fn held(set: &ReplicaSet) -> Held {
+    Held { placed: sum(set, |it| it.on().is_some()), claimed: sum(set, Replica::may_get_capacity) }
+}
+
+/// Describes the user's limit, if it keeps a replica from searching. Before their first start, all replicas must fit.
+pub(crate) fn exceeded_limit(shares: &Shares, set: &ReplicaSet, index: usize) -> Option<String> {
+    let user = Some(set.intent().user?);
+    let is_wanted = |it: &Replica| it.origin() == set[index].origin() || !set.was_placed() && !it.is_slot();
+    let held = shares.beside(set.id(), user).saturating_add(&sum(set, |it| it.may_get_capacity() && !is_wanted(it)));
+    shares.exceeded(user, &held, &sum(set, |it| is_wanted(it) && !it.is_collector()))
 }

@@ -4,7 +4,7 @@ use kernel::{Key, Span, Time};
 use manager_messages::{Outlook, Reservation};
 use rear_proto::{Code, Refusal, lending::STANDBY_TIMEOUT};
 
-use super::demand::{is_exempt, is_urgent, need, rank};
+use super::demand::{held, is_exempt, is_urgent, need, rank};
 use crate::{
     config::Config,
     context::{Context, TimerKind},
@@ -106,6 +106,10 @@ impl QueueEntry {
         if is_exempt(set, index) || !set.is_live() {
             return;
         }
+        if refusal.is_eviction() {
+            // The provider would accept the intents behind it.
+            return self.forget_need();
+        }
         let since = self.in_line.as_ref().and_then(|in_line| in_line.since).or(Some(cx.now));
         let refused = need(set, index);
         // A change of queue starts a search, so replicas with different needs would keep starting each other's.
@@ -158,6 +162,7 @@ impl QueueEntry {
     pub(crate) fn update_line(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
         self.leave_line(set);
         self.track_queued_job(cx, set);
+        cx.line.shares.set(set.id(), set.intent().user, held(set));
         cx.line.swapping.remove(&set.id());
         cx.line.swapping.extend(set.swaps_contract().then_some(set.id()));
         cx.line.set(set.id(), self.in_line.as_ref().map(|in_line| (rank(set), in_line.need)));

@@ -2,6 +2,8 @@
 //!
 //! Of the intents with the same need, only the first one searches: its equals would find nothing either. Intents with other needs
 //! may pass it, until it gets a [`Turn`].
+//!
+//! Each user has separate queues, and those of the user with the smallest [share](super::shares) go first.
 
 use std::{
     cmp::Reverse,
@@ -9,18 +11,19 @@ use std::{
 };
 
 use kernel::{
-    ClockCorrection, IntentId, Key, Rebase, Span, Time,
+    ClockCorrection, IntentId, Key, Rebase, RequestId, Span, Time,
     planted::{self, Bug},
 };
 use manager_messages::Site;
-use rear_proto::Refusal;
+use rear_proto::{Refusal, user::UserName};
 
+use super::shares::Shares;
 use crate::{intent::Priority, view::Position};
 
 /// The weight of the latest interval between two starts in their mean is one in this many.
 const SMOOTHING: u64 = 8;
 
-/// The place of an intent in the order; lower ones are ahead.
+/// The place of an intent among those of its user; lower ones are ahead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
     pub(crate) priority: Reverse<Priority>,
@@ -28,6 +31,14 @@ pub(crate) struct Rank {
     /// The number of its submission; 0 for intents of earlier versions.
     pub(crate) number: u64,
     pub(crate) intent: IntentId,
+    pub(crate) user: Option<UserName>,
+}
+
+impl Rank {
+    /// Returns the priority that counts against other users. A user can give way to them, but can't push ahead.
+    pub(crate) fn public_priority(self) -> Priority {
+        if self.user.is_some() { self.priority.0.min(Priority::Normal) } else { self.priority.0 }
+    }
 }
 
 /// The reason for which an intent waits.
@@ -78,16 +89,25 @@ pub(crate) struct Line {
     pub(crate) turn: Option<Turn>,
     /// The intents that have freed capacity only to order it again. The line must not take it.
     pub(crate) swapping: BTreeSet<IntentId>,
+    pub(crate) shares: Shares,
+    /// The requests that a user's limit forbids. They fail as soon as the current event has been handled.
+    pub(crate) over_limit: Vec<(RequestId, Refusal)>,
 }
 
 impl Rebase for Line {
     fn rebase(&mut self, set: &ClockCorrection) {
         self.queues.values_mut().for_each(|queue| queue.last_start.rebase(set));
         self.turn.iter_mut().for_each(|turn| turn.until.rebase(set));
+        self.shares.rebase(set);
     }
 }
 
 impl Line {
+    /// Returns a key that sorts the intents of all users.
+    pub(crate) fn order(&self, rank: Rank) -> impl Ord + use<> {
+        (Reverse(rank.public_priority()), self.shares.order(rank.user), rank)
+    }
+
     /// Returns the refusal for which an intent must wait without a search, if it must.
     pub(crate) fn holds(&self, rank: Rank, need: Key) -> Option<Option<&Refusal>> {
         let queue = self.queues.get(&need);
@@ -103,7 +123,8 @@ impl Line {
     /// Returns the machine that an intent must leave to another one, unless it would fail meanwhile, at `end_of_wait`.
     pub(crate) fn reserved_site(&self, rank: Rank, end_of_wait: Time) -> Option<Site> {
         let turn = self.turn.as_ref().filter(|turn| turn.rank.intent != rank.intent)?;
-        turn.site.filter(|_| turn.donors.contains(&rank.intent) || turn.rank < rank && turn.until < end_of_wait)
+        let is_behind = self.order(turn.rank) < self.order(rank);
+        turn.site.filter(|_| turn.donors.contains(&rank.intent) || is_behind && turn.until < end_of_wait)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -163,16 +184,17 @@ impl Line {
     /// Returns the intents that should search now, in their order.
     pub(crate) fn take_due(&mut self) -> Vec<IntentId> {
         let due = std::mem::take(&mut self.due);
-        Self::firsts(due.iter().filter_map(|need| self.queues.get(need)))
+        self.firsts(due.iter().filter_map(|need| self.queues.get(need)))
     }
 
     /// Returns the first intent of each need, in their order.
     pub(crate) fn heads(&self) -> Vec<IntentId> {
-        Self::firsts(self.queues.values())
+        self.firsts(self.queues.values())
     }
 
-    fn firsts<'a>(queues: impl Iterator<Item = &'a Queue>) -> Vec<IntentId> {
-        let ranks: BTreeSet<_> = queues.filter_map(|queue| queue.ranks.first()).collect();
+    fn firsts<'a>(&self, queues: impl Iterator<Item = &'a Queue>) -> Vec<IntentId> {
+        let mut ranks: Vec<_> = queues.filter_map(|queue| queue.ranks.first()).collect();
+        ranks.sort_by_cached_key(|rank| self.order(**rank));
         ranks.into_iter().map(|rank| rank.intent).collect()
     }
 
@@ -196,6 +218,13 @@ impl Line {
             let pace = queue.last_start.zip(queue.interval);
             all.extend(waiting.zip(1..).map(|(rank, at)| (*rank, pace.map(|(last, mean)| last + mean.times(at)))));
         }
-        all.into_iter().zip(1..).map(|((rank, starts), number)| (rank.intent, Position { number, starts })).collect()
+        // Users take turns, so everyone's first intent comes before anyone's second.
+        let mut counts = BTreeMap::<_, u32>::new();
+        let interleaved = |(rank, starts): (Rank, _)| {
+            let round = *counts.entry(rank.user).and_modify(|count| *count += 1).or_default();
+            ((Reverse(rank.public_priority()), round, self.order(rank)), (rank, starts))
+        };
+        let all: BTreeMap<_, _> = all.into_iter().map(interleaved).collect();
+        all.into_values().zip(1..).map(|((rank, starts), number)| (rank.intent, Position { number, starts })).collect()
     }
 }

@@ -69,6 +69,7 @@ impl LegacyRecord {
             schedules: self.scheduled.schedules.into_iter().map(Schedule::try_from).collect::<Result<_, _>>()?,
             run: self.scheduled.run.map(|(of, schedule, at)| Run { of, schedule, at }),
             uses: self.uses.services.into_iter().map(Into::into).collect(),
+            user: None,
             ..Intent::new(name, workloads.into_iter().enumerate().map(component).collect::<Result<_, String>>()?)
         };
         self.programs.add_to(&mut intent);

@@ -135,7 +135,7 @@ pub(super) fn order_nothing(
 ) -> RequestId {
     let request = cx.open(usize::MAX, 0);
     let trace = Trace::None;
-    let options = SearchOptions::default();
+    let options = SearchOptions { user: intent.user, ..SearchOptions::default() };
     let selector = for_data(service);
     let origin = Key::derive("origin of an order for data", &[cx.intent.as_bytes(), name.as_bytes()]);
     let used = intent.uses.iter().find(|used| used.name == name);

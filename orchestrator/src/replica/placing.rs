@@ -7,7 +7,7 @@ use kernel::{
     planted::{self, Bug},
 };
 use manager_messages::{DataPlace, Keep, SearchOptions, Site, ToRear, ToVfabric};
-use rear_proto::{Action, Mode, Refusal, local::Placement, price::Rate, workload::Status};
+use rear_proto::{Action, Code, Mode, Refusal, local::Placement, price::Rate, workload::Status};
 
 use super::{
     backoff::backoff,
@@ -21,7 +21,7 @@ use crate::{
     batch::slot::Slot,
     context::{Context, TimerKind, trace},
     messages::Effect,
-    queue::entry::longest_pause,
+    queue::{demand::exceeded_limit, entry::longest_pause},
     view::{Need, Obstacle},
 };
 
@@ -29,6 +29,8 @@ use crate::{
 const MAX_YIELDS: u32 = 120;
 /// The refusals after which a returning replica has lost its room. The first ones may be due to an outdated offer.
 const SWAP_REFUSALS: u32 = 3;
+/// How often a replica with data checks its user's limit. It isn't in the queue, so nothing else wakes it.
+const LIMIT_RETRY_PAUSE: Span = Span::secs(5);
 
 impl Replica {
     /// Returns whether it needs a place anywhere, and has none.
@@ -52,6 +54,11 @@ impl Replica {
 }
 
 impl ReplicaSet {
+    /// Returns whether a replica waits because of its user's limit.
+    pub(crate) fn is_over_limit(&self) -> bool {
+        self.replicas.iter().any(|it| it.course.exceeded_limit.is_some() && matches!(it.state, State::Waiting { .. }))
+    }
+
     /// Returns whether the data that a replica has claimed is still in use by its earlier copy.
     pub(super) fn awaits_stop(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
@@ -294,6 +301,7 @@ impl ReplicaSet {
 impl Placer {
     /// Requests capacity for a replica: on this node first, or on the contract that the user named.
     pub(crate) fn request_capacity(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
+        set[index].course.exceeded_limit = exceeded_limit(&cx.line.shares, set, index);
         if self.wait_in_line(cx, set, index) {
             return;
         }
@@ -308,6 +316,11 @@ impl Placer {
             self.note_trouble(set, cx.now, index, Trouble::Data("starts when its volumes have been copied".to_owned()));
             cx.changed = true;
             return set.wait(cx, index, cx.config.longest_retry);
+        }
+        if let Some(limit) = set[index].course.exceeded_limit.clone().filter(|_| set[index].needed_data().is_some()) {
+            self.note_trouble(set, cx.now, index, Trouble::Data(format!("would exceed {limit}")));
+            cx.changed = true;
+            return set.wait(cx, index, LIMIT_RETRY_PAUSE);
         }
         // A new worker can't tell whether its predecessor had begun a task, so it must not run any.
         if !set[index].policy.may_repeat() && set[index].needed_data().is_some() {
@@ -326,7 +339,10 @@ impl Placer {
             cx.record_step(request, Action::IntentArrived);
             cx.record_step(request, Action::IntentTranslated);
         }
-        if set.intent.within.is_some() {
+        if let Some(limit) = &replica.course.exceeded_limit {
+            cx.line.over_limit.push((request, Refusal::new(Code::QuotaExceeded, format!("it would exceed {limit}"))));
+            replica.state = State::LookingUp { request };
+        } else if set.intent.within.is_some() {
             // Until the other intent has its contract.
             replica.state = State::LookingUp { request };
         } else if buys_capacity || matches!(data, Some(DataPlace::Remote(_))) {
@@ -392,6 +408,7 @@ impl Placer {
         cx.mark_changed();
         if fresh {
             cx.line.note_start(set.id, cx.now);
+            cx.line.shares.note_start(set.intent.user, cx.now);
             set.slot(index).into_iter().for_each(Slot::note_placement);
         }
         // The provider may still have another version, or the result of the run that has left the data.

@@ -9,6 +9,7 @@ use rear_proto::{Code, Mode, Refusal, Trace, local::Placement};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    eviction::workload_key,
     idle::{IdleData, Notice},
     inventory::Contents,
     keep::Stop,
@@ -203,7 +204,7 @@ impl Part {
             return Some(DataCopy {
                 intent: set.id,
                 id: request.0,
-                from: CopySource::Backup { application: set.intent.name.clone(), number: backup.number },
+                from: CopySource::Backup { application: set.intent.full_name(), number: backup.number },
                 to: (to?, self.name.clone()),
                 keys: Some(backup.keys.clone()),
                 is_final: true,
@@ -393,7 +394,13 @@ impl Part {
             Some(DataPlace::Remote(data)) => (None, Some(data)),
             None => (None, self.beside_source(cx, request)),
         };
-        let options = SearchOptions { prefers_firm: true, stands_by: true, ..SearchOptions::default() };
+        let options = SearchOptions {
+            user: next.user,
+            prefers_firm: true,
+            workload: Some(workload_key(next, &self.heir)),
+            stands_by: true,
+            ..SearchOptions::default()
+        };
         cx.emit(Effect::Rear(if may_be_here && remote.is_none() {
             let stands_by = local.is_some() || next.local_build(&self.heir).is_some();
             ToRear::LookUp {

@@ -34,7 +34,7 @@ impl Replica {
         slot.collect_only();
     }
 
-    pub(super) fn is_collector(&self) -> bool {
+    pub(crate) fn is_collector(&self) -> bool {
         self.slot.as_ref().is_some_and(Slot::only_collects)
     }
 

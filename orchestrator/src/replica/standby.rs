@@ -5,6 +5,7 @@ use manager_messages::{DataPlace, Outlook, SearchOptions, Site, ToRear};
 use rear_proto::{Code, Refusal};
 
 use super::{
+    eviction::workload_key,
     placer::Placer,
     set::ReplicaSet,
     state::{Replica, State, Trouble},
@@ -49,8 +50,10 @@ impl Placer {
         let siblings = set.replicas.iter().filter(starts_with);
         let can_wait = set.has_run || set.intent.wait != Some(Span::ZERO);
         SearchOptions {
+            user: set.intent.user,
             prefers_firm: set.needs_firm_contract(&set[index]),
             only_collects: set[index].is_collector(),
+            workload: (!set[index].is_collector()).then(|| workload_key(&set.intent, &set[index].component)),
             stands_by: can_wait && !set.buys_capacity() && !set[index].is_service() && self.queue.may_stand_by(cx.now),
             siblings: siblings.fold(Resources::default(), |sum, it| sum.saturating_add(&it.workload.resources)),
             reservation: self.queue.reservation(cx, set, index),
@@ -80,7 +83,10 @@ impl Placer {
             set.replicas.iter_mut().for_each(|it| it.course.outlook = None);
             self.queue.postpone_standby(cx.now);
         }
-        let is_unexplained = refusal.code() == Code::Unavailable && !may_pass && set[index].outlook().is_none();
+        let is_unexplained = refusal.code() == Code::Unavailable
+            && !refusal.is_eviction()
+            && !may_pass
+            && set[index].outlook().is_none();
         let behind = self.queue.reservation(cx, set, index).filter(|_| is_unexplained).map(|_| behind_earlier_intent());
         self.refused(cx, set, index, behind.as_ref().unwrap_or(refusal));
         let Some(pause) = repeat else { return };

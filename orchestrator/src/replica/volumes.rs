@@ -201,7 +201,7 @@ impl ReplicaSet {
                 let name = name.unwrap_or_else(|| label(&key.replace(":/", "-")));
                 views.push(VolumeView {
                     intent: self.id,
-                    application: self.intent.name.clone(),
+                    application: self.intent.full_name(),
                     is_deleted: self.is_deleting(),
                     name: if holding.is_latest { name } else { format!("{name}.old") },
                     place: data.place.into(),

@@ -5,17 +5,22 @@ use rear_proto::{
     contract::Mode,
     flavour::{Epoch, Party},
     price::Rate,
+    user::UserName,
 };
 
-/// How a search treats lent machines.
+/// Who a search is for, and how it treats lent machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct SearchOptions {
+    /// The intent's user.
+    pub user: Option<UserName>,
     /// Whether offers with a notice rank last.
     pub prefers_firm: bool,
     /// Whether to place standby orders if there is no room.
     pub stands_by: bool,
     /// Whether it is for a worker that only hands over results.
     pub only_collects: bool,
+    /// Identifies the workload that will run, with all its replicas.
+    pub workload: Option<Key>,
     /// The need of the other replicas that must start together with this one.
     pub siblings: Resources,
     /// A machine that is being cleared for an intent ahead of this one.
@@ -68,6 +73,10 @@ pub struct OrderPlan {
     pub key: Key,
     /// The seller.
     pub seller: Party,
+    /// Whether the capacity belongs to this domain.
+    pub is_of_domain: bool,
+    /// The user who needs it.
+    pub user: Option<UserName>,
     /// The flavour.
     pub flavour: FlavourId,
     /// The flavour's epoch in the offer that REAR saw.
@@ -78,6 +87,8 @@ pub struct OrderPlan {
     pub mode: Mode,
     /// Whether it is a hold that only tests whether a contract could grow by the partition.
     pub is_probe: bool,
+    /// Identifies the workload that will run, with all its replicas.
+    pub workload: Option<Key>,
     /// The id of the standby order that this order begins or repeats.
     pub standby: Option<Key>,
     /// The term of the contract.

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{AllocationId, ContractId, NodeId, RequestId, Span};
+use kernel::{AllocationId, ContractId, NodeId, RequestId, Resources, Span};
 use rear_proto::{
     data::VolumeState,
     lending::NoticeCause,
     message::EndReason,
     price::Rate,
     refusal::Refusal,
+    user::UserName,
     workload::{LogLine, Status},
 };
 
@@ -20,6 +21,10 @@ use crate::{
 /// All messages to the orchestrator from other managers.
 #[derive(Debug, Clone)]
 pub enum ToOrchestrator {
+    // -- from the Federation Manager -----------------------------------------------------------------
+    /// The limits of all users who have one.
+    UserLimits(BTreeMap<UserName, Resources>),
+
     // -- from REAR -----------------------------------------------------------------------------------
     /// REAR looked up this node's resources, and took local room if there was any.
     LookedUp {
@@ -99,6 +104,13 @@ pub enum ToOrchestrator {
         left: Span,
         /// The reason.
         cause: NoticeCause,
+    },
+    /// The owner of the machine has evicted a replica, whose contract is about to end. Possibly repeated.
+    Evicted {
+        /// The replica's request.
+        request: RequestId,
+        /// The explanation.
+        refusal: Refusal,
     },
     /// The status of a replica.
     Status {

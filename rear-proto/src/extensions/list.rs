@@ -23,9 +23,10 @@ use crate::{
     flavour::{Domain, Epoch, Party},
     lending::NoticeCause,
     membership::Certificate,
-    message::{Accept, GovernanceSync, Hello, Joined, List, PurchaseRequest, Release, Reserve},
+    message::{Accept, GovernanceSync, Hello, Joined, Keepalive, List, PurchaseRequest, Release, Reserve},
     operator::{Description, ManagedState, Quota, Statement, ZoneId},
     signed::Signed,
+    user::UserName,
     wire::extensions::Extensions,
 };
 
@@ -44,7 +45,7 @@ pub struct TunnelAnswer;
 #[non_exhaustive]
 pub struct TunnelServices;
 
-extended!(Hello, Joined, Accept, Statement, ManagedState, GovernanceSync, List, Release);
+extended!(Hello, Joined, Accept, Statement, ManagedState, GovernanceSync, List, Release, Keepalive);
 extended!(Reserve, PurchaseRequest, Order, Reserved, Contract, FabricRequestMessage, FabricResponseMessage);
 
 extensions! {
@@ -105,6 +106,9 @@ extensions! {
         /// Present if the sender automatically registers every zone that the receiver shares. Lists the zones that the
         /// sender has registered before.
         FOLLOWS: BTreeSet<ZoneId> = 7, encoded();
+        /// An empty flag, set while the receiver has withdrawn all zones that the sender had registered automatically.
+        /// Only the sender reads it.
+        LOAN_ENDED: () = 8, FLAG;
         /// The address, fingerprint, id and certificates of an HTTP partner. Only appears inside KEEPING, in this
         /// domain's statement for that partner.
         HTTP_PARTNER: Vec<u8> = 100..=103, BYTES;
@@ -153,6 +157,11 @@ extensions! {
         /// The message's key is then the id of that order.
         WITHDRAW_STANDBY: () = 2, FLAG;
     }
+    keepalive: Keepalive, "KEEPALIVE" {
+        /// Sent by a supernode to a member of its domain. Gives the current terms of up to 32 partners that have contracts
+        /// there, each in the format of extension 6 of an order.
+        SHARES: Vec<(DomainKey, ZoneId, u64, bool)> = 1, encoded();
+    }
     order: Order, "an order" {
         /// How long the buyer wants the contract to remain valid while the two parties can't reach each other (the
         /// *away* time), in milliseconds (8 bytes).
@@ -176,6 +185,11 @@ extensions! {
         /// Marks the order as a standby order: if the provider is full, it may make room for the order. The value is an
         /// id (16 bytes) that stays the same each time the buyer repeats the order.
         STANDBY: Key = 8, encoded();
+        /// The name of the user for whom the buyer orders. Only sent within a domain.
+        USER: UserName = 9, encoded();
+        /// An opaque id (16 bytes) that is the same in all orders for one workload, so that a provider can refuse a
+        /// workload that its owner has evicted. Orders that only fetch data or results have none.
+        WORKLOAD: Key = 12, encoded();
     }
     hold: Reserved, "a hold" {
         /// How long the seller will keep the contract valid while it can't reach the buyer, in milliseconds (8 bytes).
@@ -241,6 +255,12 @@ extensions! {
         /// In a Deploy message, identifies the workload's application (16 bytes), and gives the workload's rank in it (1
         /// byte). A provider that stops several workloads of an application lets those with a lower rank end first.
         STOP_ORDER: StopOrder = 35, encoded();
+        /// In a Status message, announces that the machine's owner has evicted the workload. The value is the
+        /// explanation, as plain UTF-8.
+        EVICTION: String = 38, TEXT;
+        /// In a Deploy message, gives the name of the workload's application as plain UTF-8, for the provider's
+        /// operator to see. The provider ignores a name that isn't a DNS label.
+        APPLICATION: String = 40, TEXT;
     }
     deployed: FabricResponseMessage, "`Deployed`" {
         /// The message's version, in the same format as extension 1 of a request in a channel.

@@ -71,6 +71,18 @@ impl Manager {
         Ok(local)
     }
 
+    /// Has the Contract Manager count the hours of a local allocation.
+    pub(super) fn report_local_use(
+        &self,
+        cx: &mut Context<'_>,
+        allocation: AllocationId,
+        user: Option<rear_proto::user::UserName>,
+    ) {
+        if let Some(used) = self.capacity.allocation(&allocation).filter(|it| it.status == Status::Active) {
+            cx.emit(Effect::Contract(ToContract::LocalUse { allocation, resources: used.resources, user }));
+        }
+    }
+
     pub(super) fn report_look_up(
         cx: &mut Context<'_>,
         request: RequestId,
@@ -363,12 +375,15 @@ impl Manager {
         let away = if attempt.is_plain { Span::ZERO } else { search.away };
         let plan = Box::new(OrderPlan {
             key,
+            is_of_domain: attempt.is_of_domain(),
+            user: search.options.user,
             seller: attempt.seller,
             flavour: attempt.flavour,
             epoch: attempt.epoch,
             partition: attempt.partition,
             mode: search.mode,
             is_probe: search.probe.is_some(),
+            workload: search.options.workload,
             term: search.term.plus(away).min(LONGEST_TERM).max(search.term),
             renewal: search.term,
             away,

@@ -84,12 +84,15 @@ impl Manager {
         let ceiling = attempt.ceiling(None, self.config.tolerance_percent);
         let plan = Box::new(OrderPlan {
             key,
+            is_of_domain: attempt.is_of_domain(),
+            user: None,
             seller: attempt.seller,
             flavour: attempt.flavour,
             epoch: attempt.epoch,
             partition: attempt.partition,
             mode: order.mode,
             is_probe: false,
+            workload: None,
             standby: None,
             term: order.term,
             renewal: order.term,

@@ -70,6 +70,7 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(hello::OUTER_ADDRESSES, words(), 10, "02 0161 00");
     pin!(joined::SECRET, [0xfe; 32], 1, &key);
     pin!(accept::MESSAGE, "ab".to_owned(), 1, "6162");
+    pin!(statement::LOAN_ENDED, (), 8, "");
     pin!(statement::MAY_BE_NAMED, (), 1, "");
     pin!(statement::NAMED, vec![(domain, party)], 2, &format!("01 {key} 0164 {key} 02 0161 00"));
     pin!(statement::DESCRIPTION, description, 3, "00 01016f 00 00 00 00");
@@ -99,8 +100,12 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(order::RETURNS, (), 5, "");
     let share = (DomainKey([0xfe; 32]), "aaaaaaaa".parse().unwrap(), 7, true);
     pin!(order::SHARE, share, 6, &format!("{id}{id} 08 6161616161616161 07 01"));
+    let terms = vec![(DomainKey([0xfe; 32]), "aaaaaaaa".parse().unwrap(), 7, true)];
+    pin!(keepalive::SHARES, terms, 1, &format!("01 {id}{id} 08 6161616161616161 07 01"));
     pin!(order::PROBE, (), 7, "");
+    pin!(order::WORKLOAD, Key([0xfe; 16]), 12, &id);
     pin!(order::STANDBY, Key([0xfe; 16]), 8, &id);
+    pin!(order::USER, "ana".parse().unwrap(), 9, "03 616e61");
     pin!(list_flavours::BUSY, (), 3, "");
     pin!(list_flavours::WITH_DATA, FlavourId([0xfe; 16]), 2, &id);
     pin!(hold::AWAY, Span(0x0102), 1, "0201000000000000");
@@ -112,6 +117,7 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(fabric_request::VERSION, epoch, 1, "01000000 0200000000000000");
     pin!(fabric_request::CAUSE, Cause::Exited(3), 2, "02 06");
     pin!(fabric_request::KEEP_DATA, (), 5, "");
+    pin!(fabric_request::EVICTION, "no".to_owned(), 38, "6e6f");
     pin!(fabric_request::LIQO, "ab".to_owned(), 6, "6162");
     pin!(fabric_request::ACCOUNTS, vec![1, 2], 16, "0102");
     pin!(fabric_request::WANTED, (), 28, "");
@@ -134,6 +140,7 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(resource_offer::OVERDUE, (), 7, "");
     pin!(resource_offer::SERVES_VOLUMES, (), 9, "");
     pin!(fabric_request::NOTICE, (Span(7), NoticeCause::Owner), 34, "07 00");
+    pin!(fabric_request::APPLICATION, "ab".to_owned(), 40, "6162");
     pin!(fabric_request::STOP_ORDER, StopOrder::new(Key([0xfe; 16]), 2), 35, &format!("{id} 02"));
     pin!(resource_offer::NOTICE, (Span(7), NoticeCause::Turn), 34, "07 04");
     pin!(resource_offer::LONGEST_GRACE, Span::millis(0x0102), 8, "0201000000000000");
