@@ -1,5 +1,6 @@
 //! The command line: arguments, and the function that runs each command.
 
+mod amounts;
 mod api_path;
 mod archive;
 mod background;
@@ -13,6 +14,7 @@ mod doctor;
 mod domain;
 mod drain;
 mod empty;
+mod evict;
 mod exec;
 mod explain;
 mod facts;
@@ -45,6 +47,7 @@ mod port;
 mod port_address;
 #[cfg(test)]
 mod reference;
+mod removal;
 mod replica;
 mod response;
 mod restart;
@@ -58,6 +61,8 @@ mod system;
 mod tables;
 mod token;
 mod ui;
+mod usage;
+mod user;
 mod volume;
 mod wait;
 mod zone;
@@ -66,7 +71,7 @@ use std::{ffi::OsString, io::Write as _, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use daemon::documents::EXAMPLE;
+use daemon::{api::schema::ReleaseBody, documents::EXAMPLE};
 use rear_proto::membership::Role;
 
 use debug::DebugArgs;
@@ -118,6 +123,16 @@ enum Command {
     /// command to change the borrower's resource limit, or to replace a lost invitation. If the output is piped, only
     /// the invitation is printed.
     Lend(lend::LendArgs),
+    /// List loans and open invitations, with their usage and limits
+    ///
+    /// Shows what this domain lends and what it borrows. Each amount is written as USED/LIMIT, where `all` means that
+    /// the borrower may use everything that the machine offers. Reserved resources count as used, even while idle.
+    Loans(TableArgs),
+    /// Stop someone else's workload, and keep it off this machine
+    ///
+    /// The workload gets its grace period, and its volumes are kept. Its owner is told why, and it moves to another
+    /// machine if it can. None of its replicas can return until you run `evict --undo`.
+    Evict(evict::EvictArgs),
     /// Accept an invitation: borrow a machine, or join a domain
     ///
     /// Creates and starts a node if necessary.
@@ -171,7 +186,7 @@ enum Command {
     ServeTier,
     /// Open the dashboard of this node in a browser
     Ui(UiArgs),
-    /// Start, stop or drain this node
+    /// Start, stop, drain or remove this node
     #[command(subcommand)]
     Node(NodeCommand),
     /// Run as a supernode (`tombolo supernode run`)
@@ -186,6 +201,9 @@ enum Command {
     /// Create, list or revoke tokens with limited rights for the API
     #[command(subcommand)]
     Token(TokenCommand),
+    /// List the users of this node, or limit them
+    #[command(subcommand)]
+    User(user::UserCommand),
     /// Manage the domains that this one trades with
     ///
     /// Run these commands at a supernode.
@@ -226,6 +244,10 @@ enum Command {
     Reservations(TableArgs),
     /// List this node's contracts to buy or sell capacity
     Contracts(TableArgs),
+    /// Show hours and costs by month, partner and user
+    ///
+    /// Counts the reserved cores, memory and GPUs that this node has lent, borrowed or used itself. Dates are in UTC.
+    Usage(usage::UsageArgs),
     /// List this node's resources that are in use
     Allocations(TableArgs),
     /// List the virtual routers that carry each contract's traffic
@@ -249,12 +271,17 @@ enum Command {
         contract: String,
     },
     /// End a reservation, a contract or an allocation
+    ///
+    /// On a lent machine, this also keeps the borrower's workload from returning, as `evict` does.
     Release {
         /// The id, or a prefix of it
         id: String,
         /// Delete the customer's data that this node keeps for the allocation
         #[arg(long)]
         delete_data: bool,
+        /// Let a borrower's workload get a new contract on this machine
+        #[arg(long)]
+        allow_return: bool,
     },
     /// Run an image, a compose file, Kubernetes manifests or intents
     Submit(Box<SubmitArgs>),
@@ -272,6 +299,12 @@ enum Command {
     Intent(IntentCommand),
     /// List the submitted workloads (intents), or show one of them
     Intents(IntentsArgs),
+    /// List what runs on this machine, and what you run elsewhere
+    ///
+    /// Shows each workload's owner, image and age, and the cores and memory that it is using right now. Usage is left
+    /// out if a provider doesn't report it within a few seconds. For workloads that are queued, stopped or finished,
+    /// see `tombolo intents`.
+    Ps(TableArgs),
     /// Write an archive for a bug report
     ///
     /// The archive contains no keys, tokens or workload data.
@@ -450,6 +483,8 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
     match command {
         Command::Demo(args) => crate::demo::run(&args, global.json(), global.is_verbose()).await,
         Command::Lend(args) => lend::lend(&global, args).await,
+        Command::Loans(args) => tables::show(&global, &tables::LOANS, &args).await,
+        Command::Evict(args) => evict::evict(&global, args).await,
         Command::Join(args) => join::join(&global, args).await,
         Command::Init(args) => node::init(&global, args).await,
         Command::Run(args) => node::run(&global, args, None).await,
@@ -463,17 +498,20 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Node(NodeCommand::Run(args)) => node::run(&global, args, Some(Role::Node)).await,
         Command::Node(NodeCommand::Start) => background::start_command(&global).await,
         Command::Node(NodeCommand::Stop) => background::stop_command(&global).await,
+        Command::Node(NodeCommand::Remove(args)) => removal::remove(&global, args).await,
         Command::Node(NodeCommand::Drain(args)) => drain::drain(&global, args).await,
         Command::Supernode(RunOnly::Run(args)) => node::run(&global, args, Some(Role::Supernode)).await,
         Command::Catalogue(RunOnly::Run(args)) => node::run(&global, args, Some(Role::Catalogue)).await,
         Command::Domain(command) => domain::domain(&global, command).await,
         Command::Token(command) => token::token(&global, command).await,
+        Command::User(command) => user::user(&global, command).await,
         Command::Partner(command) => partner::partner(&global, command).await,
         Command::Status(table) => tables::show(&global, &tables::STATUS, &table).await,
         Command::Peers(table) => tables::show(&global, &tables::PEERS, &table).await,
         Command::Flavours(args) => market::flavours(&global, args).await,
         Command::Candidates(table) => tables::show(&global, &tables::CANDIDATES, &table).await,
         Command::Reservations(table) => tables::show(&global, &tables::RESERVATIONS, &table).await,
+        Command::Usage(args) => usage::usage(&global, args).await,
         Command::Contracts(table) => tables::show(&global, &tables::CONTRACTS, &table).await,
         Command::Allocations(table) => tables::show(&global, &tables::ALLOCATIONS, &table).await,
         Command::Routers(table) => tables::show(&global, &tables::ROUTERS, &table).await,
@@ -487,12 +525,15 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Federation(command) => federation::federation(&global, command).await,
         Command::Purchase { reservation } => market::purchase(&global, &reservation).await,
         Command::Renew { contract } => market::renew(&global, &contract).await,
-        Command::Release { id, delete_data } => market::release(&global, id, delete_data).await,
+        Command::Release { id, delete_data, allow_return } => {
+            market::release(&global, ReleaseBody { id, delete_data, allow_return }).await
+        }
         Command::Submit(args) => submit::submit(&global, &args).await,
         Command::Job(command) => job::job(&global, command).await,
         Command::Ui(args) => ui::ui(&global, &args).await,
         Command::Intent(IntentCommand::New) => Ok(std::io::stdout().lock().write_all(EXAMPLE.as_bytes())?),
         Command::Intents(args) => intents::intents(&global, args).await,
+        Command::Ps(args) => tables::show(&global, &tables::PS, &args).await,
         Command::Debug(args) => debug::debug(&global, &args).await,
         Command::Doctor(args) => doctor::doctor(&global, &args).await,
         Command::Explain { id } => explain::explain(&global, &id).await,

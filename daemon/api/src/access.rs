@@ -17,6 +17,7 @@ use super::{
     list::{self, Lister, RowType},
     operation::{Documented, Operation},
     schema::Scope,
+    user_rights,
 };
 
 /// Maximum size of the body of a call without a token: enough for a code and a key.
@@ -154,14 +155,17 @@ impl Routes {
     }
 }
 
-/// Rejects requests without a valid token, and notes the caller of the others.
+/// Rejects requests without a valid token or beyond their user's rights, and notes the caller of the others.
 pub(super) async fn authorise(state: State, mut request: Request, next: Next) -> Result<Response, Problem> {
     let sent = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()).and_then(bearer);
     let Some(caller) = sent.and_then(|sent| state.0.tokens.caller(sent)) else {
         return Err(Problem::unauthorised(sent.is_some()));
     };
+    let state = State(state.0, caller.user);
     request.extensions_mut().insert(caller);
-    Ok(next.run(request).await)
+    let (mut parts, body) = request.into_parts();
+    user_rights::check(&state, &mut parts).await?;
+    Ok(next.run(Request::from_parts(parts, body)).await)
 }
 
 /// Rejects requests whose token has a smaller scope.

@@ -41,7 +41,7 @@ pub(super) async fn run(
         let orchestrator = &managers.orchestrator;
         let found = match &names {
             Some(names) => orchestrator.destination(&application, names),
-            None => orchestrator.named(&application.name),
+            None => orchestrator.named(&application.full_name()),
         };
         let live = match &found {
             Destination::Live(id, _) => Some(*id),

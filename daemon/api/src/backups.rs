@@ -14,7 +14,7 @@ use daemon_http::{
 use daemon_volumes::Backups;
 use futures::stream;
 use kernel::IntentId;
-use orchestrator::messages::Control;
+use orchestrator::{intent::split_name, messages::Control};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::sync::mpsc;
@@ -30,11 +30,11 @@ use super::{
 };
 
 pub(crate) async fn list(state: State) -> Answer<Vec<ApplicationBackups>> {
-    Ok(axum::Json(backups(&state)?.list()))
+    visible(&state).map(axum::Json)
 }
 
 pub(crate) async fn read(state: State, Path(name): Path<String>) -> Answer<ApplicationBackups> {
-    let found = backups(&state)?.list().into_iter().find(|it| it.application == name);
+    let found = visible(&state)?.into_iter().find(|it| it.application == state.short_name(&name));
     let missing = || Problem::not_found(format!("'{name}' has no backups: see `tombolo volume backups`"));
     found.map(axum::Json).ok_or_else(missing)
 }
@@ -44,17 +44,17 @@ pub(crate) async fn start(
     name: Path<String>,
     Json(body): Json<BackupBody>,
 ) -> Answer<ApplicationBackups> {
-    backups(&state)?.start(&name.0, body).await?;
+    backups(&state)?.start(&state.full_name(&name.0), body).await?;
     read(state, name).await
 }
 
 pub(crate) async fn end_schedule(state: State, name: Path<String>) -> Answer<ApplicationBackups> {
-    backups(&state)?.end_schedule(&name.0).await?;
+    backups(&state)?.end_schedule(&state.full_name(&name.0)).await?;
     read(state, name).await
 }
 
 pub(crate) async fn delete(state: State, Path((name, number)): Path<(String, u64)>) -> Answer<ApplicationBackups> {
-    backups(&state)?.delete(&name, number).await?;
+    backups(&state)?.delete(&state.full_name(&name), number).await?;
     read(state, Path(name)).await
 }
 
@@ -63,9 +63,9 @@ pub(crate) async fn submit(
     Path((name, number)): Path<(String, u64)>,
     Json(body): Json<SubmitBody>,
 ) -> Answer<Submitted> {
-    let contents = backups(&state)?.contents(&name, number)?;
+    let contents = backups(&state)?.contents(&state.full_name(&name), number)?;
     let intent = posted_intent::read(&state, body.intent).await?;
-    if intent.name != name || body.contract.is_some() {
+    if !intent.is_named(&state.full_name(&name)) || body.contract.is_some() {
         return Err(Problem::malformed(format!(
             "to restore this backup, the intent must be named '{name}', and the request must not set 'contract'"
         )));
@@ -90,7 +90,7 @@ pub(crate) async fn archive(
     Path((name, number)): Path<(String, u64)>,
     UrlQuery(ArchiveQuery { volume }): UrlQuery<ArchiveQuery>,
 ) -> Result<Body, Problem> {
-    let write = backups(&state)?.archive(&name, number, &volume)?;
+    let write = backups(&state)?.archive(&state.full_name(&name), number, &volume)?;
     let (sender, mut pieces) = mpsc::channel(1);
     tokio::task::spawn_blocking(move || {
         if let Err(error) = write(BufWriter::with_capacity(PIECE, Pieces(sender.clone()))) {
@@ -113,6 +113,14 @@ impl Write for Pieces {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Returns the backups that the caller may see.
+fn visible(state: &State) -> Result<Vec<ApplicationBackups>, Problem> {
+    let mut all = backups(state)?.list();
+    all.retain(|it| state.has_access(split_name(&it.application).1));
+    all.iter_mut().for_each(|it| it.application = state.short_name(&it.application).to_owned());
+    Ok(all)
 }
 
 fn backups(state: &State) -> Result<&Arc<Backups>, Problem> {

@@ -2,6 +2,7 @@
 
 use daemon_http::problem::Problem;
 use kernel::Digest;
+use rear_proto::user::UserName;
 
 use super::schema::Scope;
 
@@ -11,6 +12,7 @@ pub(super) struct Caller {
     /// Its name; `None` for the one in `api.token`.
     pub(super) name: Option<String>,
     pub(super) scope: Scope,
+    pub(super) user: Option<UserName>,
     /// Distinguishes it from a later token with the same name.
     pub(super) hash: Digest,
 }

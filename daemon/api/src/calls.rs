@@ -9,12 +9,12 @@ use serde_json::Value;
 
 use super::{
     access::{Route, Routes},
-    applications, backups, doctor, events, explain, federations, gpus, inside, interconnect, jobs, library, lifecycle,
-    local_images, manifests, openapi, operators, overview, partners, ports, reachability, routes, scale,
+    accounting, applications, backups, doctor, events, explain, federations, gpus, inside, interconnect, jobs, library,
+    lifecycle, local_images, manifests, openapi, operators, overview, partners, ports, reachability, routes, scale,
     schema::Scope,
     subscriptions,
     tokens::{self, sessions},
-    usage, volumes, zones,
+    usage, users, volumes, zones,
 };
 
 /// Maximum size of a JSON body: enough for an intent with the largest environment.
@@ -38,6 +38,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
             "The capacity that this node has offered, used, lent and borrowed over the last hour",
         )
         .list(Read, "/v1/lending", overview::lending, "The capacity that each customer has had in the last 30 days")
+        .list(Read, "/v1/ps", super::ps::list, "The workloads here and this node's workloads elsewhere, with their usage")
+        .get(Read, "/v1/usage", accounting::report, "Hours and costs by month, day, partner and user")
         .list(Read, "/v1/hosted", overview::hosted, "Workloads of other nodes that run here")
         .list(Read, "/v1/virtual-nodes", overview::virtual_nodes, "The virtual nodes in this node's Kubernetes cluster")
         .get(Read, "/metrics", routes::metrics, "Metrics for Prometheus")
@@ -46,6 +48,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .list(Admin, "/v1/tokens", tokens::list, "The API tokens that have been created")
         .post(Admin, "/v1/tokens", tokens::create, "Creates a token")
         .delete(Admin, "/v1/tokens/{name}", tokens::revoke, "Revokes a token")
+        .list(Read, "/v1/users", users::list, "Users, with their limits and the resources that they have reserved")
+        .post(Admin, "/v1/users/{name}/limit", users::limit, "Changes the given amounts of a user's limit")
         .post(Read, "/v1/sessions", sessions::open, "Creates a login code that gives a browser the caller's permissions")
         .delete(Read, "/v1/sessions", sessions::log_out, "Logs the calling browser out")
         .list(
@@ -230,10 +234,15 @@ pub(super) fn guarded(modules: usize) -> Routes {
         )
         .post(Admin, "/v1/partners/{name}/suspend", partners::suspend, "Suspends a partnership")
         .post(Admin, "/v1/partners/{name}/resume", partners::resume, "Resumes a partnership")
+        .list(Read, "/v1/loans", super::loan_list::list, "Loans in both directions, and open invitations")
         .post(Admin, "/v1/loans", super::loans::lend, "Lends a machine, and creates an invitation for the borrower")
+        .get(Admin, "/v1/loans/limit", super::loans::limit, "The limit that a borrower keeps if you lend to it again")
         .post(Admin, "/v1/loans/terms", super::lending::terms, "Changes the notice period or the lending hours")
         .post(Operate, "/v1/loans/pause", super::lending::pause, "Pauses lending, and gives borrowers' workloads notice to leave this machine")
         .post(Operate, "/v1/loans/resume", super::lending::resume, "Resumes lending after a pause")
+        .list(Read, "/v1/evictions", super::evictions::list, "The workloads that have been evicted from this machine")
+        .post(Operate, "/v1/evictions", super::evictions::evict, "Stops a workload of another node, and keeps it off this machine")
+        .delete(Operate, "/v1/evictions/{name}", super::evictions::undo, "Lets an evicted workload return, given its name or the eviction's id")
         .post(Admin, "/v1/loans/end", super::loans::end, "Ends a loan, and the borrower's contracts")
         .post(
             Admin,

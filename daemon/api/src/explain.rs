@@ -173,8 +173,11 @@ async fn workload(
     let lost = neighbours.lost.iter().take(MAX_LOST).map(|node| neighbours.member(node));
     let lost: Vec<_> = lost.map(|name| format!("start {name}, a node of this domain: it is not connected")).collect();
     let refused = intent.refusal().and_then(remedies::refused);
+    let id = intent.id;
+    let is_over_limit = state.0.agent.read(move |managers, _| managers.orchestrator.is_over_limit(&id)).await?;
     let remedies = match capacity {
         _ if replica_count.waiting == 0 || has_ended && !has_given_up => Vec::new(),
+        _ if is_over_limit => vec![remedies::OVER_LIMIT.to_owned()],
         _ if tie.is_some() && !has_ended => {
             refused.into_iter().chain(tie.into_iter().flat_map(remedies::tied)).collect()
         }

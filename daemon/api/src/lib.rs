@@ -5,18 +5,19 @@
 //! | subject | files |
 //! |---|---|
 //! | all calls, and their OpenAPI description | `calls.rs`, `operation.rs`, `openapi.rs` |
-//! | tokens, logins and rights | `tokens.rs`, `tokens/sessions.rs`, `caller.rs`, `access.rs` |
+//! | tokens, logins and rights | `tokens.rs`, `tokens/sessions.rs`, `caller.rs`, `access.rs`, `user_rights.rs`, `users.rs` |
 //! | reading and watching the agent's tables | `reader.rs`, `list.rs`, `resolve.rs`, `events.rs`, `watched.rs` |
 //! | submitting intents | `posted_intent.rs`, `documents.rs`, `applications.rs`, `manifests.rs`, `submission.rs` |
 //! | running workloads | `services.rs`, `ports.rs`, `logs.rs`, `inside.rs`, `scale.rs`, `lifecycle.rs`, `jobs.rs`, `explain.rs` |
 //! | data | `volumes.rs`, `backups.rs` |
-//! | other domains | `partners.rs`, `operators.rs`, `zones.rs`, `loans.rs`, `federations.rs`, `interconnect.rs` |
+//! | other domains | `partners.rs`, `operators.rs`, `zones.rs`, `loans.rs`, `loan_list.rs`, `federations.rs`, `interconnect.rs` |
 //! | the library | `library.rs`, `local_images.rs` |
 //! | other handlers | `routes.rs`, `overview.rs` |
-//! | an hour of measurements | `usage.rs`, `history.rs` |
+//! | measurements | `ps.rs`, `usage.rs`, `history.rs` |
 //! | the dashboard | `ui.rs` |
 
 mod access;
+mod accounting;
 mod answer;
 mod applications;
 mod archives;
@@ -26,6 +27,7 @@ mod calls;
 mod doctor;
 pub mod documents;
 mod events;
+mod evictions;
 mod explain;
 mod federations;
 mod gpus;
@@ -38,6 +40,7 @@ mod lending;
 mod library;
 mod lifecycle;
 mod list;
+mod loan_list;
 mod loans;
 mod local_images;
 mod logs;
@@ -51,6 +54,7 @@ mod overview;
 mod partners;
 mod ports;
 mod posted_intent;
+mod ps;
 mod reachability;
 mod reader;
 mod resolve;
@@ -64,6 +68,8 @@ mod survey;
 mod tokens;
 mod ui;
 mod usage;
+mod user_rights;
+mod users;
 mod volumes;
 mod watched;
 mod zones;
@@ -80,6 +86,8 @@ use daemon_http::{
 use daemon_library::Library;
 use daemon_metrics::Metrics;
 use kernel::{DomainKey, NodeId};
+use orchestrator::intent::{full_name, split_name};
+use rear_proto::user::UserName;
 use runtime::Cache;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -92,9 +100,9 @@ pub use tokens::Tokens;
 /// How long open requests may continue during shutdown.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Shared state of the handlers.
+/// Shared state of the handlers, and the user who is calling.
 #[derive(Clone)]
-pub struct State(Arc<Inner>);
+pub struct State(Arc<Inner>, Option<UserName>);
 
 /// Returns the warning about damaged and missing files, for which it looks at the disk.
 pub type Repaired = Arc<dyn Fn() -> Option<federation::Warning> + Send + Sync>;
@@ -168,6 +176,7 @@ struct Inner {
     versions: watched::Versions,
     reader: reader::Reader,
     history: parking_lot::Mutex<history::History>,
+    meter: ps::Meter,
     /// Held while an application or a job finds its name.
     applying: tokio::sync::Mutex<()>,
     /// Held while `tombolo doctor` runs, so that callers start one process at a time.
@@ -185,8 +194,8 @@ impl std::ops::Deref for Inner {
 impl FromRequestParts<Self> for State {
     type Rejection = Infallible;
 
-    async fn from_request_parts(_: &mut request::Parts, state: &Self) -> Result<Self, Infallible> {
-        Ok(state.clone())
+    async fn from_request_parts(parts: &mut request::Parts, state: &Self) -> Result<Self, Infallible> {
+        Ok(Self(Arc::clone(&state.0), parts.extensions.get::<caller::Caller>().and_then(|caller| caller.user)))
     }
 }
 
@@ -194,15 +203,41 @@ impl State {
     /// Creates the state, and starts the task that reads tables.
     pub fn new(parts: Parts) -> Self {
         let (seen, reader) = (events::ChangeLog::new(rand::random()), reader::Reader::start(&parts.agent));
-        Self(Arc::new(Inner {
-            parts,
-            seen,
-            versions: watched::Versions::default(),
-            reader,
-            history: parking_lot::Mutex::default(),
-            applying: tokio::sync::Mutex::default(),
-            checking: tokio::sync::Mutex::default(),
-        }))
+        Self(
+            Arc::new(Inner {
+                parts,
+                seen,
+                versions: watched::Versions::default(),
+                reader,
+                history: parking_lot::Mutex::default(),
+                meter: ps::Meter::default(),
+                applying: tokio::sync::Mutex::default(),
+                checking: tokio::sync::Mutex::default(),
+            }),
+            None,
+        )
+    }
+
+    /// Returns the user of the request's token.
+    const fn user(&self) -> Option<UserName> {
+        self.1
+    }
+
+    /// Returns whether the caller may see and change what belongs to `owner`.
+    fn has_access(&self, owner: Option<UserName>) -> bool {
+        self.user().is_none() || self.user() == owner
+    }
+
+    /// Returns the full name that the caller means by `NAME` or `NAME@USER`.
+    fn full_name(&self, text: &str) -> String {
+        let (name, user) = split_name(text);
+        full_name(name, user.or(self.user()))
+    }
+
+    /// Removes the caller's own user from a full name.
+    fn short_name<'a>(&self, full_name: &'a str) -> &'a str {
+        let (name, user) = split_name(full_name);
+        if user == self.user() { name } else { full_name }
     }
 
     /// Returns the warning about damaged and missing files.

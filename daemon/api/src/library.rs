@@ -13,6 +13,7 @@ use daemon_views::page::{Page, deferred};
 use futures::TryStreamExt as _;
 use kernel::{Digest, DomainKey, Span, Time};
 use library::{Command, Criteria, State as RevisionState, SubscriptionId, subject};
+use orchestrator::local_images::IMPORTED;
 use rear_proto::{
     Refusal,
     library::{ItemName, RevisionName},
@@ -26,6 +27,7 @@ use super::{
         CheckRevisionBody, Done, Fetched, FollowLibraryBody, ImportBody, LibraryFile, LibraryLogin,
         LibrarySubscription, PublishBody, Revision, RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
     },
+    user_rights,
 };
 
 /// The answer to a command that has no other result.
@@ -112,6 +114,10 @@ pub(crate) async fn publish(state: State, Json(body): Json<PublishBody>) -> Answ
 }
 
 pub(crate) async fn import(state: State, Json(body): Json<ImportBody>) -> Answer<Done> {
+    // Intents refer to these images by digest, so replacing one doesn't affect other users.
+    if !body.item.starts_with(IMPORTED) {
+        user_rights::deny_to_users(&state, "publish in the library")?;
+    }
     let (item, revision) = named(&body.item, &body.revision)?;
     state.library()?.import(item, revision, body.manifest).await?;
     Ok(axum::Json(DONE))

@@ -30,7 +30,7 @@ pub(crate) async fn plan(state: State, Json(body): Json<LocalImagesBody>) -> Ans
         let others = others(managers, now);
         let destination = match &names {
             Some(names) => orchestrator.destination(&intent, names),
-            None => orchestrator.named(&intent.name),
+            None => orchestrator.named(&intent.full_name()),
         };
         let live = match destination {
             Destination::Live(id, _) if replace => Some(id),

@@ -14,6 +14,7 @@ use super::{
     applications, posted_intent,
     runnable::{check_images, check_runtimes},
     schema::{Applied, PlannedWorkload, SubmittedIntent},
+    user_rights,
 };
 use crate::documents::{self, Described, Origin, Source};
 
@@ -49,6 +50,7 @@ pub(super) async fn submit(
         if matches!(origin, Origin::Job { .. }) {
             return Err(posted_intent::unreadable_input());
         }
+        user_rights::claim(&state, &mut intent)?;
         posted_intent::pin(&state, &mut intent).await?;
         check_runtimes(&state, &intent).await?;
         checked.push((intent, bundles, notes, origin));

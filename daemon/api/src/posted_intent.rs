@@ -13,7 +13,7 @@ use rear_proto::library::Reference;
 use runtime::CacheError;
 use serde_json::Value;
 
-use super::{State, answer::of_cache};
+use super::{State, answer::of_cache, user_rights};
 use crate::documents;
 
 /// How long the container engine may take to name an image.
@@ -78,7 +78,14 @@ fn movable(image: &Image) -> Vec<String> {
     images.filter(|image| !image.contains('@') && !Reference::is_one(image)).map(str::to_owned).collect()
 }
 
+/// Parses an intent, and makes it the caller's.
 pub(super) async fn parsed(state: &State, posted: Value) -> Result<Intent, Problem> {
+    let mut intent = decode(state, posted).await?;
+    user_rights::claim(state, &mut intent)?;
+    Ok(intent)
+}
+
+async fn decode(state: &State, posted: Value) -> Result<Intent, Problem> {
     if posted.get("apiVersion").is_none() {
         return serde_json::from_value(posted).map_err(|error| Problem::malformed(format!("invalid body: {error}")));
     }

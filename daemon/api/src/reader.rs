@@ -133,12 +133,8 @@ impl Intents {
         self.page.get_or_init(|| self.list(|_| true)).clone()
     }
 
-    /// Returns the part of the list with this name.
-    pub(crate) fn named(&self, name: &str) -> Page<Vec<schema::Intent>> {
-        self.list(|view| view.name == name)
-    }
-
-    fn list(&self, is_wanted: impl Fn(&IntentView) -> bool) -> Page<Vec<schema::Intent>> {
+    /// Returns a part of the list.
+    pub(crate) fn list(&self, is_wanted: impl Fn(&IntentView) -> bool) -> Page<Vec<schema::Intent>> {
         let rows = self.order.iter().filter_map(|id| self.rows.get(id));
         Page::list(rows.filter(|row| is_wanted(&row.view)).map(|row| &row.listed))
     }

@@ -2,18 +2,21 @@
 //!
 //! All calls with an id resolve it here, so that every command accepts the same texts, and rejects empty ones.
 
-use std::{collections::BTreeMap, str::FromStr};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    str::FromStr,
+};
 
 use agent::Managers;
 use daemon_http::problem::Problem;
 use federation::interconnect::PartnerLink;
 use kernel::{ContractId, DomainKey, FlavourId, IntentId, Key, NodeId, ParseIdError, Time};
-use orchestrator::Phase;
+use orchestrator::{IntentView, Phase};
 use rear_proto::{Code, Refusal, flavour::Domain};
 
 use daemon_views::providers::partner_names;
 
-use super::State;
+use super::{State, reader::Intents, user_rights};
 
 /// Minimum length of a partial id. Short names such as `db` or `fe` are also valid beginnings of ids: after their
 /// object is deleted, they must not match the id of another.
@@ -201,15 +204,20 @@ where
     Ok(resolve(kind, text, &all)?)
 }
 
-/// Returns the intent that a text refers to.
+/// Returns the intent that a text refers to. For a user, it never returns that of somebody else.
 pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Problem> {
     let text = not_empty("intent", wanted)?;
-    if let Ok(id) = text.parse() {
+    if let (Ok(id), None) = (text.parse(), state.user()) {
         return Ok(id);
     }
     let all = state.0.reader.intents().await?;
+    let name = full_name(state, &all, text)?;
+    let shown = |view: &IntentView| match view.full_name() {
+        known if known == name => Some(text.to_owned()),
+        known => state.has_access(view.user).then_some(known),
+    };
     let known = all.views().map(|view| NamedObject {
-        name: Some(view.name.clone()),
+        name: shown(view),
         liveness: match view.phase {
             Phase::Pending
             | Phase::Discovering
@@ -224,14 +232,32 @@ pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Prob
         since: Some(view.arrived),
         ..NamedObject::new(view.id, view.phase.name())
     });
-    Ok(resolve("intent", text, &known.collect::<Vec<_>>())?)
+    let id = resolve("intent", text, &known.collect::<Vec<_>>())?;
+    user_rights::check_owner(state, all.get(&id).and_then(|view| view.user))?;
+    Ok(id)
+}
+
+/// Returns the full name that a text refers to. A caller without a user may omit `@USER` if only one user has that name.
+fn full_name(state: &State, all: &Intents, text: &str) -> Result<String, Problem> {
+    let own = state.full_name(text);
+    let namesakes = all.views().filter(|view| view.name == text && state.has_access(view.user));
+    let names: BTreeSet<_> = namesakes.map(IntentView::full_name).collect();
+    if names.contains(&own) {
+        return Ok(own);
+    }
+    if names.len() > 1 {
+        let listed = Vec::from_iter(names.into_iter().take(MAX_LISTED)).join(" or ");
+        return Err(Problem::malformed(format!("several users have an intent '{text}': use {listed}")));
+    }
+    Ok(names.into_iter().next().unwrap_or(own))
 }
 
 /// Returns the intent to restore. A name refers to the newest ended intent that has left data.
 pub(crate) async fn restored(state: &State, wanted: &str) -> Result<IntentId, Problem> {
     let all = state.0.reader.intents().await?;
-    let ended = all.views().filter(|view| view.phase.has_ended());
-    let with_data = ended.filter(|view| view.name == wanted && !view.kept.is_empty());
+    let name = full_name(state, &all, wanted)?;
+    let ended = all.views().filter(|view| view.phase.has_ended() && state.has_access(view.user));
+    let with_data = ended.filter(|view| view.full_name() == name && !view.kept.is_empty());
     let newest = with_data.max_by_key(|view| view.arrived).map(|view| view.id);
     if let Some(id) = newest { Ok(id) } else { intent(state, wanted).await }
 }

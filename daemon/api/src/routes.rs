@@ -33,6 +33,7 @@ use super::{
         self, AmountsBody, Deal, DeleteQuery, DiscoverBody, DrainBody, InviteBody, Invited, Logs, OfferBody,
         ReleaseBody, Removed, Renewed, ReserveBody, Scope, SubmitBody, Submitted, Uploaded,
     },
+    user_rights,
 };
 
 /// The longest delay of a response that waits for a change.
@@ -124,7 +125,7 @@ pub(crate) async fn ratings(state: State) -> Result<Page<Vec<schema::Rating>>, P
 
 #[derive(Deserialize, JsonSchema)]
 pub(crate) struct IntentsQuery {
-    /// Only the intents with this name.
+    /// Only the caller's intents with this name, or those of a user if it has the form `NAME@USER`.
     name: Option<String>,
 }
 
@@ -133,7 +134,11 @@ pub(crate) async fn intents(
     UrlQuery(query): UrlQuery<IntentsQuery>,
 ) -> Result<Page<Vec<schema::Intent>>, Problem> {
     let intents = state.0.reader.intents().await?;
-    Ok(query.name.map_or_else(|| intents.page(), |name| intents.named(&name)))
+    let name = query.name.map(|name| state.full_name(&name));
+    if name.is_none() && state.user().is_none() {
+        return Ok(intents.page());
+    }
+    Ok(intents.list(|view| state.has_access(view.user) && name.as_ref().is_none_or(|name| view.full_name() == *name)))
 }
 
 // -- intents --------------------------------------------------------------------------------------------------
@@ -164,7 +169,10 @@ pub(crate) async fn submit(
     Json(body): Json<SubmitBody>,
 ) -> Answer<schema::Created> {
     let contract = match &body.contract {
-        Some(id) => Some(resolve::contract(&state, id).await?),
+        Some(id) => {
+            user_rights::deny_to_users(&state, "use an existing contract")?;
+            Some(resolve::contract(&state, id).await?)
+        }
         None => None,
     };
     let intent = posted_intent::parsed(&state, body.intent).await?;
@@ -388,6 +396,11 @@ pub(crate) async fn release(
 ) -> Answer<Deal> {
     let Key(id) = resolve::released(&state, &body.id).await?;
     check_deletion(&state, &caller, Some(id), body.delete_data).await?;
+    if !body.allow_return
+        && let Some(evicted) = super::evictions::evict_borrower(&state, id).await?
+    {
+        return Ok(axum::Json(Deal::Released { released: true, evicted }));
+    }
     let command = if body.delete_data { Command::ReleaseWithData(id) } else { Command::Release(id) };
     deal(state.0.agent.command(command).await?)
 }

@@ -77,7 +77,7 @@ pub(super) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(),
     let container = workloads.find(|workload| matches!(workload.image, Image::Oci(_) | Image::Pod(_)));
     let Some(container) = container else { return Ok(()) };
     // An application must stay open to changes while its provider is away.
-    let name = intent.name.clone();
+    let name = intent.full_name();
     let is_known = state.0.agent.read(move |managers, _| managers.orchestrator.has_containers(&name)).await?;
     if is_known || is_offered(state, RUNTIME).await? {
         return Ok(());
@@ -111,7 +111,7 @@ pub(super) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(),
 /// Returns whether a job has to run without workers. If no offer is known, the orchestrator decides while the job waits.
 pub(super) async fn lacks_workers(state: &State, intent: &Intent) -> Result<bool, Problem> {
     // Submitting the same file again must not change a job, since all its tasks would run again.
-    let name = intent.name.clone();
+    let name = intent.full_name();
     if let Some(has_workers) = state.0.agent.read(move |managers, _| managers.orchestrator.has_workers(&name)).await? {
         return Ok(!has_workers);
     }

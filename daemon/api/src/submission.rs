@@ -44,10 +44,11 @@ pub(super) async fn create(
     let turn = if query.unique_name || intent.job().is_some() { Some(state.0.applying.lock().await) } else { None };
     if turn.is_some() {
         let all = state.0.reader.intents().await?;
+        let own = || all.views().filter(|view| view.user == state.user());
         if query.unique_name {
-            naming::make_unique(&mut intent, &Vec::from_iter(all.views().map(|view| &*view.name)));
+            naming::make_unique(&mut intent, &Vec::from_iter(own().map(|view| &*view.name)));
         }
-        let namesakes = all.views().filter(|view| view.name == intent.name && view.phase != Phase::Deleted);
+        let namesakes = own().filter(|view| view.name == intent.name && view.phase != Phase::Deleted);
         let earlier = namesakes.max_by_key(|view| view.arrived).map(|view| view.id);
         notes
             .extend(earlier.map(|id| format!("this name is already in use; refer to the earlier job by its id, {id}")));

@@ -23,9 +23,10 @@ const READ: &str = "
     GET    /metrics /v1/status /v1/peers /v1/map /v1/history /v1/lending /v1/hosted /v1/virtual-nodes /v1/events
     GET    /v1/intents /v1/intents/{id} /v1/intents/{id}/explain /v1/intents/{id}/events /v1/intents/{id}/usage
     GET    /v1/intents/{id}/gpus /v1/intents/{id}/scale /v1/intents/{id}/services
+    GET    /v1/usage
     GET    /v1/volumes /v1/hosted/volumes /v1/backups /v1/backups/{name}
     GET    /v1/flavours /v1/candidates /v1/reservations /v1/contracts /v1/allocations /v1/routers /v1/ratings
-    GET    /v1/domain /v1/domain/members /v1/domain/names
+    GET    /v1/domain /v1/domain/members /v1/domain/names /v1/users /v1/ps /v1/loans
     GET    /v1/partners /v1/partners/requests /v1/partners/known /v1/partners/{name}/leave-plan
     GET    /v1/federator /v1/zones /v1/subscriptions /v1/federations /v1/federations/{which}
     GET    /v1/library /v1/library/subscriptions
@@ -62,10 +63,14 @@ const OPERATE: &str = "
 fn api(folder: &Path) -> (Router, [String; 2]) {
     let tokens = Tokens::open("admin".to_owned(), folder.join("tokens"), Arc::new(Time::default)).unwrap();
     let limited = [Scope::Read, Scope::Operate].map(|scope| tokens.issue(scope));
+    (api_with(folder, tokens), limited)
+}
+
+fn api_with(folder: &Path, tokens: Tokens) -> Router {
     let (agent, _) = daemon_host::host::channel();
     let cache = Arc::new(Cache::open(folder.join("modules"), CacheLimits::default()).unwrap());
     let bundles = Arc::new(Bundles::new(folder.join("bundles")));
-    (router(State::new(Parts { max_module: 1, ..Parts::bare(agent, cache, bundles, tokens) })), limited)
+    router(State::new(Parts { max_module: 1, ..Parts::bare(agent, cache, bundles, tokens) }))
 }
 
 /// Posts a body with one header, and returns the status.
@@ -110,6 +115,21 @@ async fn each_scope_is_refused_the_calls_beyond_it() {
             let expected = (scope.is_none(), scope.is_some() && scope < needed);
             assert_eq!(refusals, expected, "{method} {path} with {scope:?}: {status}");
         }
+    }
+}
+
+#[tokio::test]
+async fn users_are_refused_every_call_without_a_rule() {
+    let folder = tempfile::tempdir().unwrap();
+    let tokens = Tokens::open("admin".to_owned(), folder.path().join("tokens"), Arc::new(Time::default)).unwrap();
+    let body = schema::TokenBody { name: "ana".to_owned(), user: "ana".parse().ok(), scope: Scope::Operate, ttl: None };
+    let token = tokens.create(body, None).unwrap().token;
+    let router = api_with(folder.path(), tokens);
+    for Route { method, path, .. } in calls::guarded(1).listed {
+        let request = Request::builder().method(method.clone()).uri(path.replace(['{', '}'], ""));
+        let request = request.header("Authorization", format!("Bearer {token}")).body(Body::empty()).unwrap();
+        let status = router.clone().oneshot(request).await.unwrap().status();
+        assert_eq!(status == StatusCode::FORBIDDEN, user_rights::rule(&method, &path).is_none(), "{method} {path}");
     }
 }
 

@@ -19,6 +19,7 @@ use daemon_http::{
 };
 use kernel::{Digest, Span, Time};
 use parking_lot::{Mutex, RwLock};
+use rear_proto::user::UserName;
 use serde::{Deserialize, Serialize};
 
 use self::sessions::LoginCode;
@@ -58,6 +59,8 @@ pub struct Tokens {
 struct StoredToken {
     name: String,
     scope: Scope,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    user: Option<UserName>,
     hash: Digest,
     created: Time,
     expires: Time,
@@ -89,12 +92,12 @@ impl Tokens {
     pub(super) fn caller(&self, sent: &str) -> Option<Caller> {
         let (hash, now) = (Digest::of(sent.as_bytes()), (self.clock)());
         if same(sent.as_bytes(), self.admin.as_bytes()) {
-            return Some(Caller { name: None, scope: Scope::Admin, hash });
+            return Some(Caller { name: None, scope: Scope::Admin, user: None, hash });
         }
         // The hash of a random token reveals nothing by the time that a comparison takes.
         let stored = self.stored.read();
         let token = stored.iter().find(|token| token.hash == hash && token.expires > now)?;
-        Some(Caller { name: Some(token.name.clone()), scope: token.scope, hash })
+        Some(Caller { name: Some(token.name.clone()), scope: token.scope, user: token.user, hash })
     }
 
     /// Returns whether a token is still valid.
@@ -102,6 +105,12 @@ impl Tokens {
         let now = (self.clock)();
         let stored = self.stored.read();
         caller.name.is_none() || stored.iter().any(|token| token.hash == caller.hash && token.expires > now)
+    }
+
+    /// Returns the user of each valid token that has one, except for browser logins.
+    pub(super) fn users(&self) -> Vec<UserName> {
+        let now = (self.clock)();
+        self.stored.read().iter().filter(|it| it.code.is_none() && it.expires > now).filter_map(|it| it.user).collect()
     }
 
     /// Waits until a token is revoked or expires.
@@ -119,20 +128,29 @@ impl Tokens {
         const NAME: &str = "group";
         // There is none before the first run.
         let _ = self.revoke(NAME);
-        let body = TokenBody { name: NAME.to_owned(), scope: Scope::Operate, ttl: Some(LONGEST_TTL) };
+        let body = TokenBody { name: NAME.to_owned(), user: None, scope: Scope::Operate, ttl: Some(LONGEST_TTL) };
         self.create(body, None).map(|created| created.token)
     }
 
     /// Creates a token for a test.
     #[cfg(test)]
     pub(super) fn issue(&self, scope: Scope) -> String {
-        let created = self.create(TokenBody { name: scope.to_string(), scope, ttl: None }, None);
+        let created = self.create(TokenBody { name: scope.to_string(), user: None, scope, ttl: None }, None);
         created.map(|created| created.token).unwrap_or_default()
     }
 
-    fn create(&self, TokenBody { name, scope, ttl }: TokenBody, creator: Option<String>) -> Result<NewToken, Problem> {
+    pub(super) fn create(
+        &self,
+        TokenBody { name, user, scope, ttl }: TokenBody,
+        creator: Option<String>,
+    ) -> Result<NewToken, Problem> {
         if name.trim().is_empty() || name.chars().count() > MAX_NAME || name.chars().any(char::is_control) {
             return Err(Problem::malformed(format!("a token needs a name of at most {MAX_NAME} characters")));
+        }
+        if user.is_some() && scope == Scope::Admin {
+            return Err(Problem::malformed(
+                "a user's token can't have the scope admin: use operate, or leave the user out",
+            ));
         }
         let ttl = ttl.unwrap_or(DEFAULT_TTL);
         if ttl > LONGEST_TTL || ttl < SHORTEST_TTL {
@@ -145,8 +163,18 @@ impl Tokens {
         let expires = created + ttl;
         let hash = Digest::of(secret.as_bytes());
         let (code, login, is_of_this_run) = (None, None, true);
-        let new =
-            StoredToken { name: name.clone(), scope, hash, created, expires, creator, code, login, is_of_this_run };
+        let new = StoredToken {
+            name: name.clone(),
+            scope,
+            user,
+            hash,
+            created,
+            expires,
+            creator,
+            code,
+            login,
+            is_of_this_run,
+        };
         self.change(|tokens| {
             tokens.retain(|token| token.expires > created);
             if tokens.iter().any(|token| token.name == name) {
@@ -210,8 +238,9 @@ fn write(file: &FilePath, tokens: &[StoredToken]) -> anyhow::Result<()> {
 pub(super) async fn list(state: State) -> Answer<Vec<Token>> {
     let stored = state.0.tokens.stored.read().clone();
     let now = (state.0.tokens.clock)();
-    let shown = stored.into_iter().map(|StoredToken { name, scope, created, expires, .. }| Token {
+    let shown = stored.into_iter().map(|StoredToken { name, user, scope, created, expires, .. }| Token {
         name,
+        user,
         scope,
         created_at: created,
         expires_at: expires,
@@ -229,8 +258,11 @@ pub(super) async fn create(
 }
 
 pub(super) async fn revoke(state: State, Path(name): Path<String>) -> Answer<Revoked> {
+    let user = state.0.tokens.stored.read().iter().find(|token| token.name == name).and_then(|token| token.user);
     state.0.tokens.revoke(&name)?;
-    Ok(axum::Json(Revoked { name, revoked: true }))
+    let all = state.0.reader.intents().await?;
+    let active = all.views().filter(|it| user.is_some() && it.user == user && !it.phase.has_ended());
+    Ok(axum::Json(Revoked { name, user, revoked: true, intents: active.map(|it| it.full_name()).collect() }))
 }
 
 #[cfg(test)]
@@ -246,7 +278,8 @@ mod tests {
             Tokens::open("admin".to_owned(), folder.path().join("tokens.json"), Arc::new(move || Time(now))).unwrap()
         };
         let tokens = open(0);
-        let body = |name: &str| TokenBody { name: name.to_owned(), scope: Scope::Read, ttl: Some(Span::secs(60)) };
+        let body =
+            |name: &str| TokenBody { name: name.to_owned(), user: None, scope: Scope::Read, ttl: Some(Span::secs(60)) };
         let NewToken { token, .. } = tokens.create(body("wall"), None).unwrap();
         assert!(tokens.create(body("wall"), None).is_err() && tokens.create(body(" "), None).is_err());
         assert!(!std::fs::read_to_string(folder.path().join("tokens.json")).unwrap().contains(&token));
@@ -279,7 +312,9 @@ mod tests {
     fn a_token_over_the_limit_is_refused() {
         let folder = tempfile::tempdir().unwrap();
         let tokens = empty(folder.path());
-        let create = |n: usize| tokens.create(TokenBody { name: n.to_string(), scope: Scope::Read, ttl: None }, None);
+        let create = |n: usize| {
+            tokens.create(TokenBody { name: n.to_string(), user: None, scope: Scope::Read, ttl: None }, None)
+        };
         assert!((0..MAX_TOKENS).all(|n| create(n).is_ok()));
         assert!(create(MAX_TOKENS).is_err_and(|problem| problem.to_string().contains("revoke one")));
     }

@@ -32,6 +32,15 @@ use super::{
 };
 
 pub(crate) async fn list(state: State) -> Result<Page<Vec<Volume>>, Problem> {
+    if state.user().is_some() {
+        let mut rows = view::own(&state.0.agent.read(|managers, _| managers.orchestrator.volumes()).await?);
+        rows.retain(|row| state.has_access(row.user));
+        for row in &mut rows {
+            let (application, volume) = row.names();
+            row.name = format!("{}/{volume}", state.short_name(application));
+        }
+        return Ok(Page::of(&rows));
+    }
     let read = |managers: &Managers, _| {
         let views = managers.orchestrator.volumes();
         deferred(move || view::own(&views))
@@ -127,7 +136,7 @@ async fn forward(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unp
     Ok(())
 }
 
-async fn find(state: &State, id: &str) -> Result<VolumeView, Problem> {
+pub(super) async fn find(state: &State, id: &str) -> Result<VolumeView, Problem> {
     let all = state.0.agent.read(|managers, _| managers.orchestrator.volumes()).await?;
     let found = all.into_iter().find(|volume| view::id(volume) == id);
     found.ok_or_else(|| Problem::not_found("the volume doesn't exist, or has moved: see `tombolo volume list`"))

@@ -81,7 +81,8 @@ impl Versions {
 
 /// Records the watched tables that clients read whole.
 pub(super) async fn record_reads(state: State, request: Request, next: Next) -> Response {
-    let is_whole = request.method() == Method::GET && request.uri().query().is_none();
+    // A user gets only a part of some tables.
+    let is_whole = state.user().is_none() && request.method() == Method::GET && request.uri().query().is_none();
     let path = is_whole.then(|| request.uri().path().to_owned());
     let response = next.run(request).await;
     let version = path.and_then(|path| state.0.versions.watched_at(&path));

@@ -32,7 +32,12 @@ impl Problem {
         Self {
             status: StatusCode::UNAUTHORIZED,
             title: "missing or invalid token",
-            detail: "send `Authorization: Bearer` with the token from api.token in the data directory".to_owned(),
+            detail: String::from(if wrong {
+                "the token has been revoked, has expired, or belongs to another node: ask the node's administrator for a new \
+                 one, or use api.token in the data directory"
+            } else {
+                "send `Authorization: Bearer` with the token from api.token in the data directory"
+            }),
             reason: "Unauthorised",
             retry_after: None,
             // RFC 6750, section 3: no error code where no token was sent.
@@ -50,6 +55,11 @@ impl Problem {
             "the token '{name}' has the scope {scope}, and {part} needs {needed}: create a suitable token with \
              `tombolo token create NAME --scope {needed}`"
         );
+        Self::denied(detail)
+    }
+
+    /// The caller isn't allowed to do this.
+    pub fn denied(detail: String) -> Self {
         Self {
             status: StatusCode::FORBIDDEN,
             title: "insufficient permissions",

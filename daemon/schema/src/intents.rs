@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::{ContractId, Digest, IntentId, NodeId, Time};
+use rear_proto::user::UserName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -17,6 +18,9 @@ pub struct Intent {
     pub id: IntentId,
     /// The name that the user gave the intent.
     pub name: String,
+    /// The user who submitted the intent; left out if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<UserName>,
     /// `Pending`, `Discovering`, `Reserving`, `Peering`, `Deploying`, `Running`, `Succeeded`, `Failed` or `Deleted`.
     pub phase: EnumValue,
     /// The reason for the intent's phase, if there is one.

@@ -15,20 +15,24 @@
 //! | `flavours.rs`, `discover.rs` | own and foreign offers, and search results |
 //! | `deals.rs`, `reservations.rs`, `contracts.rs`, `allocations.rs`, `routers.rs`, `ratings.rs` | agreements and their resources |
 //! | `intents.rs`, `explain.rs`, `logs.rs` | users' workloads, the reasons for their state, and their output |
+//! | `ps.rs` | running workloads, with their owners and their usage |
 //! | `services.rs` | the services of an application, and their ports |
 //! | `volumes.rs` | volumes and their backups |
 //! | `jobs.rs` | tasks and their results |
 //! | `partners.rs`, `federator.rs`, `zones.rs`, `subscriptions.rs`, `federations.rs` | other domains |
 //! | `loans.rs`, `lending.rs` | who borrows a machine; when it is lent |
 //! | `usage.rs`, `domain.rs` | the use of capacity over time; the capacity of the whole domain |
+//! | `accounting.rs` | hours and costs |
 //! | `gpus.rs` | GPUs, with their use and their faults |
 //! | `library.rs` | models, images and other files |
 //! | `tokens.rs`, `sessions.rs` | rights, and how a browser gets them |
+//! | `users.rs` | users and their limits |
 //! | `rows.rs` | the key and the state of each kind of row |
 //! | `volatile.rs` | the mark of ages, and of other fields that change by themselves |
 //! | `doctor.rs`, `problem.rs` | results of checks; errors |
 #![warn(missing_docs)]
 
+mod accounting;
 mod allocations;
 mod amounts;
 mod contracts;
@@ -36,6 +40,7 @@ mod deals;
 mod discover;
 mod doctor;
 mod domain;
+mod evictions;
 mod explain;
 mod federations;
 mod federator;
@@ -52,6 +57,7 @@ mod overview;
 mod partners;
 mod peers;
 mod problem;
+mod ps;
 mod ratings;
 mod reservations;
 mod routers;
@@ -62,6 +68,7 @@ mod status;
 mod subscriptions;
 mod tokens;
 mod usage;
+mod users;
 pub mod volatile;
 mod volumes;
 mod zones;
@@ -72,6 +79,7 @@ use kernel::Span;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use accounting::{UsageQuery, UsageSum};
 pub use allocations::{Allocation, KeptAllocation};
 pub use amounts::{Amounts, AmountsBody, Price, Rate};
 pub use contracts::{Contract, Renewed};
@@ -79,6 +87,7 @@ pub use deals::{ArchiveBody, Deal, DrainBody, ReleaseBody};
 pub use discover::{Candidate, DiscoverBody, Discovered, ExcludedOffer, ReportedOffer};
 pub use doctor::{Check, Checkup, Outcome};
 pub use domain::{DomainNode, DomainQuery, WholeDomain};
+pub use evictions::{EvictBody, Eviction};
 pub use explain::{ExplainedWorkload, Explanation, FailedCondition, MatchingOffer, TrafficPath};
 pub use federation::WarningKind;
 pub use federations::{
@@ -102,7 +111,7 @@ pub use library::{
     CheckRevisionBody, Fetched, FollowLibraryBody, ImportBody, LibraryFile, LibraryLogin, LibrarySubscription,
     LocalImages, LocalImagesBody, PublishBody, Revision, RevisionBody, ShareItemBody,
 };
-pub use loans::{BorrowBody, EndLoanBody, Lent, Loan, LoanBody, LoanEnded};
+pub use loans::{BorrowBody, EndLoanBody, Lent, Loan, LoanBody, LoanEnded, LoanLimit, LoanStatus};
 pub use logs::{LogLine, Logs};
 pub use members::{InviteBody, Invited, Member, Removed};
 pub use overview::{HostedWorkload, Map, MapDomain, MapNode, VirtualNode};
@@ -113,6 +122,7 @@ pub use partners::{
 };
 pub use peers::{Connection, Peer, Reachability};
 pub use problem::{ApiError, STOPPING};
+pub use ps::RunningWorkload;
 pub use ratings::Rating;
 pub use reservations::{Reservation, ReserveBody};
 pub use routers::Router;
@@ -123,6 +133,7 @@ pub use status::{Domain, DuplicateNode, FederationState, NamedIntent, PeerSupern
 pub use subscriptions::{Changes, SubscribeBody, Subscription, SubscriptionChanged};
 pub use tokens::{NewToken, Revoked, Scope, Token, TokenBody};
 pub use usage::{Capacity, Lending, NodePoint, ReplicaUsage, Usage, UsagePoint};
+pub use users::User;
 pub use volumes::{
     ApplicationBackups, Backup, BackupBody, CopyProgress, HostedVolume, ResizeBody, VOLUME_PROTOCOL, Volume,
     VolumeMount,

@@ -1,10 +1,10 @@
 //! The key and the state of each kind of row, by which callers choose parts of lists.
 
 use super::{
-    Allocation, ApplicationBackups, Candidate, Contract, Federation, Flavour, HostedVolume, HostedWorkload, Intent,
-    IntentEvent, IntroducedDomain, Lending, LibrarySubscription, ListedPartner, Member, NodePoint, Obstacle,
-    PartnershipRequest, Peer, Rating, Reachability, ReplicaGpu, Reservation, Revision, Router, Status, Subscription,
-    Token, VirtualNode, Volume, Zone,
+    Allocation, ApplicationBackups, Candidate, Contract, Eviction, Federation, Flavour, HostedVolume, HostedWorkload,
+    Intent, IntentEvent, IntroducedDomain, Lending, LibrarySubscription, ListedPartner, LoanStatus, Member, NodePoint,
+    Obstacle, PartnershipRequest, Peer, Rating, Reachability, ReplicaGpu, Reservation, Revision, Router,
+    RunningWorkload, Status, Subscription, Token, User, VirtualNode, Volume, Zone,
 };
 
 /// A row of a list.
@@ -55,6 +55,7 @@ rows! {
     Candidate, |it| "id/provider" => ("{}/{}", it.seen.flavour.id, it.seen.flavour.provider),
         short: Some(it.seen.flavour.id.to_string());
     Contract, |it| "id" => ("{}", it.id), "state" => Some(&it.state);
+    Eviction, |it| "id" => ("{}", it.id), short: Some(it.name.clone());
     Federation, |it| "id" => ("{}", it.id), "state" => Some(&it.state);
     Flavour, |it| "id" => ("{}", it.id);
     HostedVolume, |it| "allocation/workload/name" => ("{}/{}/{}", it.allocation, it.workload, it.name),
@@ -69,6 +70,8 @@ rows! {
     LibrarySubscription, |it| "id" => ("{}", it.id);
     ListedPartner, |it| "name" => ("{}", it.partner.name), short: it.partner.domain.clone(),
         "state" => Some(&it.partner.state);
+    LoanStatus, |it| "direction/partner/zone" => ("{}/{}/{}", it.direction, it.partner, it.zone),
+        short: Some(it.partner.clone()), "state" => Some(&it.state);
     Member, |it| "node" => ("{}", it.node);
     NodePoint, |it| "at" => ("{}", it.at.0);
     Obstacle, |it| "what" => ("{}", it.what);
@@ -81,10 +84,13 @@ rows! {
     Revision, |it| "item:revision" => ("{}:{}", it.item, it.revision),
         short: Some(it.digest.map_or_else(|| it.item.clone(), |digest| digest.to_string())), "state" => Some(&it.state);
     Router, |it| "contract" => ("{}", it.contract);
+    RunningWorkload, |it| "contract/workload" => ("{}/{}", it.scope(), it.workload), short: Some(it.name.clone()),
+        "state" => Some(&it.state);
     Status, |it| "id" => ("{}", it.id);
     Subscription, |it| "id" => ("{}", it.id);
     Token, |it| "name" => ("{}", it.name);
     VirtualNode, |it| "id" => ("{}", it.id), "phase" => Some(&it.phase);
+    User, |it| "name" => ("{}", it.name);
     Volume, |it| "id" => ("{}", it.id), short: Some(it.name.clone()), "state" => Some(&it.state);
     Zone, |it| "owner/zone" => ("{}/{}", it.owner, it.zone), short: Some(it.zone.clone()), "state" => Some(&it.state);
 }

@@ -3,6 +3,7 @@
 use std::{fmt, str::FromStr};
 
 use kernel::{Span, Time};
+use rear_proto::user::UserName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +45,9 @@ impl FromStr for Scope {
 pub struct Token {
     /// The token's name.
     pub name: String,
+    /// The token's user; left out if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<UserName>,
     /// The token's permissions.
     pub scope: Scope,
     /// When the token was created, in milliseconds since 1970.
@@ -61,6 +65,9 @@ pub struct Token {
 pub struct TokenBody {
     /// A name that identifies the token.
     pub name: String,
+    /// Restricts the token to the workloads of this user. It can't be combined with the scope `admin`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<UserName>,
     /// The token's permissions.
     pub scope: Scope,
     /// How long the token is valid; 90 days by default.
@@ -86,6 +93,12 @@ pub struct NewToken {
 pub struct Revoked {
     /// The name of the token.
     pub name: String,
+    /// The token's user; left out if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<UserName>,
     /// Always `true`.
     pub revoked: bool,
+    /// The active intents of that user, as `NAME@USER`, which keep running; left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub intents: Vec<String>,
 }

@@ -1,6 +1,7 @@
 //! `/v1/volumes`, `/v1/hosted/volumes` and `/v1/backups`: the data of applications.
 
 use kernel::{AllocationId, IntentId, NodeId, Quantity, Span, Time};
+use rear_proto::user::UserName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +20,9 @@ pub struct Volume {
     pub name: String,
     /// The application's id.
     pub intent: IntentId,
+    /// The application's user; left out if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<UserName>,
     /// The workload that the volume belongs to.
     pub workload: String,
     /// The volume's name at its provider.

@@ -419,7 +419,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
             .map(|endpoint| schema::Endpoint {
                 name: endpoint.name.clone(),
                 url: endpoint.url.clone(),
-                page: page(&view.name, &workload.name, &endpoint.url),
+                page: page(&view.full_name(), &workload.name, &endpoint.url),
             })
             .collect(),
         notes: [&workload.warnings[..], &workload.notes].concat(),
@@ -429,7 +429,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         workload: address.workload.clone(),
         name: address.name.clone(),
         url: address.url.clone(),
-        page: page(&view.name, &address.workload, &address.url),
+        page: page(&view.full_name(), &address.workload, &address.url),
     });
     let kept = view.kept.iter().map(|KeptData { workload, node, until, becomes_overdue }| schema::KeptData {
         workload: workload.clone(),
@@ -440,6 +440,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
     schema::Intent {
         id: view.id,
         name: view.name.clone(),
+        user: view.user,
         phase: view.phase.name().into(),
         reason: view.reason.clone(),
         state: view.standing.condition.name().into(),

@@ -6,7 +6,10 @@ use agent::Managers;
 use daemon_schema::{HostedVolume, Volume, VolumeMount};
 use federation::{Warning, WarningKind};
 use kernel::{Digest, Time};
-use orchestrator::volumes::{VolumeUse, VolumeView};
+use orchestrator::{
+    intent::split_name,
+    volumes::{VolumeUse, VolumeView},
+};
 
 /// A volume that is this full gets a warning, which leaves time to resize it.
 const WARNING_PERCENT: u64 = 80;
@@ -49,6 +52,7 @@ fn row(view: &VolumeView, application: &str) -> Volume {
         id: id(view),
         name: format!("{application}/{}", view.name),
         intent: view.intent,
+        user: split_name(&view.application).1,
         workload: view.component.clone(),
         key: view.key.clone(),
         mounts: mounts.collect(),

@@ -46,8 +46,11 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
         .chain(crate::kept::warnings(managers, now))
         .chain(crate::volumes::warning(managers))
         .chain(crate::ports::warning(managers));
-    let warnings =
-        warnings.chain(supernode(managers, now)).chain(partners(managers, now)).chain(crate::gpus::warnings(managers));
+    let warnings = warnings
+        .chain(supernode(managers, now))
+        .chain(partners(managers, now))
+        .chain(crate::lost_access::warnings(managers, now))
+        .chain(crate::gpus::warnings(managers));
     let of_intents = intents(managers, now).into_iter().chain(schedules(managers)).chain(silence(managers, now));
     warnings.chain(of_intents).chain(ended_loans(managers, now)).chain(data_at_risk(managers, now)).collect()
 }
@@ -124,7 +127,7 @@ pub fn with_intents(managers: &Managers, now: Time, warning: Warning) -> schema:
 }
 
 fn name(managers: &Managers, intent: &IntentId) -> String {
-    managers.orchestrator.name(intent).unwrap_or_default().to_owned()
+    managers.orchestrator.full_name(intent).unwrap_or_default()
 }
 
 /// Returns the intents that should run by now, each with whether it lacks a place.

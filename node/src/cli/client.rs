@@ -66,6 +66,11 @@ impl Read for BlockingBody {
     }
 }
 
+/// Returns the token that the user has set instead of the node's.
+fn own_token() -> Option<String> {
+    std::env::var("TOMBOLO_TOKEN").ok().map(|token| token.trim().to_owned()).filter(|token| !token.is_empty())
+}
+
 impl Client {
     /// Finds the daemon's address in the data directory, unless `--api` gives it.
     pub(crate) fn find(global: &Global) -> anyhow::Result<Self> {
@@ -93,10 +98,9 @@ impl Client {
             .ok()
             .filter(Url::has_host)
             .with_context(|| format!("{base} is not a valid address of a daemon"))?;
-        // Users without access to the data directory set their own token here.
-        let token = match std::env::var("TOMBOLO_TOKEN") {
-            Ok(token) if !token.trim().is_empty() => token.trim().to_owned(),
-            _ => data.token()?.to_string(),
+        let token = match own_token() {
+            Some(token) => token,
+            None => data.token()?.to_string(),
         };
         Self::new(base, token, false)
     }
@@ -114,7 +118,11 @@ impl Client {
             fs::read_to_string(folder.join(name))
                 .with_context(|| format!("this user may not use the system's node; {join}"))
         };
-        Self::new(Url::parse(read(system::ADDRESS)?.trim())?, read(system::TOKEN)?.trim().to_owned(), true)
+        let base = Url::parse(read(system::ADDRESS)?.trim())?;
+        match own_token() {
+            Some(token) => Self::new(base, token, false),
+            None => Self::new(base, read(system::TOKEN)?.trim().to_owned(), true),
+        }
     }
 
     /// Sends a GET request.

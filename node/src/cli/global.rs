@@ -29,7 +29,7 @@ pub struct Global {
     data_dir: Option<PathBuf>,
     /// The local daemon's API, such as http://127.0.0.1:7410 [default: found through the data directory];
     /// for `run`, the address to serve it on
-    #[arg(long, global = true, help_heading = HEADING, value_name = "ADDR")]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "ADDR", env = "TOMBOLO_API")]
     api: Option<String>,
     /// Print JSON for programs
     #[arg(long, global = true, help_heading = HEADING)]

@@ -8,23 +8,29 @@ use clap::{Command, CommandFactory as _};
 use super::Cli;
 
 /// The commands that `tombolo --help` lists.
-const EVERYDAY: [&str; 15] = [
-    "demo", "init", "run", "lend", "join", "submit", "job", "intents", "logs", "exec", "volume", "delete", "status",
-    "doctor", "ui",
+const EVERYDAY: [&str; 16] = [
+    "demo", "init", "run", "lend", "join", "submit", "job", "ps", "intents", "logs", "exec", "volume", "delete",
+    "status", "doctor", "ui",
 ];
 
 /// The heading of each group, and its commands in the order in which people need them.
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Start", &["demo", "lend", "join", "init", "run", "ui"]),
+    ("Start", &["demo", "lend", "join", "loans", "init", "run", "ui"]),
     (
         "Run workloads",
         &[
-            "submit", "job", "intents", "logs", "explain", "exec", "cp", "port", "volume", "scale", "restart", "stop",
-            "start", "move", "wait", "delete", "intent",
+            "submit", "job", "ps", "intents", "logs", "explain", "exec", "cp", "port", "volume", "scale", "restart",
+            "stop", "start", "move", "wait", "delete", "intent",
         ],
     ),
-    ("Share with others", &["domain", "partner", "zone", "library", "subscription", "federation", "federator"]),
-    ("Inspect", &["status", "doctor", "peers", "discover", "flavours", "candidates", "contracts", "allocations"]),
+    (
+        "Share with others",
+        &["evict", "domain", "partner", "zone", "library", "subscription", "federation", "federator"],
+    ),
+    (
+        "Inspect",
+        &["status", "doctor", "usage", "peers", "discover", "flavours", "candidates", "contracts", "allocations"],
+    ),
     (
         "Operate",
         &[
@@ -32,6 +38,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "supernode",
             "catalogue",
             "token",
+            "user",
             "backup",
             "restore",
             "audit",
@@ -55,7 +62,7 @@ const RULE_WIDTH: usize = 40;
 pub(super) fn command() -> Command {
     let command = Cli::command();
     let list = rows(&command, &EVERYDAY);
-    with_list(command, &list, "`tombolo help --all` lists all commands.\n")
+    with_list(command, &list, "`tombolo help --all` lists all commands; `tombolo help COMMAND` explains one.")
 }
 
 /// Returns the page with all commands if the arguments ask for it. clap passes help around as an error.
@@ -68,7 +75,8 @@ pub(super) fn all_commands(arguments: &[OsString]) -> Option<clap::Error> {
         let _ = writeln!(list, " {LITERAL}{:─<RULE_WIDTH$}{LITERAL:#}", format!("{heading} "));
         list += &rows(&command, names);
     }
-    with_list(command, &list, "").try_get_matches_from(&arguments[..arguments.len() - 1]).err()
+    let footer = "`tombolo help COMMAND` explains a command and its options.";
+    with_list(command, &list, footer).try_get_matches_from(&arguments[..arguments.len() - 1]).err()
 }
 
 fn rows(command: &Command, names: &[&str]) -> String {
@@ -80,11 +88,10 @@ fn rows(command: &Command, names: &[&str]) -> String {
     rows
 }
 
-fn with_list(command: Command, list: &str, more: &str) -> Command {
+fn with_list(command: Command, list: &str, footer: &str) -> Command {
     // Scripts find the commands between their heading and the next empty line.
     command.help_template(format!(
-        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{HEADING}Commands:{HEADING:#}\n{list}\n\
-         {more}`tombolo help COMMAND` explains a command and its options."
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{HEADING}Commands:{HEADING:#}\n{list}\n{footer}"
     ))
 }
 

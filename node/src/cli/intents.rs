@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use daemon::{
-    api::schema::{ApiError, Intent, IntentEvent, ReplicaGpu, ReplicaUsage, Step, Submitted, Usage, Workload},
+    api::schema::{ApiError, Intent, IntentEvent, ReplicaGpu, ReplicaUsage, Status, Step, Submitted, Usage, Workload},
     clock,
 };
+use federation::WarningKind;
 use kernel::IntentId;
 use serde_json::Value;
 
@@ -67,6 +68,9 @@ pub(crate) async fn intents(global: &Global, args: IntentsArgs) -> anyhow::Resul
 
 /// Prints the intents. People see deleted ones only while these have data, or on request.
 async fn list(global: &Global, args: &TableArgs) -> anyhow::Result<()> {
+    if !global.json() {
+        warn_of_lost_access(&Client::find(global)?).await;
+    }
     if global.json() || args.state.is_some() || args.limit.is_some() || terminal::width() == usize::MAX {
         return tables::show(global, &tables::INTENTS, args).await;
     }
@@ -74,6 +78,15 @@ async fn list(global: &Global, args: &TableArgs) -> anyhow::Result<()> {
         row["phase"] != "Deleted" || row.get("kept").is_some() || row["problem"].is_string()
     })
     .await
+}
+
+/// Prints the warnings that explain why intents find no capacity where they used to.
+async fn warn_of_lost_access(client: &Client) {
+    let kinds = [WarningKind::Access, WarningKind::Removed].map(WarningKind::name);
+    let status: Vec<Status> = client.read("/v1/status").await.unwrap_or_default();
+    for warning in status.iter().flat_map(|it| &it.warnings).filter(|it| kinds.contains(&&*it.kind)) {
+        terminal::eprint_line(&format!("warning: {}; see `tombolo status`", warning.text.cell()));
+    }
 }
 
 /// Returns the intent when its version exceeds `after`, or after a timeout.
@@ -102,6 +115,9 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     client.learn_names().await;
     let intent: Intent = read(&response)?;
     terminal::print_line(&format!("{HEADING}{}{HEADING:#} {} {}", intent.name.cell(), intent.id, intent.phase.cell()))?;
+    if let Some(user) = intent.user {
+        terminal::print_line(&format!("user: {user}"))?;
+    }
     if let Some(problem) = cells::problem(&intent) {
         terminal::print_line(&format!("{}: {problem}", cells::state(&intent.state, "reason")))?;
     }

@@ -1,10 +1,14 @@
 //! Prints the daemon's lists as tables. The files in `tables/` define the API path and the columns of each.
 
+mod evictions;
 mod intents;
 mod library;
+mod loans;
 mod market;
 mod nodes;
 mod partners;
+mod ps;
+mod users;
 mod volumes;
 
 use std::{pin::pin, time::Duration};
@@ -14,19 +18,24 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 pub(crate) use self::{
+    evictions::EVICTIONS,
     intents::{INTENTS, JOBS},
     library::{LIBRARY, LIBRARY_SUBSCRIPTIONS},
+    loans::LOANS,
     market::{ALLOCATIONS, CANDIDATES, CONTRACTS, FLAVOURS, RATINGS, RESERVATIONS, ROUTERS},
     nodes::{MEMBERS, PEERS, STATUS, TOKENS},
     partners::{
         DECISIONS, FEDERATIONS, FEDERATOR, FELLOWS, KNOWN, NETWORKS, PARTNERS, PROPOSALS, REQUESTS, SUBSCRIPTIONS,
         ZONES,
     },
+    ps::PS,
+    users::USERS,
     volumes::{HOSTED_VOLUMES, VOLUMES},
 };
 use super::{
     Global, TableArgs,
     api_path::ApiPath,
+    cells::Cell as _,
     client::Client,
     empty::{EmptyTable, EntriesAt},
     patient::PatientClient,
@@ -46,6 +55,8 @@ pub(crate) struct Table<T: 'static> {
     /// The text to print when the table has no rows.
     empty: EmptyTable,
     columns: &'static [Column<T>],
+    /// The headings of the columns that only appear if a row has a value for them.
+    optional: &'static [&'static str],
     /// The ways to make it fit the terminal, the most harmless one first.
     narrowings: &'static [Narrowing],
     /// Returns a row's warning, if it has one; warnings are printed below the table.
@@ -62,11 +73,25 @@ impl<T: 'static> Table<T> {
         path: "",
         empty: NOTHING,
         columns: &[],
+        optional: &[],
         narrowings: &[],
         warning: |_| None,
         note: |_| None,
         order: |_| (0, None),
     };
+
+    fn lines(&self, rows: &[T], width: usize) -> Vec<String> {
+        let blank = None::<String>.cell();
+        let is_shown = |(heading, cell): &&Column<T>| {
+            !self.optional.contains(heading) || rows.iter().any(|row| cell(row) != blank)
+        };
+        let columns: Vec<_> = self.columns.iter().filter(is_shown).collect();
+        let headings: Vec<_> = columns.iter().map(|(heading, _)| *heading).collect();
+        let cells = |row| columns.iter().map(|(_, cell)| cell(row)).collect();
+        let mut sorted: Vec<_> = rows.iter().collect();
+        sorted.sort_by_key(|row| (self.order)(row));
+        terminal::table_lines(&headings, &sorted.into_iter().map(cells).collect::<Vec<_>>(), self.narrowings, width)
+    }
 }
 
 const NOTHING: EmptyTable = EmptyTable { text: "", remedy: None, kept: EntriesAt::Everywhere };
@@ -148,16 +173,7 @@ async fn follow_rows(
 
 /// Prints rows as a table.
 pub(crate) fn print<T: 'static>(table: &Table<T>, rows: &[T]) -> anyhow::Result<()> {
-    let headings: Vec<_> = table.columns.iter().map(|(heading, _)| *heading).collect();
-    let cells = |row| table.columns.iter().map(|(_, cell)| cell(row)).collect();
-    let mut sorted: Vec<_> = rows.iter().collect();
-    sorted.sort_by_key(|row| (table.order)(row));
-    terminal::table(
-        &headings,
-        &sorted.into_iter().map(cells).collect::<Vec<_>>(),
-        table.narrowings,
-        terminal::width(),
-    )?;
+    table.lines(rows, terminal::width()).iter().try_for_each(|line| terminal::print_line(line))?;
     rows.iter().filter_map(table.note).try_for_each(|note| terminal::print_line(&note))?;
     let warnings = rows.iter().filter_map(table.warning).map(terminal::escape_controls);
     warnings.into_iter().try_for_each(|warning| Ok(terminal::print_line(&format!("warning: {warning}"))?))

@@ -3,6 +3,7 @@
 use clap::Subcommand;
 use daemon::api::schema::{NewToken, Revoked, Scope, TokenBody};
 use kernel::Span;
+use rear_proto::user::UserName;
 
 use super::{Global, TableArgs, api_path::ApiPath, cells::Cell, client::Client, complete, response, tables, terminal};
 
@@ -16,6 +17,9 @@ pub(crate) enum TokenCommand {
         /// everything
         #[arg(long, default_value = "read")]
         scope: Scope,
+        /// Restrict the token to this user's own workloads
+        #[arg(long, value_name = "NAME")]
+        user: Option<UserName>,
         /// How long the token stays valid
         #[arg(long, value_name = "SPAN", default_value = "90d")]
         ttl: Span,
@@ -33,8 +37,8 @@ pub(crate) enum TokenCommand {
 /// Runs `tombolo token …`.
 pub(crate) async fn token(global: &Global, command: TokenCommand) -> anyhow::Result<()> {
     match command {
-        TokenCommand::Create { name, scope, ttl } => {
-            let body = TokenBody { name, scope, ttl: Some(ttl) };
+        TokenCommand::Create { name, user, scope, ttl } => {
+            let body = TokenBody { name, user, scope, ttl: Some(ttl) };
             let created = Client::find(global)?.post("/v1/tokens", &body).await?;
             if global.json() {
                 return Ok(terminal::print_line(&created.to_string())?);
@@ -46,7 +50,20 @@ pub(crate) async fn token(global: &Global, command: TokenCommand) -> anyhow::Res
         TokenCommand::List(table) => tables::show(global, &tables::TOKENS, &table).await,
         TokenCommand::Revoke { name } => {
             let revoked = Client::find(global)?.delete(ApiPath::from("/v1/tokens").push_name("NAME", &name)?).await?;
-            response::print_response(global, &revoked, |Revoked { name, .. }| format!("revoked {}", name.cell()))
+            response::print_response(global, &revoked, describe_revoked)
         }
+    }
+}
+
+fn describe_revoked(Revoked { name, user, intents, .. }: Revoked) -> String {
+    let revoked = format!("revoked {}", name.cell());
+    match (user, intents.first()) {
+        (None, _) => revoked,
+        (Some(user), None) => format!("{revoked}\n{user} has no active workloads"),
+        (Some(user), Some(first)) => format!(
+            "{revoked}\n{user}'s workloads keep running: {}\nto end one: tombolo delete {}",
+            intents.join(", ").cell(),
+            first.cell()
+        ),
     }
 }

@@ -33,7 +33,7 @@ pub(crate) async fn ui(global: &Global, args: &UiArgs) -> anyhow::Result<()> {
     let client = Client::find(global)?;
     if args.screen {
         let name = format!("screen-{:06x}", rand::random::<u32>() >> 8);
-        let body = TokenBody { name: name.clone(), scope: Scope::Read, ttl: Some(args.ttl) };
+        let body = TokenBody { name: name.clone(), user: None, scope: Scope::Read, ttl: Some(args.ttl) };
         let NewToken { token, .. } = response::read(&client.post("/v1/tokens", &body).await?)?;
         let revoke = format!("`tombolo token revoke {name}` disables this link");
         return show(global, &client.link(&format!("token={token}&scope=read")), &revoke);

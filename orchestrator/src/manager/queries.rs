@@ -104,6 +104,10 @@ impl Manager {
         self.intents.get(id).map(|state| &*state.intent().name)
     }
 
+    pub fn full_name(&self, id: &IntentId) -> Option<String> {
+        self.intents.get(id).map(|state| state.intent().full_name())
+    }
+
     /// Returns the current version of an intent that is not deleted.
     pub fn definition(&self, id: &IntentId) -> Option<&Intent> {
         self.known_intent(id).map(|state| state.set.full_intent())

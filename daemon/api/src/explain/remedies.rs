@@ -109,6 +109,9 @@ pub(super) fn tied(tie: Tie) -> Vec<String> {
     }
 }
 
+pub(super) const OVER_LIMIT: &str =
+    "stop another of your workloads, or ask the node's owner for a higher limit: see `tombolo user list`";
+
 /// Returns the remedy for a refusal, if offers match nevertheless.
 pub(super) fn refused(code: Code) -> Option<String> {
     let remedy = match code {
@@ -116,7 +119,7 @@ pub(super) fn refused(code: Code) -> Option<String> {
         Code::Storage => "free space on the disk of the provider: `tombolo doctor` there shows how much it needs",
         Code::ClockSkew => "correct the clock of the provider or of this node: `timedatectl set-ntp true`",
         Code::QuotaExceeded => {
-            "ask the partner for a higher quota: they can see the current one with `tombolo zone list`"
+            "ask the partner for a higher limit: a lender raises it with `tombolo lend --cpu`, `--memory`, `--gpu` or `--storage`"
         }
         Code::Overloaded => "wait: the provider is overloaded, and this node will try again",
         _ => return None,

@@ -113,14 +113,15 @@ impl Tokens {
 
     /// Opens a session for the key of a browser.
     fn resume(&self, key: &str) -> Result<Session, Problem> {
-        let Some(StoredToken { name, hash, code: Some(code), login: Some(login), is_of_this_run, .. }) = self.key(key)
+        let Some(StoredToken { name, user, hash, code: Some(code), login: Some(login), is_of_this_run, .. }) =
+            self.key(key)
         else {
             return Err(
                 Refusal::new(Code::Closed, "this browser's login has ended: run `tombolo ui` to log in again").into()
             );
         };
         let scope = if is_of_this_run { login } else { Scope::Read };
-        let (token, expires_at) = self.add(Kind::Session, Caller { name: Some(name), scope, hash }, code)?;
+        let (token, expires_at) = self.add(Kind::Session, Caller { name: Some(name), scope, user, hash }, code)?;
         Ok(Session { token, scope, expires_at, key: None, reduced: scope < login })
     }
 
@@ -142,7 +143,8 @@ impl Tokens {
             Kind::Session => ("dashboard", SESSION_TTL, opener.scope, None),
             Kind::Key => ("browser", KEY_TTL, Scope::Read, Some(opener.scope)),
         };
-        let (creator, created) = (opener.name, (self.clock)());
+        let Caller { name: creator, user, .. } = opener;
+        let created = (self.clock)();
         let secret = hex::encode(rand::random::<[u8; 32]>());
         let name = format!("{prefix}-{}", hex::encode(rand::random::<[u8; 4]>()));
         let mut expires = created + ttl;
@@ -167,7 +169,18 @@ impl Tokens {
                 return Err(Refusal::new(Code::Overloaded, text).into());
             }
             let (hash, code, is_of_this_run) = (Digest::of(secret.as_bytes()), Some(code), true);
-            tokens.push(StoredToken { name, scope, hash, created, expires, creator, code, login, is_of_this_run });
+            tokens.push(StoredToken {
+                name,
+                scope,
+                user,
+                hash,
+                created,
+                expires,
+                creator,
+                code,
+                login,
+                is_of_this_run,
+            });
             Ok(())
         })?;
         Ok((secret, expires))
@@ -223,7 +236,12 @@ pub(crate) async fn resume(state: State, Json(body): Json<ResumeBody>) -> Answer
 }
 
 pub(crate) async fn log_out(state: State, Extension(caller): Extension<Caller>) -> Answer<Revoked> {
-    Ok(axum::Json(Revoked { name: state.0.tokens.log_out(&caller)?, revoked: true }))
+    Ok(axum::Json(Revoked {
+        name: state.0.tokens.log_out(&caller)?,
+        user: caller.user,
+        revoked: true,
+        intents: Vec::new(),
+    }))
 }
 
 #[cfg(test)]
@@ -283,7 +301,7 @@ mod tests {
         let thief = tokens.once(&stolen).unwrap();
         let nested = tokens.once(&code(&thief.token)).unwrap();
         let creator = tokens.caller(&thief.token).unwrap().name;
-        let body = TokenBody { name: "back door".to_owned(), scope: Scope::Admin, ttl: None };
+        let body = TokenBody { name: "back door".to_owned(), user: None, scope: Scope::Admin, ttl: None };
         let made = tokens.create(body, creator).unwrap();
         assert!(tokens.once(&stolen).is_err() && tokens.once("guess").is_err());
         assert_eq!([&thief.token, &nested.token, &made.token].map(|token| scope(token)), [None; 3]);
@@ -371,7 +389,9 @@ mod tests {
     fn a_link_of_a_revoked_token_does_not_work_for_a_new_one_with_its_name() {
         let folder = tempfile::tempdir().unwrap();
         let tokens = start(folder.path(), &Arc::default());
-        let bob = |scope| tokens.create(TokenBody { name: "bob".to_owned(), scope, ttl: None }, None).unwrap().token;
+        let bob = |scope| {
+            tokens.create(TokenBody { name: "bob".to_owned(), user: None, scope, ttl: None }, None).unwrap().token
+        };
         let link = tokens.link(&bob(Scope::Admin));
         tokens.revoke("bob").unwrap();
         bob(Scope::Read);

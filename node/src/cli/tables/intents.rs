@@ -20,12 +20,14 @@ pub(crate) const INTENTS: Table<Intent> = Table {
     columns: &[
         ("INTENT", |it| short_id(&it.id)),
         ("NAME", |it| it.name.cell()),
+        ("USER", |it| it.user.map(|user| user.to_string()).cell()),
         ("PHASE", |it| it.phase.cell()),
         ("STATE", |it| state(&it.state, &it.phase)),
         ("READY", ready),
         ("AGE", age),
         ("DETAILS", details),
     ],
+    optional: &["USER"],
     narrowings: &[Hide("PHASE"), Cut("DETAILS", 40), Hide("INTENT"), Cut("NAME", 16), Cut("DETAILS", 12)],
     order: in_order,
     ..Table::PLAIN
@@ -36,12 +38,14 @@ pub(crate) const JOBS: Table<Intent> = Table {
     empty: EmptyTable { text: "there are no jobs with tasks", ..NOTHING },
     columns: &[
         ("NAME", |it| it.name.cell()),
+        ("USER", |it| it.user.map(|user| user.to_string()).cell()),
         ("PHASE", |it| it.phase.cell()),
         ("TASKS", |it| it.tasks.as_ref().map(|tasks| tasks.count).cell()),
         ("AGE", age),
         ("ID", |it| short_id(&it.id)),
         ("STATE", job_state::state),
     ],
+    optional: &["USER"],
     narrowings: &[Cut("STATE", 12)],
     order: in_order,
     ..Table::PLAIN

@@ -85,9 +85,11 @@ pub(crate) const TOKENS: Table<Token> = Table {
     },
     columns: &[
         ("TOKEN", |it| it.name.cell()),
+        ("USER", |it| it.user.map(|user| user.to_string()).cell()),
         ("SCOPE", |it| it.scope.to_string()),
         ("EXPIRES IN", |it| duration(it.expires_in_s)),
     ],
+    optional: &["USER"],
     ..Table::PLAIN
 };
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{bail, ensure};
 use daemon::api::schema::Volume;
+use orchestrator::intent::full_name;
 
 use crate::{
     cells::Cell as _,
@@ -30,7 +31,9 @@ pub(super) fn split(name: &str) -> (&str, Option<&str>) {
 pub(super) fn one(all: &[Volume], name: &str) -> anyhow::Result<Volume> {
     let (application, wanted) = split(name);
     let has_id = |volume: &Volume| application.len() >= MIN_ID && volume.intent.to_string().starts_with(application);
-    let own: Vec<_> = all.iter().filter(|volume| volume.names().0 == application || has_id(volume)).collect();
+    let has_name =
+        |volume: &Volume| [None, volume.user].into_iter().any(|user| full_name(volume.names().0, user) == application);
+    let own: Vec<_> = all.iter().filter(|volume| has_name(volume) || has_id(volume)).collect();
     ensure!(!own.is_empty(), "there is no volume '{name}': `tombolo volume list` shows their names, as APP/VOLUME");
     let names = own.iter().map(|volume| volume.name.cell()).collect::<Vec<_>>().join(", ");
     match own.into_iter().filter(|it| wanted.is_none_or(|wanted| it.names().1 == wanted)).collect::<Vec<_>>()[..] {

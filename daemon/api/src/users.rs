@@ -1,0 +1,67 @@
+//! `/v1/users`: lists the users of this node, and changes their limits.
+
+use std::collections::BTreeSet;
+
+use agent::Managers;
+use daemon_http::{
+    body::{Json, Path, parsed},
+    problem::Problem,
+};
+use federation::commands::OperatorCommand;
+use kernel::{Resource, Resources};
+use rear_proto::{operator::Quota, user::UserName};
+
+use super::{
+    State,
+    answer::{Answer, operate},
+    schema::{Amounts, AmountsBody, User},
+};
+
+pub(crate) async fn list(state: State) -> Answer<Vec<User>> {
+    rows(&state, None).await.map(axum::Json)
+}
+
+pub(crate) async fn limit(state: State, Path(name): Path<String>, Json(change): Json<AmountsBody>) -> Answer<User> {
+    let name: UserName = parsed(&name)?;
+    if change.pods.is_some() {
+        return Err(Problem::malformed("a user's pods can't be limited: set cpu, memory, gpu or storage"));
+    }
+    // Of two changes at the same time, the second one must see the first.
+    let _turn = state.0.applying.lock().await;
+    let before = state.0.agent.read(move |managers, _| limit_of(managers, name)).await?;
+    operate(&state, OperatorCommand::LimitUser(name, change.over(before))).await?;
+    let changed = rows(&state, Some(name)).await?.into_iter().find(|user| user.name == name);
+    changed.map(axum::Json).ok_or_else(|| Problem::not_found(format!("there is no user '{name}'")))
+}
+
+/// Returns all known users, and `extra`.
+async fn rows(state: &State, extra: Option<UserName>) -> Result<Vec<User>, Problem> {
+    let tokens = state.0.tokens.users();
+    let intents = state.0.reader.intents().await?;
+    let intents: Vec<_> = intents.views().filter(|it| !it.phase.has_ended()).filter_map(|it| it.user).collect();
+    let read = move |managers: &Managers, _| {
+        let limited = managers.federation.user_limits().keys();
+        let names: BTreeSet<_> = limited.chain(&tokens).chain(&intents).copied().chain(extra).collect();
+        let row = |name| User {
+            name,
+            tokens: tokens.iter().filter(|it| **it == name).count(),
+            intents: intents.iter().filter(|it| **it == name).count(),
+            used: Amounts(managers.orchestrator.held_by(name)),
+            limit: limited_amounts(&limit_of(managers, name)),
+        };
+        names.into_iter().map(row).collect::<Vec<_>>()
+    };
+    Ok(state.0.agent.read(read).await?)
+}
+
+fn limit_of(managers: &Managers, user: UserName) -> Resources {
+    managers.federation.user_limits().get(&user).copied().unwrap_or(Quota::whole().limit)
+}
+
+fn limited_amounts(limit: &Resources) -> AmountsBody {
+    let mut amounts = AmountsBody::default();
+    for resource in Resource::ALL {
+        *amounts.of_mut(resource) = Some(limit.of(resource)).filter(|it| *it != Quota::UNLIMITED);
+    }
+    amounts
+}
