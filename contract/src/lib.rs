@@ -36,6 +36,7 @@
 //! | `timers.rs` | tasks and time limits |
 //! | `record.rs`, `allocation.rs`, `refusals.rs` | stored records, ids of allocations, shared refusals |
 //! | `retention.rs`, `archive.rs` | ended contracts that leave the ledger: unused ones, and those in archives |
+//! | `usage.rs`, `usage/` | the hours and costs of each day |
 //! | `audit.rs`, `view.rs` | the checks of `tombolo audit`, and the tables for the API |
 
 mod allocation;
@@ -59,6 +60,7 @@ mod retention;
 mod sales;
 mod standbys;
 mod timers;
+pub mod usage;
 mod view;
 mod waiters;
 

@@ -6,11 +6,14 @@
 //! | `purchase.rs` | PURCHASE |
 //! | `buyer.rs`, `accept.rs`, `give_up.rs` | this node's own orders: sending, accepting the response, giving up |
 //! | `renew.rs`, `keepalive.rs` | RENEW and KEEPALIVE, on both sides |
+//! | `shares.rs` | tells members the current storage limits of partners |
 //! | `close.rs`, `end_sale.rs`, `release.rs` | ending contracts, sales and holds; RELEASE |
+//! | `users.rs` | the users behind orders, and their limits |
 //! | `unused.rs` | holds and contracts that nobody uses |
 //! | `relay.rs`, `relay/` | orders that this node forwards to the next hop |
 //! | `restore.rs`, `clock.rs` | restarts; changes of the system clock |
 //! | `past.rs` | ended contracts that leave the ledger |
+//! | `metering.rs` | usage accounting |
 //! | `view.rs` | tables and counts for other crates |
 
 mod accept;
@@ -21,6 +24,7 @@ mod close;
 mod end_sale;
 mod give_up;
 mod keepalive;
+mod metering;
 mod past;
 mod purchase;
 mod relay;
@@ -28,7 +32,9 @@ mod release;
 mod renew;
 mod restore;
 mod seller;
+mod shares;
 mod unused;
+mod users;
 mod view;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -38,7 +44,7 @@ use kernel::{
     Timers, Wake,
     planted::{self, Bug},
 };
-use manager_messages::{Partner, ToContract};
+use manager_messages::{Partner, Roster, Share, ToContract};
 use rear_proto::{
     Code, Refusal, Request, Response, Signer, Trace,
     flavour::Party,
@@ -64,6 +70,7 @@ use crate::{
     sales::Sales,
     standbys::Standbys,
     timers::{Expiry, Task},
+    usage::{Backfill, Meters, Peers, Subject},
 };
 
 /// Agrees contracts with other nodes and carries them out, as buyer and as seller.
@@ -76,6 +83,9 @@ pub struct Manager {
     role: Role,
     /// Partner domains, whose supernodes may endorse orders and contracts from there.
     partners: Arc<[Partner]>,
+    /// At a supernode: the current terms of partners.
+    shares: Vec<Share>,
+    roster: Roster,
     rng: Rng,
     /// This node's proof of membership; without it, the node neither buys nor sells.
     credentials: Option<Credentials>,
@@ -105,6 +115,11 @@ pub struct Manager {
     /// The sales that are unused after their firm time, with their allocations.
     past_firm_time: BTreeMap<OrderName, AllocationId>,
 
+    meters: Meters,
+    peers: Peers,
+    /// Collects the restored contracts until the start, unless the ledger has usage rows.
+    backfill: Option<Backfill>,
+
     pending_requests: PendingRequests,
     /// Tasks that are due at a time.
     tasks: Timers<Task>,
@@ -123,6 +138,8 @@ impl Manager {
             domain,
             role,
             partners: Arc::default(),
+            shares: Vec::new(),
+            roster: Roster::default(),
             rng,
             credentials: None,
             storage: true,
@@ -142,6 +159,9 @@ impl Manager {
             lapses: Lapses::default(),
             standbys: Standbys::default(),
             past_firm_time: BTreeMap::new(),
+            meters: Meters::default(),
+            peers: Peers::default(),
+            backfill: Some(Backfill::default()),
             pending_requests: PendingRequests::default(),
             tasks: Timers::default(),
             expiries: Timers::default(),
@@ -181,7 +201,10 @@ impl Manager {
             Request::Purchase(purchase) => self.purchase(cx, ticket, &from, purchase, trace),
             Request::Renew(renew) => self.grant_renewal(cx, ticket, &from, &caller, renew, trace),
             Request::Release(release) => self.handle_release(cx, ticket, from, release),
-            Request::Keepalive(keepalive) => Ok(Some(self.handle_keepalive(cx, from, &keepalive.contracts))),
+            Request::Keepalive(keepalive) => {
+                shares::pass_on(cx, &caller, keepalive);
+                Ok(Some(self.handle_keepalive(cx, from, &keepalive.contracts)))
+            }
             Request::Hello(_)
             | Request::Join(_)
             | Request::List(_)
@@ -242,6 +265,7 @@ impl Manager {
 
     /// Suspends all expiries for one lease, so that every peer has time to send a keepalive.
     fn clock_jumped(&mut self, cx: &mut Context<'_>) {
+        self.meters.cross_gap(cx.now, |id| self.contracts.get(id).map(|entry| entry.ends()));
         self.no_expiry_before = cx.now + self.config.lease;
         for peer in self.contracts.counterparties() {
             self.send_keepalive(cx, peer);
@@ -293,7 +317,21 @@ impl Manager {
             ToContract::Activated { contract } => self.activated(cx, contract),
             ToContract::DataAt { name, allocation } => self.data_names.note(name, allocation),
             ToContract::Resolved { allocation, route, share } => self.resolved(cx, allocation, route, share),
-            ToContract::Partners(partners) => self.partners = partners,
+            ToContract::OverQuota { allocation, route, share, excess, refusal } => {
+                let route = if self.note_excess(allocation, excess) { Ok(route) } else { Err(refusal) };
+                self.resolved(cx, allocation, route, share);
+            }
+            ToContract::Roster(roster) => self.roster = roster,
+            ToContract::Partners(partners) => {
+                self.partners = partners;
+                self.name_partners(cx);
+            }
+            ToContract::Named { node, name } => cx.emit_all(self.peers.name(node, &name, None).map(Effect::Keep)),
+            ToContract::LocalUse { allocation, resources, user } => {
+                self.meter_local(cx.now, allocation, &resources, user)
+            }
+            ToContract::LocalUseEnded { allocation } => self.meters.stop(cx.now, Subject::Local(allocation)),
+            ToContract::Shares(shares) => self.shares_changed(cx, shares),
             ToContract::PeerUp { node } => self.peer_up(cx, node),
             ToContract::MemberGone { .. } if planted::is(Bug::TradeWithRemoved) => {}
             ToContract::MemberGone { node } => self.member_gone(cx, node),
@@ -320,11 +358,14 @@ impl kernel::Manager for Manager {
             Input::Storage { ok } => self.storage = ok,
             Input::ClockJumped => self.clock_jumped(cx),
         }
+        self.store_usage(cx);
     }
 
     fn clock_set(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(set.after, out);
         self.rebase_times(cx, set);
+        self.meters.clock_set(set);
+        self.store_usage(cx);
     }
 
     fn next_wake(&self) -> Option<Wake> {
@@ -332,11 +373,13 @@ impl kernel::Manager for Manager {
         let key = self.keys.next_end().map(|at| (at, "key to forget"));
         let hold = self.holds.next_to_forget(self.config.keys_kept).map(|at| (at, "hold to forget"));
         let past = self.retention.next_round(&self.config).map(|at| (at, "unused contract to drop"));
-        [self.tasks.next_wake(), expiry, key, past, hold].into_iter().flatten().min()
+        let heartbeat = self.meters.next_heartbeat().map(|at| (at, "usage to count"));
+        [self.tasks.next_wake(), heartbeat, expiry, key, past, hold].into_iter().flatten().min()
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
+        self.wake_meters(now);
         while let Some(task) = self.tasks.due(now) {
             self.run_task(cx, task);
         }
@@ -346,6 +389,7 @@ impl kernel::Manager for Manager {
             }
         }
         self.drop_unused(cx);
+        self.store_usage(cx);
         cx.emit_all(self.keys.forget_due(now).into_iter().map(Effect::Keep));
         cx.emit_all(self.holds.forget_due(now, self.config.keys_kept).into_iter().map(Effect::Keep));
     }

@@ -25,6 +25,8 @@ pub(crate) struct OwnOrder {
     pub(crate) endorsement: Option<Endorsement>,
     pub(crate) mode: Mode,
     pub(crate) renew: bool,
+    /// The user whose usage it counts towards, if it is for an intent of this node.
+    pub(crate) user: Option<rear_proto::user::UserName>,
     pub(crate) stage: Stage,
 }
 
@@ -121,7 +123,7 @@ impl OwnOrders {
 impl OwnOrder {
     /// Returns an order from before a restart, which no request waits for.
     pub(crate) const fn restored(seller: Party, order: Signed<Order>, mode: Mode, renew: bool, stage: Stage) -> Self {
-        Self { request: None, trace: Trace::None, seller, order, endorsement: None, mode, renew, stage }
+        Self { request: None, trace: Trace::None, seller, order, endorsement: None, mode, renew, user: None, stage }
     }
 
     /// Returns the pending RESERVE or PURCHASE as a message to send now, with its timeout: `at_most`, or less if a

@@ -110,7 +110,7 @@ pub struct ContractView {
     pub state: ContractState,
     /// Why it ended, if it has.
     pub reason: Option<EndReason>,
-    /// When it ended, by this node's clock.
+    /// When it ended, by this node's clock: at the end of its term at the latest, even if the node noticed that later.
     pub ended: Option<Time>,
     /// Digest of the contract that backs it, at a relay.
     pub backed_by: Option<Digest>,
@@ -187,7 +187,7 @@ impl From<&ContractEntry> for ContractView {
             renewals: entry.renewals.len(),
             state,
             reason,
-            ended: entry.record.end.map(|end| end.at),
+            ended: entry.record.end.map(|end| end.at.min(entry.ends())),
             backed_by: entry.backed_by,
             role: entry.record.side,
             part: Part::of(entry.record.side, entry.record.link.is_some()),

@@ -9,7 +9,10 @@ use std::{
 };
 
 use anyhow::{Context as _, bail, ensure};
-use contract::archive::{self, ArchiveRecord, NewArchive, Removal};
+use contract::{
+    archive::{self, ArchiveRecord, NewArchive, Removal},
+    usage,
+};
 use daemon_files::data_dir::{DataDir, exists};
 use durable::atomic;
 use kernel::{NodeId, Time};
@@ -59,7 +62,7 @@ fn file_name(record: &ArchiveRecord) -> String {
 }
 
 /// Reads the present rows of some tables from a ledger that may be in use.
-fn read_tables(ledger: &Path, wanted: &[Table]) -> anyhow::Result<Tables> {
+pub(crate) fn read_tables(ledger: &Path, wanted: &[Table]) -> anyhow::Result<Tables> {
     let unreadable = || format!("cannot read {}", ledger.display());
     let mut tables = Tables::default();
     for frame in Frames::open(ledger).with_context(unreadable)? {
@@ -140,11 +143,22 @@ fn store(archive: &NewArchive, file: &Path, node: &NodeId) -> anyhow::Result<()>
     Ok(())
 }
 
+fn missing_usage(ledger: &Path) -> anyhow::Result<Vec<Row>> {
+    if read_tables(ledger, &[Table::Starts])?.all().any(|(_, key, _)| usage::is_usage_row(key)) {
+        return Ok(Vec::new());
+    }
+    let tables = read_tables(ledger, &[Table::Contracts, Table::Renewals])?;
+    let rows = tables.all().filter_map(|(table, key, value)| Some((Table::from_number(table.0)?, key, value)));
+    Ok(usage::rows_for_upgrade(daemon_host::clock::wall(), rows).into_iter().map(Row::from).collect())
+}
+
 /// The ledger of a node whose daemon doesn't run.
 pub struct StoppedNode {
     id: NodeId,
     ledger: Ledger,
     dir: PathBuf,
+    /// The usage sums that no daemon has stored yet, because none has run since the upgrade.
+    usage: Vec<Row>,
 }
 
 impl StoppedNode {
@@ -165,7 +179,8 @@ impl StoppedNode {
         if let Some(applied) = applied.ok().filter(|applied| *applied > last) {
             return Err(StoreError::Ahead { dir: data.path().join(TABLES), applied, ledger: last }.into());
         }
-        Ok(Some(Self { id, ledger, dir: data.path().to_owned() }))
+        let usage = missing_usage(&data.path().join(LEDGER))?;
+        Ok(Some(Self { id, ledger, dir: data.path().to_owned(), usage }))
     }
 
     /// Removes the contracts of an archive that is safely stored.
@@ -173,7 +188,8 @@ impl StoppedNode {
     /// # Errors
     /// When the node has not signed the manifest, or the ledger can't be written.
     pub fn remove(&mut self, manifest: &[u8]) -> anyhow::Result<()> {
-        let rows: Vec<Row> = Removal::of(manifest, &self.id)?.rows().into_iter().map(Row::from).collect();
+        let removal = Removal::of(manifest, &self.id)?.rows().into_iter().map(Row::from);
+        let rows: Vec<Row> = self.usage.drain(..).chain(removal).collect();
         match self.ledger.append([rows.as_slice()]) {
             Err(error) if error.is_disk_full() => {
                 self.remove_tables()?;

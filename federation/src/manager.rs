@@ -32,6 +32,7 @@ mod replication;
 mod request_places;
 mod requests;
 mod restore;
+mod rosters;
 mod shares;
 mod status;
 mod user_limits;
@@ -139,6 +140,8 @@ pub struct Manager {
     last_described: Option<Time>,
     tokens: Tokens,
     user_limits: BTreeMap<UserName, Resources>,
+    /// The roster of each issuer.
+    rosters: BTreeMap<NodeId, manager_messages::Roster>,
     timers: Timers<Timer>,
     hellos: RateLimit<NodeId>,
     joins: RateLimit<NodeId>,
@@ -200,6 +203,7 @@ impl Manager {
             last_described: None,
             tokens: Tokens::new(),
             user_limits: BTreeMap::new(),
+            rosters: BTreeMap::new(),
             timers: Timers::default(),
             pending_requests: BTreeMap::new(),
             next_request: 0,
@@ -314,7 +318,7 @@ impl kernel::Manager for Manager {
             Input::Named(name) => self.rename(cx, name),
             Input::DuplicateReported { by, refused, address } => self.record_duplicate(now, by, refused, address),
             Input::Invite { ticket, role, ttl } => {
-                let result = self.invite(cx, role, ttl);
+                let result = self.invite(cx, role, None, ttl);
                 cx.emit(Effect::Respond { ticket, result });
             }
             Input::Remove { ticket, node } => {

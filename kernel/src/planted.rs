@@ -210,6 +210,8 @@ mutations! {
     KeepStandby = "keep-standby",
     /// A borrower's standby order always replaces that of another borrower.
     NewestStandbyWins = "newest-standby-wins",
+    /// A node that restarts after midnight counts the usage before midnight again.
+    CountTwice = "count-twice",
 }
 
 impl From<Bug> for Mutation {

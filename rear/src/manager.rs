@@ -7,6 +7,7 @@
 mod acquire;
 mod custody;
 mod drain;
+mod evictions;
 mod faults;
 mod forward;
 mod gpus;
@@ -40,6 +41,7 @@ use crate::{
     allocation::{Allocation, Role, Status},
     capacity::{Account, Capacity, Consumer},
     config::Config,
+    eviction::{EVICTION_PREFIX, Eviction},
     messages::{Context, Effect, Input},
     offer::Offer,
     operator_order::OperatorOrder,
@@ -76,6 +78,8 @@ pub struct Manager {
     pub(crate) releasing: BTreeMap<Key, Vec<Ticket>>,
     /// Tickets of operators that wait for the capacity of an allocation that they have ended.
     pub(crate) evicting: BTreeMap<AllocationId, Vec<Ticket>>,
+    /// The workloads that must stay off this machine, by the ids of their evictions.
+    pub(crate) evictions: BTreeMap<Key, Eviction>,
     /// For allocations with a faulty GPU: the number of reports in a row that said so.
     pub(crate) failing_gpus: BTreeMap<AllocationId, u32>,
     /// After a start: virtual nodes and relayed allocations that no contract has confirmed yet.
@@ -122,6 +126,7 @@ impl Manager {
             operator_orders: BTreeMap::new(),
             releasing: BTreeMap::new(),
             evicting: BTreeMap::new(),
+            evictions: BTreeMap::new(),
             failing_gpus: BTreeMap::new(),
             unconfirmed: BTreeSet::new(),
             places: BTreeMap::new(),
@@ -145,6 +150,10 @@ impl Manager {
         let wrong =
             || RecordError { table: table.name(), why: format!("unexpected key length of {} bytes", key.len()) };
         match table {
+            Table::Starts if key.starts_with(EVICTION_PREFIX) => {
+                let eviction: Eviction = record::decode(table, value)?;
+                self.evictions.insert(eviction.id(), eviction);
+            }
             Table::Starts => self.capacity.guests.lending = record::decode(table, value)?,
             Table::Flavours => {
                 let id = FlavourId(key.try_into().map_err(|_| wrong())?);
@@ -196,6 +205,7 @@ impl Manager {
         }
         self.settles_at = Some(now + self.config.settle);
         self.resume_notices(cx);
+        self.enforce_evictions(cx);
     }
 
     // -- tables -----------------------------------------------------------------------------------------
@@ -208,6 +218,10 @@ impl Manager {
     /// Returns the allocations; recently freed ones come last, as `Released`.
     pub fn allocations(&self) -> impl Iterator<Item = &Allocation> {
         self.capacity.allocations()
+    }
+
+    pub fn allocation(&self, id: &AllocationId) -> Option<&Allocation> {
+        self.capacity.allocation(id)
     }
 
     /// Returns the contract that uses an allocation of this node's capacity, and the offer that it is for, as long as that exists.
@@ -262,6 +276,7 @@ impl Manager {
             + self.standing_by.len()
             + self.operator_orders.len()
             + self.standbys().count()
+            + self.capacity.turns().count()
             + self.capacity.guests.yielding.len()
     }
 
@@ -284,6 +299,10 @@ impl Manager {
                 } else {
                     self.look_up(cx, request, &selector, data, origin, trace)
                 };
+                if let Ok(Some(allocation)) = found {
+                    self.report_local_use(cx, allocation, options.user);
+                    self.capacity.note_local_holder(cx, allocation, options);
+                }
                 let preempts = options.stands_by && !matches!(found, Ok(Some(_)));
                 match preempts.then(|| self.preempt_here(cx, &selector, data, options, origin)).flatten() {
                     Some(retry_after) => Self::report_preemption(cx, request, retry_after),
@@ -321,14 +340,27 @@ impl Manager {
                 partition,
                 ceiling,
                 is_probe,
+                workload,
                 name,
                 customer,
                 domain,
                 standby,
+                holder,
+                excess,
                 trace,
             } => {
-                let consumer =
-                    Consumer::Remote { buyer, ceiling, is_probe, name, customer: &customer, domain, standby };
+                let consumer = Consumer::Remote {
+                    buyer,
+                    ceiling,
+                    is_probe,
+                    workload,
+                    name,
+                    customer: &customer,
+                    domain,
+                    standby,
+                    holder,
+                    excess: excess.as_deref(),
+                };
                 self.reserve(cx, allocation, flavour, partition, consumer, trace);
             }
             ToRear::Withdrawn { standby } => self.capacity.withdraw_standby(cx, standby),
@@ -364,8 +396,11 @@ impl Manager {
             ToRear::DataFound { allocation } => self.data_found(cx, allocation),
             ToRear::Written { allocation, bytes } => self.capacity.written(cx, allocation, bytes),
             ToRear::Slot { allocation } => self.capacity.note_slot(cx, allocation),
+            ToRear::Stateless { allocation, on } => self.capacity.note_stateless(cx, allocation, on),
             ToRear::Yielded { allocation } => self.capacity.guests.note_yielded(allocation),
             ToRear::Idle { allocation } => self.end_idle(cx, allocation),
+            ToRear::Occupied { allocation, used } => self.capacity.note_disk_use(&allocation, used),
+            ToRear::SharesUpdated(shares) => self.capacity.apply_shares(cx, &shares),
             ToRear::Shares(shares) => self.capacity.apply_shares(cx, self.shares.insert(shares)),
             ToRear::MemberGone { node, removed } => self.member_gone(node, removed),
         }
@@ -388,6 +423,7 @@ impl kernel::Manager for Manager {
             Input::Withdraw { ticket, flavour } => self.withdraw_for_operator(cx, ticket, flavour),
             Input::Vacated { allocation } => self.vacated(cx, allocation),
             Input::Lending { ticket, change } => self.change_lending(cx, ticket, change),
+            Input::Eviction { ticket, command } => self.change_evictions(cx, ticket, *command),
             Input::Drain { ticket, on } => self.drain(cx, ticket, on),
             Input::OperatorReserve { ticket, flavour, provider, need, exactly, mode, term, activate_within, key } => {
                 let order = OperatorOrder {
@@ -428,6 +464,7 @@ impl kernel::Manager for Manager {
         self.setbacks.rebase(set);
         self.standing_by.rebase(set);
         self.declined.rebase(set);
+        self.rebase_evictions(cx, set);
         self.settles_at.rebase(set);
         self.custody_step.rebase(set);
         self.capacity.rebase_times(cx, set);

@@ -198,7 +198,10 @@ pub(super) fn candidate(number: u8) -> Candidate {
 
 pub(super) fn reserve(number: u8, part: Resources, ceiling: &str) -> Input {
     Input::Manager(ToRear::Reserve {
+        holder: None,
+        excess: None,
         is_probe: false,
+        workload: None,
         allocation: allocation(number),
         buyer: node(7),
         flavour: offer("edge").flavour(&ME),
@@ -266,7 +269,9 @@ pub(super) fn describe(out: &[Effect]) -> String {
         Some(match effect {
             Effect::Keep(_)
             | Effect::Discovery(ToDiscovery::OwnChanged(_))
-            | Effect::Contract(ToContract::DataAt { .. }) => return None,
+            | Effect::Contract(
+                ToContract::DataAt { .. } | ToContract::LocalUse { .. } | ToContract::LocalUseEnded { .. },
+            ) => return None,
             Effect::StepDone(_, action) => format!("{action:?}"),
             Effect::Discovery(ToDiscovery::OwnGone(_)) => "OwnGone".to_owned(),
             Effect::Discovery(ToDiscovery::Find { .. }) => "Find".to_owned(),
@@ -275,11 +280,15 @@ pub(super) fn describe(out: &[Effect]) -> String {
             Effect::Contract(ToContract::Purchase { .. }) => "Purchase".to_owned(),
             Effect::Contract(ToContract::End { reason, .. }) => format!("End({})", reason.name()),
             Effect::Contract(ToContract::Granted { price, .. }) => format!("Granted({price})"),
+            Effect::Contract(ToContract::Denied { refusal, .. }) if refusal.is_eviction() => "Banned".to_owned(),
+            Effect::Vfabric(ToVfabric::Evicted { allocation, .. }) => format!("Evicted({})", allocation.0[0]),
+            Effect::Vfabric(ToVfabric::Barred { workloads, .. }) => format!("Barred({})", workloads.len()),
             Effect::Contract(ToContract::Denied { refusal, .. }) if refusal.is_standby() => "Standby".to_owned(),
             Effect::Contract(ToContract::Denied { refusal, .. }) => format!("Denied({})", refusal.code()),
             Effect::Contract(ToContract::Evict { .. }) => "Evict".to_owned(),
             Effect::Contract(ToContract::Freed { .. }) => "Freed".to_owned(),
             Effect::Vfabric(ToVfabric::Peer { .. } | ToVfabric::PeerAgain { .. }) => "Peer".to_owned(),
+            Effect::Vfabric(ToVfabric::Budget { .. }) => "Budget".to_owned(),
             Effect::Vfabric(ToVfabric::Activated { .. }) => "Activated".to_owned(),
             Effect::Vacate { allocation, notice: Some(notice) } => {
                 format!("Notice({},{})", allocation.0[0], notice.cause.name())

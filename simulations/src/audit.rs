@@ -22,6 +22,7 @@
 //! | no intent passes one with the same need | `line.rs` | when an intent gets its first place |
 //! | honest nodes keep no more for a misbehaving one than its allowance | `victims.rs` | each second, at the end |
 //! | 3 nothing is reserved; 4 both parties have a contract, or neither | `quiet.rs` | at the end |
+//! | usage sums equal the auditor's own count | `usage.rs` | at the end |
 //! | an agent's state matches its disk | `memory.rs` | at the end |
 //!
 //! Only honest nodes are judged. Tests check invariant 10 (the same seed gives the same run) by running twice. Links that duplicate messages check
@@ -45,6 +46,7 @@ mod recurring;
 mod removals;
 mod standbys;
 mod tasks;
+mod usage;
 mod victims;
 mod votes;
 
@@ -106,6 +108,7 @@ pub struct Auditor {
     schedules: recurring::Schedules,
     tasks: tasks::Tasks,
     lines: line::Lines,
+    usage: usage::Usage,
     /// The nodes that have terms for lending.
     lenders: BTreeMap<NodeNo, (notices::Notices, standbys::Standbys)>,
     digests: Digests,
@@ -159,6 +162,7 @@ impl Auditor {
             schedules: recurring::Schedules::default(),
             tasks: tasks::Tasks::default(),
             lines: line::Lines::default(),
+            usage: usage::Usage::default(),
             lenders: BTreeMap::new(),
             digests: Digests::new(scenario),
             next_sweep: Time::default(),
@@ -175,7 +179,10 @@ impl Auditor {
             | WorldEvent::Submitted { node, .. }
             | WorldEvent::Deleted { node, .. }
                 if world.misbehaving().of(*node).is_some() => {}
-            WorldEvent::Settled { node, batch, .. } => self.check_event(world, *node, batch)?,
+            WorldEvent::Settled { node, event, batch } => {
+                self.usage.record_batch(world, *node, event, batch);
+                self.check_event(world, *node, batch)?;
+            }
             WorldEvent::Request { node, from, ticket, request } => {
                 if let Request::List(list) = request {
                     self.nodes[*node as usize].pending_lists.insert(*ticket, (list.query, world.id(*from)));
@@ -221,12 +228,14 @@ impl Auditor {
                 self.liveness.record_stop(*node);
                 self.tasks.record_stop(*node);
                 self.lines.record_stop(*node);
+                self.usage.record_stop(world, *node);
             }
             WorldEvent::Struck(act) => {
                 self.promises.record_fault(act);
                 self.parties.record_fault(world, act);
                 self.removals.record_fault(world, act);
                 self.operators.record_fault(act);
+                self.usage.record_fault(act);
                 self.digests.record_fault(world, act);
             }
             WorldEvent::Over => {
@@ -235,6 +244,7 @@ impl Auditor {
                 votes::check_quiet(world)?;
                 recurring::check_quiet(world)?;
                 Custody::check_quiet(world)?;
+                self.usage.check_quiet(world)?;
                 return quiet::check(world, &self.parties, &self.model);
             }
             WorldEvent::Coming { node, event } => {

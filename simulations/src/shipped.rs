@@ -17,6 +17,7 @@ const TEXTS: &[(&str, &str)] = &[
     ("batches", include_str!("../scenarios/batches.toml")),
     ("owners", include_str!("../scenarios/owners.toml")),
     ("turns", include_str!("../scenarios/turns.toml")),
+    ("midnight", include_str!("../scenarios/midnight.toml")),
     ("bad-lines", include_str!("../scenarios/bad-lines.toml")),
     ("churn", include_str!("../scenarios/churn.toml")),
     ("expelled", include_str!("../scenarios/expelled.toml")),

@@ -25,5 +25,7 @@ mod restarts;
 mod subscriptions;
 mod tasks;
 mod unused;
+mod usage;
+mod users;
 mod world;
 mod zones;

@@ -93,6 +93,7 @@ const HUNTS: &[MutationSearch] = &[
     MutationSearch::new(Mutation::CountInterruption, "turns", 4),
     MutationSearch::new(Mutation::SignalledSucceeds, "turns", 4),
     MutationSearch::new(Mutation::NewestStandbyWins, "turns", 4),
+    MutationSearch::new(Mutation::CountTwice, "midnight", 4),
 ];
 
 const fn hunt(bug: Bug, scenario: &'static str, seeds: u64) -> MutationSearch {

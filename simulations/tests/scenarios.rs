@@ -71,6 +71,7 @@ scenarios! {
     all_holds_for_jobs_with_tasks: "batches", 200 nodes, 60 min, 3 seeds;
     all_holds_when_owners_return: "owners", 200 nodes, 60 min, 3 seeds;
     all_holds_when_borrowers_take_turns: "turns", 200 nodes, 60 min, 3 seeds;
+    all_holds_across_midnight: "midnight", 200 nodes, 120 min, 3 seeds;
     all_holds_on_bad_lines: "bad-lines", 200 nodes, 60 min, 3 seeds;
     all_holds_when_nodes_come_and_go: "churn", 200 nodes, 60 min, 3 seeds;
     all_holds_when_members_are_removed: "expelled", 200 nodes, 60 min, 3 seeds;

@@ -83,6 +83,9 @@ impl Manager {
             return self.fail_order(cx, key, refusal, Notify::Yes, EndReason::Released);
         }
         own_order.stage = Stage::Live(id);
+        if let Some(user) = own_order.user {
+            self.meters.note_user(id, user);
+        }
         self.tasks.cancel(&Task::Retry(key));
         cx.emit(Effect::Keep(entry.row()));
         self.hold_purchased(cx, entry.name());

@@ -1,7 +1,7 @@
 //! The buyer's side: signs and sends orders, retries them, and gives them up.
 
 use kernel::{Key, NodeId, OutgoingRequestId, RequestId, Span, Time};
-use manager_messages::{OrderPlan, PeerOutcome, ToDiscovery, ToRear};
+use manager_messages::{Holder, OrderPlan, PeerOutcome, ToDiscovery, ToRear};
 use rear_proto::{
     Code, Endorsement, Extensions, Order, Purchase, Refusal, Response, Signed, Trace, away,
     extensions::{
@@ -63,6 +63,9 @@ impl Manager {
         // A plain node buys the capacity of other domains from its own supernode.
         if let Some(user) = plan.user.filter(|_| plan.is_of_domain || self.role == Role::Node) {
             order.set(USER, &user);
+        }
+        if self.role == Role::Supernode && !plan.is_of_domain {
+            self.add_holder(&mut order, Holder::new(self.me, plan.user), true);
         }
         if let Some(workload) = plan.workload {
             // Without this node's secret, a seller could guess the names behind the id.

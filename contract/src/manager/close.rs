@@ -16,6 +16,7 @@ use crate::{
     record::OrderName,
     refusals::order_closed,
     timers::{Expiry, Task},
+    usage::Subject,
 };
 
 impl Manager {
@@ -43,8 +44,12 @@ impl Manager {
         if entry.active {
             return;
         }
-        cx.emit_all(entry.activate().map(Effect::Keep));
+        let first_activation = entry.activate();
         let (name, link, side) = (entry.name(), entry.record.link, entry.record.side);
+        if let Some(row) = first_activation {
+            cx.emit(Effect::Keep(row));
+            self.meter_contract(cx, id);
+        }
         self.sales.activate(&name);
         self.note_use(cx, &name);
         self.plan_renewal(cx.now, id);
@@ -107,6 +112,7 @@ impl Manager {
         let ended = self.contracts.end(now, &id, notify.end(reason, now), self.config.ended_shown);
         let Some((row, waiters)) = ended else { return };
         cx.emit(Effect::Keep(row));
+        self.meters.stop(now, Subject::Contract(id));
         for expiry in [Expiry::Term(id), Expiry::Lease(id), Expiry::Activation(id)] {
             self.expiries.cancel(&expiry);
         }

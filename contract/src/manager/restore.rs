@@ -23,6 +23,7 @@ use crate::{
     relay::BackOrder,
     sales::{Phase, Sale},
     timers::Expiry,
+    usage::is_usage_row,
 };
 
 impl Manager {
@@ -39,6 +40,9 @@ impl Manager {
                 let id = ContractId(key.try_into().map_err(|_| damaged("its key is not a contract id"))?);
                 let empty = || damaged("it contains no contract");
                 self.retention.restore(id, &record).ok_or_else(empty)?;
+                if let Some(backfill) = &mut self.backfill {
+                    backfill.add_contract(id, &record);
+                }
                 // Decoding and hashing the past ones would take half of a long start.
                 if record.end.is_some_and(|end| self.contracts.is_past(end.at, id, self.config.ended_shown)) {
                     return Ok(());
@@ -54,6 +58,9 @@ impl Manager {
                 let wrong = || damaged("its key is not a contract id with a number");
                 let (id, n) = key.split_first_chunk::<16>().ok_or_else(wrong)?;
                 let n = u32::from_be_bytes(n.try_into().map_err(|_| wrong())?);
+                if let Some(backfill) = &mut self.backfill {
+                    backfill.add_renewal(ContractId(*id), &renewal);
+                }
                 self.contracts.restore_renewal(ContractId(*id), n, renewal);
             }
             Table::Reservations => {
@@ -64,6 +71,7 @@ impl Manager {
                 let record: KeyRecord = decode(table, value)?;
                 self.keys.restore(name()?, record);
             }
+            Table::Starts if is_usage_row(key) => self.restore_usage(key, value)?,
             Table::Starts if is_own_start_row(key) => self.retention.restore_record(decode(table, value)?),
             _ => return Err(damaged("the Contract Manager does not use this table")),
         }
@@ -82,7 +90,9 @@ impl Manager {
         self.started = now;
         let upgraded = self.retention.start(now, |id| self.contracts.restored_renewals(id), &self.config);
         cx.emit_all(upgraded.map(Effect::Keep));
-        for id in self.contracts.restored() {
+        let restored = self.contracts.restored();
+        self.resume_meters(cx);
+        for id in restored {
             self.restore_contract(cx, id);
         }
         let names: Vec<OrderName> = self.holds.iter().map(|(name, _)| *name).collect();

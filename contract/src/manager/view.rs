@@ -2,6 +2,7 @@
 
 use kernel::{AllocationId, ContractId, Time};
 use manager_messages::RemoteData;
+use rear_proto::user::UserName;
 
 use super::Manager;
 use crate::{
@@ -36,6 +37,21 @@ impl Manager {
     /// Returns whether the other end of a contract's channel is in another domain.
     pub fn is_abroad(&self, contract: &ContractId) -> bool {
         self.contracts.get(contract).is_some_and(|entry| entry.record.abroad)
+    }
+
+    /// Returns the user that the order of a contract names, if both ends are in this domain.
+    pub fn named_user(&self, contract: &ContractId) -> Option<UserName> {
+        self.user_of(&self.contracts.get(contract).filter(|entry| !entry.record.abroad)?.order)
+    }
+
+    /// Returns when a contract's term ends, by this node's clock.
+    pub fn term_end(&self, contract: &ContractId) -> Option<Time> {
+        Some(self.contracts.get(contract)?.ends())
+    }
+
+    /// At a relay: returns the contract that is joined with this one.
+    pub fn joined_with(&self, contract: &ContractId) -> Option<ContractId> {
+        Some(self.contracts.get(contract)?.record.link?.other)
     }
 
     /// Returns the name by which later orders find the data of a sold contract.

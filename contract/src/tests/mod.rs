@@ -21,5 +21,6 @@ mod samples;
 mod seller;
 mod story;
 mod unused;
+mod usage;
 mod world;
 mod world_state;

@@ -55,7 +55,7 @@ fn without(rows: &[Row], contract: ContractId) -> Vec<Row> {
 }
 
 /// Archives the contracts that have ended before a time.
-fn archive(world: &mut World, node: usize, before: Time) -> Vec<NewArchive> {
+pub(super) fn archive(world: &mut World, node: usize, before: Time) -> Vec<NewArchive> {
     let (node, key) = (&mut world.nodes[node], signer(node as u8 + 1));
     let rows = node.tables.iter().map(|((table, key), value)| (*table, key.as_slice(), value.as_slice()));
     let archives: Vec<_> = pack(rows, before, &key).collect();

@@ -167,7 +167,7 @@ impl World {
         effects
     }
 
-    fn commit(&mut self, node: usize, effects: Vec<Effect>) {
+    pub(super) fn commit(&mut self, node: usize, effects: Vec<Effect>) {
         let mut todo: VecDeque<Effect> = effects.into();
         let (mut rows, mut outputs) = (Vec::new(), Vec::new());
         while let Some(effect) = todo.pop_front() {

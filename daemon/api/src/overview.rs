@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use agent::Managers;
 use daemon_http::{body::UrlQuery, problem::Problem};
 use daemon_views::{
-    capacity,
+    accounting, capacity,
     page::{Page, deferred, small},
 };
 use daemon_virtual_nodes as virtual_nodes;
@@ -33,7 +33,7 @@ pub(super) async fn domain(state: State, UrlQuery(query): UrlQuery<DomainQuery>)
 }
 
 pub(super) async fn lending(state: State) -> Result<Page<Vec<Lending>>, Problem> {
-    Ok(state.0.reader.table("lending", |managers, now| small(capacity::lending(managers, now))).await?)
+    Ok(state.0.reader.table("lending", |managers, now| small(accounting::lending(managers, now))).await?)
 }
 
 pub(super) async fn map(state: State) -> Result<Page<Map>, Problem> {

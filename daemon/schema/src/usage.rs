@@ -93,9 +93,9 @@ pub struct NodePoint {
 pub struct Lending {
     /// The customer's partner name or node name. If neither is known, this is its node id.
     pub customer: String,
-    /// Number of the customer's contracts, including the ended ones that `GET /v1/contracts` still returns.
+    /// Number of the customer's contracts that were in use during that time.
     pub contracts: usize,
-    /// Number of the customer's contracts that are in force.
+    /// Number of the customer's contracts that are still in use.
     pub in_force: usize,
     /// The start of the period covered, in milliseconds since 1970.
     pub since: Time,

@@ -1,17 +1,12 @@
-//! Sums of capacity: of the domain, of this node, and of its customers.
+//! Sums of capacity: of the domain, and of this node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent::Managers;
-use daemon_schema::{Capacity, DomainNode, Lending, NodePoint, WholeDomain};
-use kernel::{NodeId, Span, Time};
+use daemon_schema::{Capacity, DomainNode, NodePoint, WholeDomain};
+use kernel::{NodeId, Time};
 use rear::Role;
-use rear_proto::{Flavour, flavour::Kind, local::Side};
-
-use crate::providers::Names;
-
-/// The time over which the lending is added up.
-const MONTH: Span = Span::secs(30 * 86_400);
+use rear_proto::{Flavour, flavour::Kind};
 
 /// Returns the domain with all its nodes, in no order.
 pub fn domain(managers: &Managers, now: Time) -> WholeDomain {
@@ -75,39 +70,4 @@ pub fn node(managers: &Managers, now: Time) -> NodePoint {
         *sum = sum.plus(allocation.resources.into());
     }
     point
-}
-
-/// Returns the capacity that each customer has had in the last month, largest first.
-pub fn lending(managers: &Managers, now: Time) -> Vec<Lending> {
-    let names = Names::new(managers, now);
-    let mut customers = BTreeMap::<String, (Lending, [u128; 3])>::new();
-    for contract in managers.contract.contracts().filter(|contract| contract.role == Side::Provider) {
-        let end = contract.ended.unwrap_or(now).min(contract.end);
-        if now.since(end) > MONTH {
-            continue;
-        }
-        let since = if now.since(contract.start) > MONTH { now - MONTH } else { contract.start };
-        let customer = names.of(&contract.buyer).unwrap_or_else(|| contract.buyer.to_string());
-        let (row, sums) = customers.entry(customer.clone()).or_insert_with(|| {
-            let (core_seconds, gib_seconds, gpu_seconds) = (0, 0, 0);
-            (Lending { customer, contracts: 0, in_force: 0, since, core_seconds, gib_seconds, gpu_seconds }, [0; 3])
-        });
-        row.contracts += 1;
-        row.in_force += usize::from(contract.state.is_live());
-        row.since = row.since.min(since);
-        let Capacity { millicores, memory_bytes, gpus } = contract.partition.into();
-        for (sum, amount) in sums.iter_mut().zip([millicores, memory_bytes, gpus]) {
-            *sum = sum.saturating_add(u128::from(amount) * u128::from(end.since(since).0));
-        }
-    }
-    let seconds = |sum: u128, unit: u128| u64::try_from(sum / unit / 1000).unwrap_or(u64::MAX);
-    let rows = customers.into_values().map(|(row, [cores, memory, gpus])| Lending {
-        core_seconds: seconds(cores, 1000),
-        gib_seconds: seconds(memory, 1 << 30),
-        gpu_seconds: seconds(gpus, 1),
-        ..row
-    });
-    let mut rows: Vec<_> = rows.collect();
-    rows.sort_by_key(|row| std::cmp::Reverse(row.core_seconds));
-    rows
 }

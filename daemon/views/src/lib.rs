@@ -2,12 +2,14 @@
 //!
 //! | subject | files |
 //! |---|---|
-//! | tables as JSON | `tables.rs`, `jobs.rs`, `federations.rs`, `gpus.rs`, `volumes.rs`, `page.rs` |
+//! | tables as JSON | `tables.rs`, `jobs.rs`, `ps.rs`, `federations.rs`, `gpus.rs`, `volumes.rs`, `page.rs` |
 //! | events of intents | `events.rs` |
-//! | warnings | `warnings.rs`, `kept.rs` |
+//! | warnings | `warnings.rs`, `kept.rs`, `lost_access.rs` |
 //! | capacity | `capacity.rs`, `survey.rs`, `lending.rs` |
+//! | hours and costs | `accounting.rs` |
 //! | names and addresses of other nodes | `providers.rs`, `connections.rs` |
 
+pub mod accounting;
 pub mod capacity;
 pub mod connections;
 pub mod events;
@@ -16,9 +18,11 @@ pub mod gpus;
 pub mod jobs;
 mod kept;
 pub mod lending;
+pub mod lost_access;
 pub mod page;
 pub mod ports;
 pub mod providers;
+pub mod ps;
 pub mod survey;
 pub mod tables;
 pub mod volumes;

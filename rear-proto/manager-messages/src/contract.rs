@@ -11,6 +11,7 @@ use crate::{
     buying::OrderPlan,
     offers::OrderRoute,
     partners::{Partner, Share},
+    users::Roster,
 };
 
 /// All messages to the Contract Manager from other managers.
@@ -88,6 +89,21 @@ pub enum ToContract {
         /// The allocation; `None` once it is gone.
         allocation: Option<AllocationId>,
     },
+    // -- from REAR, for this node's own workloads ----------------------------------------------------
+    /// A workload uses this node's own capacity. A repeat changes nothing.
+    LocalUse {
+        /// The allocation.
+        allocation: AllocationId,
+        /// The reserved capacity.
+        resources: kernel::Resources,
+        /// The workload's user.
+        user: Option<rear_proto::user::UserName>,
+    },
+    /// A workload no longer uses this node's own capacity.
+    LocalUseEnded {
+        /// The allocation.
+        allocation: AllocationId,
+    },
     // -- from Discovery, as a relay ------------------------------------------------------------------
     /// The response to `Resolve`: where an order must go.
     Resolved {
@@ -116,6 +132,28 @@ pub enum ToContract {
         contract: ContractId,
     },
     // -- from Federation -----------------------------------------------------------------------------
+    /// The response to `LookUpName`.
+    Named {
+        /// The member.
+        node: NodeId,
+        /// Its name.
+        name: String,
+    },
+    /// Instead of `Resolved`: a partner's order only fits its quota if the partner's other users make room.
+    OverQuota {
+        /// The order, by the id of its future allocation.
+        allocation: AllocationId,
+        /// The destination of a standby order.
+        route: OrderRoute,
+        /// The buyer's terms.
+        share: Option<Share>,
+        /// The amounts by which it exceeds the quota.
+        excess: Box<kernel::Resources>,
+        /// The response to any other order.
+        refusal: Refusal,
+    },
+    /// At the start and after each change: the users of the domain's members.
+    Roster(Roster),
     /// A node can be reached (again).
     PeerUp {
         /// The node.
@@ -128,6 +166,8 @@ pub enum ToContract {
     },
     /// At the start and after each change: the domain's partners.
     Partners(Arc<[Partner]>),
+    /// At a supernode, after each change: the terms of all partners in the zones that are shared with them.
+    Shares(Vec<Share>),
     /// At the start and after each renewal: this node's proof of membership.
     Credentials(Box<Credentials>),
 }

@@ -26,6 +26,11 @@ pub enum ToFederation {
         /// The contract.
         contract: ContractId,
     },
+    /// Look up the name of a member. There is no response if it has none.
+    LookUpName {
+        /// The member.
+        node: kernel::NodeId,
+    },
     /// Nothing is left of an order.
     ReturnQuota {
         /// The order, by the id of its allocation.

@@ -139,7 +139,8 @@ impl Manager {
     fn own_candidates(&self, selector: &Selector, origin: Key) -> Vec<FlavourId> {
         let selector = without_price(selector);
         let need = selector.need();
-        let awaited = self.standbys().find(|it| it.id == origin).map(|it| it.flavour);
+        let awaited =
+            self.capacity.standbys().chain(self.capacity.turns()).find(|it| it.id == origin).map(|it| it.flavour);
         let mut fitting: Vec<_> = self
             .capacity
             .flavours()

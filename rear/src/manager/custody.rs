@@ -9,11 +9,11 @@
 //! The retention period counts down in steps, and only while this node is running. A contract without capacity does not pause it.
 
 use kernel::{
-    AllocationId, ContractId, Key, Span, Ticket, Time,
+    AllocationId, ContractId, DomainKey, Key, Quantity, Span, Ticket, Time,
     planted::{self, Bug, Mutation},
 };
 use manager_messages::{Keep, LeftData, ToContract, ToVfabric};
-use rear_proto::{Code, Flavour, Refusal, Selector, Trace, data::Deletion, selector::Filter};
+use rear_proto::{Code, Flavour, Refusal, Selector, Trace, data::Deletion, operator::ZoneId, selector::Filter};
 
 use super::Manager;
 use crate::{
@@ -59,6 +59,11 @@ impl Manager {
         self.capacity.allocation(id).filter(is_in_use).map_or(0, |it| self.capacity.storage_limit(it))
     }
 
+    /// Returns the storage that a partner has reserved or filled on this machine. Running workloads are only measured if it has a limit.
+    pub fn occupied_by(&self, partner: DomainKey, zone: &ZoneId) -> Quantity {
+        self.capacity.occupied_by(partner, zone)
+    }
+
     /// Returns whether the data of an allocation stays after its end.
     pub fn keeps_data(&self, id: &AllocationId) -> bool {
         self.capacity.allocation(id).is_none_or(|it| it.custody.kept_for > Span::ZERO || it.kept.is_some())
@@ -83,6 +88,9 @@ impl Manager {
     }
 
     fn clear(&mut self, cx: &mut Context<'_>, id: AllocationId, keep: Keep) {
+        if self.capacity.allocation(&id).is_some_and(Allocation::is_local) {
+            cx.emit(Effect::Contract(manager_messages::ToContract::LocalUseEnded { allocation: id }));
+        }
         self.capacity.update(cx, &id, |it| (it.status, it.custody.deletion) = (Status::Released, keep.deletion()));
         cx.emit(Effect::Vfabric(ToVfabric::Clear { allocation: id, keep }));
     }

@@ -3,7 +3,7 @@
 //! The hold passes the same checks as any order, including the quota of a loan. It has a channel key of its own, so it can't
 //! disturb the running contract. An owner needs no hold where only guests are in its way: it preempts them when it orders.
 
-use kernel::{Key, RequestId, Resources, Span};
+use kernel::{AllocationId, Key, RequestId, Resources, Span};
 use manager_messages::{DataPlace, ToOrchestrator};
 use rear_proto::{Code, Flavour, Mode, Refusal, Selector, Trace, local::Placement, price::Rate};
 
@@ -17,6 +17,14 @@ use crate::{
 };
 
 impl Manager {
+    /// Returns the capacity of an allocation that a workload of this node is using. A probe uses none.
+    pub fn local_use(&self, id: &AllocationId) -> Option<Resources> {
+        let allocation = self.capacity.allocation(id).filter(|it| it.status == crate::allocation::Status::Active)?;
+        let Role::Local { origin, .. } = allocation.role else { return None };
+        let is_probe = self.living().any(|it| it.is_local() && probe_origin(&it.id) == origin);
+        (!is_probe).then_some(allocation.resources)
+    }
+
     pub(super) fn probe(
         &mut self,
         cx: &mut Context<'_>,
@@ -42,7 +50,7 @@ impl Manager {
         };
         let present = allocation.resources;
         let more = selector.need().saturating_sub(&present);
-        let origin = Key::derive("origin of a probe", &[allocation.id.as_bytes()]);
+        let origin = probe_origin(&allocation.id);
         let place = self.users_of(&allocation.id).iter().find_map(|user| self.requests.get(user)?.place);
         if let Role::Local { flavour, .. } = allocation.role {
             let hold = self.new_local_id(origin);
@@ -113,4 +121,8 @@ pub(super) fn reclaimable(offer: &Flavour) -> Option<Resources> {
 
 fn lacking(more: &Resources, refusal: &Refusal) -> Refusal {
     Refusal::new(refusal.code(), format!("the provider cannot add {more}: {}", refusal.text()))
+}
+
+fn probe_origin(probed: &AllocationId) -> Key {
+    Key::derive("origin of a probe", &[probed.as_bytes()])
 }

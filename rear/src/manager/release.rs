@@ -61,6 +61,8 @@ impl Manager {
             let request = Request::new(Some(origin), Trace::None, Stage::Local(allocation));
             self.requests.entry(id).or_insert(request);
             self.users.insert((allocation, id));
+            // This matters only after an upgrade from a version without usage sums, which had no users either.
+            self.report_local_use(cx, allocation, None);
             cx.emit(Effect::Orchestrator(ToOrchestrator::LookedUp { request: id, local: Some(allocation) }));
         } else {
             let text = format!("allocation {allocation} was not found");

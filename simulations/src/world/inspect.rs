@@ -181,6 +181,11 @@ impl World {
         &self.node(node).disk.rows
     }
 
+    /// Returns the number of batches with rows that were lost when a node last stopped.
+    pub(crate) fn lost_batches(&self, node: NodeNo) -> usize {
+        self.node(node).disk.lost_batches
+    }
+
     /// Returns whether all rows of a node are on its disk.
     pub(crate) fn is_synced(&self, node: NodeNo) -> bool {
         self.node(node).disk.waiting.is_empty()

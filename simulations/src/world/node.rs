@@ -120,6 +120,8 @@ pub(crate) struct Disk {
     pub(crate) waiting: VecDeque<(Vec<Row>, Vec<Output>)>,
     /// The number of batches in the current sync.
     pub(crate) syncing: Option<usize>,
+    /// The number of batches with rows that were lost when the node last stopped.
+    pub(crate) lost_batches: usize,
     /// Whether it has no room for promises.
     pub(crate) full: bool,
     /// The temporary duration of a sync, with the number of the act that set it.
@@ -186,6 +188,7 @@ impl Node {
         self.sleep = None;
         self.next_wake = None;
         self.disk.syncing = None;
+        self.disk.lost_batches = self.disk.waiting.iter().skip(kept).filter(|(rows, _)| !rows.is_empty()).count();
         for (rows, _) in std::mem::take(&mut self.disk.waiting).into_iter().take(kept) {
             rows.iter().for_each(|row| self.disk.rows.apply(row, shared));
         }

@@ -1,11 +1,14 @@
 //! Forwards an order to the next hop, or tells the requester why not.
 
-use kernel::AllocationId;
+use kernel::{AllocationId, Resources};
 use manager_messages::{NextHop, OrderRoute, Share};
 use rear_proto::{
     Code, Refusal, Signed,
     contract::LATEST_START,
-    extensions::{Extended as _, order::STANDBY},
+    extensions::{
+        Extended as _,
+        order::{EXCESS, STANDBY, USER},
+    },
     local::Caller,
     message::EndReason,
     story::Action,
@@ -23,6 +26,14 @@ use crate::{
 };
 
 impl Manager {
+    /// Notes that an order exceeds its quota, and returns whether it goes on to wait for a turn.
+    pub(crate) fn note_excess(&mut self, allocation: AllocationId, excess: Box<Resources>) -> bool {
+        let Some(name) = self.sales.of_allocation(&allocation) else { return false };
+        let Some(Sale { phase: Phase::Requested(pending), .. }) = self.sales.get_mut(&name) else { return false };
+        pending.excess = Some(excess);
+        pending.order.claimed().is_some_and(|order| order.has(STANDBY))
+    }
+
     /// Handles Discovery's response: the route of an order.
     pub(crate) fn resolved(
         &mut self,
@@ -79,6 +90,15 @@ impl Manager {
         if let Some(share) = share.filter(|_| !next_hop.abroad) {
             relay::add_share(&mut order, share);
         }
+        if let Some(holder) = self.holder_of(pending) {
+            self.add_holder(&mut order, holder, next_hop.abroad);
+        }
+        if let Some(user) = self.user_of(front).filter(|_| !pending.abroad && !next_hop.abroad) {
+            order.set(USER, &user);
+        }
+        if let Some(excess) = pending.excess.as_deref() {
+            order.set(EXCESS, excess);
+        }
         if let Some(key) = front.get(STANDBY) {
             let relayed = Some((front.flavour, next_hop.clone()));
             self.standbys.place(cx.now, OrderName { buyer: name.buyer, key }, &mut order, &next_hop.seller, relayed);
@@ -99,6 +119,7 @@ impl Manager {
         let relay = BackOrder { back: key, margin: next_hop.margin, leaves, at_rear: false };
         self.sales.set_back_order(&name, relay, forwarding(&name));
         let own_order = OwnOrder {
+            user: None,
             request: None,
             trace,
             seller: next_hop.seller,

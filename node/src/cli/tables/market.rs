@@ -6,7 +6,7 @@ use rear_proto::selector::SERVICE;
 
 use super::{NOTHING, Table};
 use crate::{
-    cells::{Cell, ago, duration, short_id, short_node_id, size},
+    cells::{Cell, ago, duration, local, short_id, short_node_id, size},
     cli::{empty::EmptyTable, gpus},
     terminal::Narrowing::{Cut, Hide, HideUsual, Shorten},
 };
@@ -91,8 +91,17 @@ pub(crate) const CONTRACTS: Table<Contract> = Table {
         ("PRICE", |it| it.price.cell()),
         ("REASON", |it| it.reason.cell()),
         ("BACKED BY", |it| short_id(&it.backed_by)),
+        ("ENDED", |it| it.ended.map(|at| local(at).strftime("%Y-%m-%d %H:%M").to_string()).cell()),
     ],
-    narrowings: &[Hide("BACKED BY"), Hide("ROLE"), Hide("REASON"), Cut("PARTITION", 12)],
+    narrowings: &[
+        Hide("BACKED BY"),
+        HideUsual("ENDED", "-"),
+        Hide("ROLE"),
+        Hide("REASON"),
+        Cut("PARTITION", 12),
+        Hide("PRICE"),
+        Hide("ENDED"),
+    ],
     ..Table::PLAIN
 };
 

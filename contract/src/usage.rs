@@ -1,0 +1,35 @@
+//! Usage accounting: reserved capacity and its price, multiplied by time, and added up for each UTC day and account.
+//!
+//! A *meter* runs for each active contract and each workload on this node's own capacity. Its time is added to the stored sums when it
+//! stops and after each midnight. The same batch moves or deletes the meter, so a crash can't lose any time or count it twice. Sums
+//! don't refer to contracts, and are never deleted.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `account.rs` | who used whose capacity |
+//! | `sums.rs` | amounts, days, and the stored sums |
+//! | `meters.rs` | the running meters, also across downtime and clock jumps |
+//! | `peers.rs` | the names of other parties |
+//! | `backfill.rs` | the first sums, from the contracts of an earlier version |
+//! | `row.rs` | the keys of the rows |
+
+mod account;
+mod backfill;
+mod meters;
+mod peers;
+mod row;
+mod sums;
+
+pub use self::{
+    account::{Account, Direction},
+    backfill::rows_for_upgrade,
+    peers::Peer,
+    row::is_usage_row,
+    sums::{Amounts, Day, Sum},
+};
+pub(crate) use self::{
+    backfill::Backfill,
+    meters::{Meter, Meters},
+    peers::Peers,
+    row::{RowKey, Subject},
+};

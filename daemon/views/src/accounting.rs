@@ -1,0 +1,153 @@
+//! Reports from the stored usage sums.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use agent::Managers;
+use contract::usage::{Account, Amounts, Day, Direction, Sum};
+use daemon_schema::{Lending, UsageQuery, UsageSum};
+use jiff::{Timestamp, civil::Date, tz::Offset};
+use kernel::{NodeId, Time};
+use rear_proto::user::UserName;
+
+/// The days over which the lending is added up, including today.
+const LENDING_DAYS: u64 = 30;
+/// The units of the sums in a core and in a GiB.
+const CORE: u128 = 1000;
+const GIB: u128 = 1 << 30;
+
+/// A checked query.
+#[derive(Debug)]
+pub struct Report {
+    days: Range<Day>,
+    by: Vec<Group>,
+    partner: Option<String>,
+    user: Option<String>,
+    /// The user whose token asks.
+    caller: Option<UserName>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Group {
+    Month,
+    Day,
+    Partner,
+    User,
+}
+
+impl Report {
+    /// # Errors
+    /// If a date or a group is invalid.
+    pub fn new(
+        UsageQuery { from, to, by, partner, user }: UsageQuery,
+        caller: Option<UserName>,
+    ) -> Result<Self, String> {
+        let days =
+            from.as_deref().map_or(Ok(Day::ALL), days_of)?.start..to.as_deref().map_or(Ok(Day::ALL), days_of)?.end;
+        if days.is_empty() {
+            return Err("the period ends before it starts: swap the two dates".to_owned());
+        }
+        let by = by.as_deref().unwrap_or("month,partner,user").split(',').map(|word| match word {
+            "month" => Ok(Group::Month),
+            "day" => Ok(Group::Day),
+            "partner" => Ok(Group::Partner),
+            "user" => Ok(Group::User),
+            _ => Err(format!("cannot group by {word:?}: use month, day, partner or user")),
+        });
+        Ok(Self { days, by: by.collect::<Result<_, _>>()?, partner, user, caller })
+    }
+
+    /// Returns the groups that have any usage, oldest first.
+    pub fn rows(&self, managers: &Managers, now: Time) -> Vec<UsageSum> {
+        let by = |group| self.by.contains(&group);
+        // Names are slow to look up and compare, so the days are added up first.
+        let mut accounts = BTreeMap::<_, Sum>::new();
+        for (day, account, sum) in managers.contract.usage(now, self.days.clone()) {
+            if sum.amounts != Amounts::default() && (self.caller.is_none() || self.caller == account.user) {
+                let date = date_of(day);
+                let period = (by(Group::Month).then(|| date.first_of_month()), by(Group::Day).then_some(date));
+                *accounts.entry((period, account)).or_default() += sum;
+            }
+        }
+        let mut groups = BTreeMap::<_, Sum>::new();
+        for ((period, account), sum) in accounts {
+            let partner = account.peer.map(|node| name(managers, &node));
+            let user = account.user.map(|it| it.to_string()).or_else(|| Some(name(managers, &account.member?)));
+            if (self.partner.is_none() || self.partner == partner) && (self.user.is_none() || self.user == user) {
+                let partner = partner.filter(|_| by(Group::Partner));
+                let user = user.filter(|_| by(Group::User));
+                *groups.entry((period, account.direction, partner, user, account.currency)).or_default() += sum;
+            }
+        }
+        let rows = groups.into_iter().map(|(((month, day), direction, partner, user, currency), sum)| UsageSum {
+            month: month.map(|it| it.strftime("%Y-%m").to_string()),
+            day: day.map(|it| it.to_string()),
+            direction: direction.name().into(),
+            partner,
+            user,
+            core_hours: hours(sum.amounts.millicores, CORE),
+            gib_hours: hours(sum.amounts.memory_bytes, GIB),
+            gpu_hours: hours(sum.amounts.gpus, 1),
+            amount: sum.amounts.cost(),
+            currency,
+        });
+        rows.collect()
+    }
+}
+
+/// Returns the capacity that each customer has had in the last 30 days, largest first.
+pub fn lending(managers: &Managers, now: Time) -> Vec<Lending> {
+    let customer_of = |account: Account| {
+        let node = if account.direction == Direction::Lent { account.peer } else { account.member };
+        Some(name(managers, &node?))
+    };
+    let days = Day(Day::of(now).0.saturating_sub(LENDING_DAYS - 1))..Day::ALL.end;
+    let mut customers = BTreeMap::<String, (Sum, usize)>::new();
+    for (_, account, sum) in managers.contract.usage(now, days) {
+        if let Some(customer) = customer_of(account) {
+            customers.entry(customer).or_default().0 += sum;
+        }
+    }
+    for customer in managers.contract.accounts_in_use().filter_map(customer_of) {
+        customers.entry(customer).or_default().1 += 1;
+    }
+    let seconds = |sum: u128, unit: u128| u64::try_from(sum / unit / 1000).unwrap_or(u64::MAX);
+    let rows = customers.into_iter().map(|(customer, (sum, in_force))| Lending {
+        customer,
+        contracts: sum.ended.saturating_add(in_force),
+        in_force,
+        since: sum.since.min(now),
+        core_seconds: seconds(sum.amounts.millicores, CORE),
+        gib_seconds: seconds(sum.amounts.memory_bytes, GIB),
+        gpu_seconds: seconds(sum.amounts.gpus, 1),
+    });
+    let mut rows: Vec<_> = rows.collect();
+    rows.sort_by_key(|row| std::cmp::Reverse(row.core_seconds));
+    rows
+}
+
+fn name(managers: &Managers, node: &NodeId) -> String {
+    let stored = || Some(managers.contract.usage_peer(node)?.name.as_str());
+    managers.federation.name(node).or_else(stored).map_or_else(|| node.to_string(), str::to_owned)
+}
+
+/// Converts milliseconds to hours, with six decimal places.
+fn hours(sum: u128, unit: u128) -> f64 {
+    (sum as f64 / unit as f64 / 3.6).round() / 1e6
+}
+
+fn date_of(day: Day) -> Date {
+    let start = i64::try_from(day.start().0).ok().and_then(|it| Timestamp::from_millisecond(it).ok());
+    Offset::UTC.to_datetime(start.unwrap_or(Timestamp::MAX)).date()
+}
+
+/// Parses a month or a day.
+fn days_of(text: &str) -> Result<Range<Day>, String> {
+    let parse = |text: &str| Date::strptime("%Y-%m-%d", text).ok();
+    let month = || parse(&format!("{text}-01")).map(|first| (first, first.days_in_month().unsigned_abs()));
+    let days = parse(text).map(|day| (day, 1)).or_else(month).and_then(|(first, count)| {
+        let start = Offset::UTC.to_timestamp(first.into()).ok()?.as_millisecond();
+        let first = Day::of(Time(start.try_into().ok()?));
+        Some(first..Day(first.0 + u64::from(count)))
+    });
+    days.ok_or_else(|| format!("{text:?} is not a month or a day: write it like 2027-01 or 2027-01-15"))
+}

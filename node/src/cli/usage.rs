@@ -1,0 +1,178 @@
+//! `tombolo usage`: prints hours and costs as a table, CSV or JSON.
+
+use anyhow::ensure;
+use clap::{Args, ValueEnum};
+use daemon::api::schema::UsageSum;
+
+use super::{Global, api_path::ApiPath, client::Client, response};
+use crate::{
+    cells::Cell as _,
+    terminal::{
+        self,
+        Narrowing::{self, Cut, HideUsual},
+    },
+};
+
+const NARROWINGS: &[Narrowing] =
+    &[HideUsual("USER", "-"), HideUsual("GPU-H", "0"), HideUsual("AMOUNT", "-"), Cut("PARTNER", 8), Cut("USER", 8)];
+
+#[derive(Debug, Args)]
+pub(crate) struct UsageArgs {
+    /// Only this month, such as 2027-01
+    #[arg(long, conflicts_with_all = ["from", "to"])]
+    month: Option<String>,
+    /// The first month or day, such as 2027-01 or 2027-01-15
+    #[arg(long, value_name = "DATE")]
+    from: Option<String>,
+    /// The last month or day
+    #[arg(long, value_name = "DATE")]
+    to: Option<String>,
+    /// Group by these columns, separated by commas
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',', default_value = "month,partner,user")]
+    by: Vec<Group>,
+    /// Only the usage with this partner or member
+    #[arg(long, value_name = "NAME")]
+    partner: Option<String>,
+    /// Only the usage of this user
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// Print CSV for a spreadsheet
+    #[arg(long)]
+    csv: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+enum Group {
+    Month,
+    Day,
+    Partner,
+    #[value(alias = "member")]
+    User,
+}
+
+impl Group {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Month => "month",
+            Self::Day => "day",
+            Self::Partner => "partner",
+            Self::User => "user",
+        }
+    }
+
+    fn of(self, row: &UsageSum) -> Option<&str> {
+        match self {
+            Self::Month => row.month.as_deref(),
+            Self::Day => row.day.as_deref(),
+            Self::Partner => row.partner.as_deref(),
+            Self::User => row.user.as_deref(),
+        }
+    }
+}
+
+pub(crate) async fn usage(global: &Global, args: UsageArgs) -> anyhow::Result<()> {
+    let UsageArgs { month, from, to, mut by, partner, user, csv } = args;
+    ensure!(!(csv && global.json()), "--csv cannot be combined with another output format: choose one");
+    by.sort_unstable();
+    by.dedup();
+    let groups = by.iter().map(|group| group.name()).collect::<Vec<_>>().join(",");
+    let filters = [("from", from.or(month.clone())), ("to", to.or(month)), ("partner", partner), ("user", user)];
+    let mut path = ApiPath::from("/v1/usage").with_query("by", &groups)?;
+    for (field, value) in &filters {
+        if let Some(value) = value {
+            path = path.with_query(field, value)?;
+        }
+    }
+    let response = Client::find(global)?.get(path).await?;
+    if global.json() {
+        return terminal::print_json(&response);
+    }
+    let rows: Vec<UsageSum> = response::read(&response)?;
+    if csv {
+        terminal::print_line(&format!("{groups},direction,core_hours,gib_hours,gpu_hours,amount,currency"))?;
+        rows.iter().try_for_each(|row| terminal::print_line(&csv_line(&by, row)))?;
+    } else if !rows.is_empty() {
+        print_table(&by, &rows)?;
+    } else if filters.iter().any(|(_, value)| value.is_some()) {
+        terminal::print_line("no usage matches these options: `tombolo usage` lists all of it")?;
+    } else {
+        terminal::print_line("there is no usage yet")?;
+    }
+    Ok(())
+}
+
+fn print_table(by: &[Group], rows: &[UsageSum]) -> std::io::Result<()> {
+    let groups: Vec<_> = by.iter().map(|group| group.name().to_uppercase()).collect();
+    let headings = groups.iter().map(String::as_str).chain(["DIRECTION", "CORE-H", "GIB-H", "GPU-H", "AMOUNT"]);
+    let cells = |row: &UsageSum| {
+        let groups = by.iter().map(|group| group.of(row).unwrap_or("-").cell());
+        let hours = [row.core_hours, row.gib_hours, row.gpu_hours].map(rounded);
+        let amount = row.currency.map(|currency| format!("{} {currency}", rounded(row.amount.0 as f64 / 1e6)));
+        groups.chain([row.direction.cell()]).chain(hours).chain([amount.cell()]).collect()
+    };
+    let cells: Vec<_> = rows.iter().map(cells).collect();
+    terminal::table(&headings.collect::<Vec<_>>(), &cells, NARROWINGS, terminal::width())
+}
+
+fn rounded(number: f64) -> String {
+    match number {
+        ..=0.0 => "0".to_owned(),
+        ..0.01 => "<0.01".to_owned(),
+        _ => format!("{number:.2}"),
+    }
+}
+
+fn csv_line(by: &[Group], row: &UsageSum) -> String {
+    let groups = by.iter().map(|group| match group {
+        Group::Month | Group::Day => group.of(row).map(terminal::escape_controls).unwrap_or_default(),
+        Group::Partner | Group::User => group.of(row).map(csv_text).unwrap_or_default(),
+    });
+    let hours = [row.core_hours, row.gib_hours, row.gpu_hours].map(|hours| hours.to_string());
+    let money = [row.amount.to_string(), row.currency.map(|it| it.to_string()).unwrap_or_default()];
+    groups.chain([csv_text(&row.direction)]).chain(hours).chain(money).collect::<Vec<_>>().join(",")
+}
+
+/// Returns a CSV field that a spreadsheet reads as text. Quotes don't ensure that, but a leading apostrophe does.
+fn csv_text(name: &str) -> String {
+    // In many countries, spreadsheets split lines at semicolons, and then ignore the quotes.
+    let text = terminal::escape_controls(name).replace('\t', " ").replace(';', ";'");
+    let text = if looks_like_value(&text) { format!("'{text}") } else { text };
+    if text.chars().all(|it| it.is_alphanumeric() || "'-_.".contains(it)) {
+        return text;
+    }
+    format!("\"{}\"", text.replace('"', "\"\""))
+}
+
+/// Returns whether a spreadsheet may take a name for a formula, a number, a boolean, or a date such as `jan-2`.
+fn looks_like_value(name: &str) -> bool {
+    const MONTHS: &str = "january february march april may june july august september october november december";
+    let name = name.to_lowercase();
+    let word = name.trim_end_matches(|it: char| !it.is_alphabetic());
+    let is_date = (3..name.len()).contains(&word.len()) && MONTHS.split(' ').any(|month| month.starts_with(word));
+    !name.starts_with(char::is_alphabetic) || is_date || matches!(&*name, "true" | "false")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_stay_text_in_a_spreadsheet() {
+        for name in ["mira", "lab-2", "jan", "zoë"] {
+            assert_eq!(csv_text(name), name);
+        }
+        for name in ["-a1", "007", "1e5", "3-4", "TRUE", "jan-2", "sept1"] {
+            assert_eq!(csv_text(name), format!("'{name}"));
+        }
+        for name in ["=1+1", "+1", "@a", " =1"] {
+            assert_eq!(csv_text(name), format!("\"'{name}\""));
+        }
+        assert_eq!(csv_text("a,\"b\";=1"), "\"a,\"\"b\"\";'=1\"");
+        assert!(!csv_text("a\r\n\t=1").contains(char::is_control));
+    }
+
+    #[test]
+    fn little_usage_does_not_look_like_none() {
+        assert_eq!([0.0, 0.000_001, 0.01, 1204.456].map(rounded), ["0", "<0.01", "0.01", "1204.46"]);
+    }
+}
