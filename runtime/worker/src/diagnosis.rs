@@ -16,6 +16,10 @@ const MEMORY_STATS: [&str; 2] = ["/sys/fs/cgroup/memory.stat", "/sys/fs/cgroup/m
 /// The most bytes of a script's first line that Linux reads.
 const FIRST_LINE: u64 = 256;
 
+/// The note for an interrupted task that has used up its grace period.
+pub(crate) const TOO_SLOW: &str = "the task didn't exit in time after SIGTERM and was killed, so it loses all work since its \
+    last checkpoint: save checkpoints regularly, or ask the lender for more time (`tombolo lend --notice`)";
+
 fn read_any(files: [&str; 2]) -> String {
     files.iter().find_map(|file| fs::read_to_string(file).ok()).unwrap_or_default()
 }

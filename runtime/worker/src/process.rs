@@ -246,6 +246,12 @@ impl Process<'_> {
             None if lacked_memory => Some(Cause::OutOfMemory),
             None => self.judge(status, if has_survivors { &[] } else { &cut_off })?,
         };
+        let is_overdue =
+            |stop: &Stop| stop.cause == Cause::Lost && !stop.grace.is_zero() && stop.deadline <= clock::now();
+        let was_too_slow = !self.keeps_children && stop.get().is_some_and(is_overdue);
+        if was_too_slow {
+            note(self.output, diagnosis::TOO_SLOW)?;
+        }
         watched.cut.add_killed(cut);
         let is_orderly = kill.is_none() && !has_survivors && stop.get().is_some();
         let peak_memory = lacked_memory.then(diagnosis::memory_limit).flatten().or(watched.peak_memory);
@@ -258,7 +264,8 @@ impl Process<'_> {
             cut: is_orderly.then_some(watched.cut),
             notes: Vec::from_iter(
                 (!cut_off.is_empty() && failure != Some(Cause::Lost))
-                    .then(|| format!("leftover processes {fate}, so results may be incomplete")),
+                    .then(|| format!("leftover processes {fate}, so results may be incomplete"))
+                    .or_else(|| was_too_slow.then(|| diagnosis::TOO_SLOW.to_owned())),
             ),
         })
     }

@@ -165,3 +165,15 @@ fn task_that_was_killed_with_its_worker_is_salvaged_once() {
     assert!(found.remove("stderr").unwrap().contains("ran out of memory"));
     assert_eq!(found, files(&[("stdout", "begun\n"), ("files/new", "half\n"), ("files/edited", "more\n")]));
 }
+
+#[test]
+fn task_that_outlasts_its_grace_period_gets_a_note() {
+    let worker = Worker::start("trap '' TERM; echo ready; sleep 600");
+    let (mut customer, _) = worker.connect(brief(&[]));
+    customer.plan(&[1], Share::default());
+    worker.wait_for_output(1);
+    worker.shared.change(|state| state.grace = kernel::Span::millis(1));
+    worker.shared.change(state::State::leave);
+    let (outcome, found) = customer.result();
+    assert!(outcome.details.notes.concat().contains("--notice") && found["stderr"].contains("--notice"));
+}
