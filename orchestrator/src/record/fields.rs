@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{ContractId, Key, NodeId, Span, Time};
-use rear_proto::{Action, local::Placement, story::StepNode};
+use rear_proto::{Action, local::Placement, price::Rate, story::StepNode};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -77,6 +77,9 @@ pub(crate) struct ReplicaRecord {
     /// For a slot with long tasks: the start of the work that a move would lose.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) working_since: Option<Time>,
+    /// The price of the free loan that it has or has lost. The loan may end while this node is down.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) loan_price: Option<Rate>,
 }
 
 /// An allocation that is being released.

@@ -27,6 +27,7 @@ impl ReplicaSet {
             replica.awaits_others = stored.is_unstarted;
             replica.last_ports = stored.last_ports;
             replica.data = stored.data;
+            replica.course.loan_price = stored.loan_price;
             replica.slot.iter_mut().for_each(|slot| slot.restore_since(stored.working_since));
             if let Some(name) = progress.kept_names.remove(&replica.component) {
                 replica.workload.name = name;
@@ -78,6 +79,7 @@ impl ReplicaSet {
                 last_ports: replica.last_ports.clone(),
                 data: left.map_or(replica.data, |left| left.data),
                 working_since: replica.slot.as_ref().and_then(Slot::stored_since),
+                loan_price: replica.loan_price(),
             }
         };
         Progress {

@@ -26,9 +26,13 @@ impl Replica {
 
     /// Remembers the price of a place that it is losing, if that is a free loan.
     pub(crate) fn note_loan_price(&mut self) {
-        if let Some(place) = self.place() {
-            self.course.loan_price = place.notice.and(place.price).filter(|price| price.amount.0 == 0);
-        }
+        self.course.loan_price = self.loan_price();
+    }
+
+    /// Returns the price of its present or latest place, if that is a free loan.
+    pub(super) fn loan_price(&self) -> Option<Rate> {
+        let Some(place) = self.place() else { return self.course.loan_price };
+        place.notice.and(place.price).filter(|price| price.amount.0 == 0)
     }
 
     /// Returns whether it is expected back after a preemption.

@@ -231,7 +231,7 @@ fn the_wait_for_a_lender_survives_a_restart() {
 #[test]
 fn a_preempted_guest_only_pays_if_it_has_a_maximum_price() {
     let free = "0EUR/h".parse().unwrap();
-    for ceiling in [None, Some(rate())] {
+    for (ceiling, is_told) in [(None, true), (None, false), (Some(rate()), true)] {
         let mut harness = Harness::new();
         harness.submit_intent(Intent { ceiling, ..server(1) });
         let request = RequestId(1);
@@ -248,7 +248,11 @@ fn a_preempted_guest_only_pays_if_it_has_a_maximum_price() {
         send(&mut harness, ready);
         send(&mut harness, ToOrchestrator::Status { request, status: Status::Running });
         assert_eq!(harness.manager.intents[&ID].set.ceiling(0), ceiling);
-        give_notice(&mut harness);
+        if is_told {
+            give_notice(&mut harness);
+            assert_eq!(harness.manager.intents[&ID].set.ceiling(0), ceiling.or(Some(free)));
+        }
+        harness.restart();
         assert_eq!(harness.manager.intents[&ID].set.ceiling(0), ceiling.or(Some(free)));
     }
 }
