@@ -12,7 +12,7 @@
 mod record;
 
 use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, Quantity, Resources, Span, Time};
-use manager_messages::{Customer, Notice, Share};
+use manager_messages::{Customer, Holder, Notice, Share};
 use rear_proto::{Epoch, data::Deletion, price::Rate};
 use serde::{Deserialize, Serialize};
 
@@ -34,10 +34,16 @@ pub struct Allocation {
     /// Its GPUs on this machine, by their names for the container engine.
     pub devices: Vec<String>,
     pub custody: Custody,
-    /// Whether another node has run tasks in it.
+    /// Whether it has run tasks. For this node's own jobs, that is only noted if they take turns.
     pub is_slot: bool,
+    /// Whether it is a guest that is known to leave no data behind.
+    pub is_stateless: bool,
     /// `None` unless its contract has a notice.
     pub guest: Option<Guest>,
+    /// The buyer's id for its workload, if the order had one.
+    pub workload: Option<Key>,
+    /// `None` unless it counts in the turns between the users of its domain.
+    pub tenure: Option<Tenure>,
 }
 
 /// A sale to another domain that this node may end after a notice.
@@ -50,6 +56,15 @@ pub struct Guest {
     /// Whether it was only admitted to fetch the results of earlier tasks.
     pub is_collector: bool,
     /// The notice that it has been given.
+    pub leaving: Option<Notice>,
+}
+
+/// A user's hold on an allocation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tenure {
+    pub holder: Holder,
+    pub since: Time,
+    /// Set when a member of this domain hands it over. A guest's notice is part of [`Guest`].
     pub leaving: Option<Notice>,
 }
 
@@ -115,7 +130,8 @@ pub enum Expiry {
 
 kernel::rebase!(KeptData: since);
 kernel::rebase!(Guest: since, leaving);
-kernel::rebase!(Allocation: kept, guest);
+kernel::rebase!(Tenure: since, leaving);
+kernel::rebase!(Allocation: kept, guest, tenure);
 
 /// The types of allocation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -180,13 +196,16 @@ impl Allocation {
             devices: Vec::new(),
             custody: Custody::default(),
             is_slot: false,
+            is_stateless: false,
             guest: None,
+            workload: None,
+            tenure: None,
         }
     }
 
     /// Returns the notice that it has been given.
     pub fn notice(&self) -> Option<Notice> {
-        self.guest?.leaving
+        self.guest.and_then(|it| it.leaving).or_else(|| self.tenure?.leaving)
     }
 
     /// Returns whether its capacity is about to be free, or can be freed with a notice.

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use kernel::{ContractId, NodeId, Resources, Span, Ticket};
-use manager_messages::{DataTerms, Keep};
+use manager_messages::{DataTerms, DiskUse, Keep};
 use rear_proto::{
     Epoch, Trace,
-    data::Lifetimes,
+    data::{Lifetimes, StorageBudget},
     workload::{Restart, Status, Workload},
 };
 
@@ -33,15 +33,20 @@ pub(crate) struct HostedAllocation {
     pub(crate) is_yielding: bool,
     /// Whether REAR knows that it runs tasks.
     pub(crate) is_slot: bool,
+    /// Whether REAR expects it to leave no data behind.
+    pub(crate) is_stateless: bool,
     /// The bytes that REAR was last told its workloads have.
     pub(crate) written: Option<u64>,
     /// The most bytes that they may have beyond its storage.
     pub(crate) room: u64,
+    pub(crate) budget: Option<StorageBudget>,
+    /// The use of that budget that REAR was last told.
+    pub(crate) occupied: Option<DiskUse>,
     /// The versions of the customer's Undeploys, by name. A Deploy with an earlier version comes too late.
     undeploy_versions: BTreeMap<String, Epoch>,
 }
 
-kernel::rebase!(HostedAllocation: clearing);
+kernel::rebase!(HostedAllocation: clearing, workloads);
 
 /// The user of an allocation.
 #[derive(Debug)]
@@ -93,6 +98,8 @@ pub(crate) struct HostedWorkload {
     pub(crate) workload: Box<Workload>,
     /// Its status; `None` until the runtime reports one.
     pub(crate) status: Option<Status>,
+    /// When this node started it.
+    pub(crate) since: Option<kernel::Time>,
     /// The version of its latest Deploy.
     pub(crate) deploy_version: Option<Epoch>,
     /// Deploys that wait for the runtime's first report.
@@ -120,6 +127,8 @@ pub(crate) struct HostedWorkload {
     pub(crate) restored: bool,
 }
 
+kernel::rebase!(HostedWorkload: since);
+
 impl HostedAllocation {
     pub(crate) const fn new(user: AllocationUser) -> Self {
         Self {
@@ -128,8 +137,11 @@ impl HostedAllocation {
             clearing: None,
             is_yielding: false,
             is_slot: false,
+            is_stateless: false,
             written: None,
             room: u64::MAX,
+            budget: None,
+            occupied: None,
             undeploy_versions: BTreeMap::new(),
         }
     }

@@ -13,9 +13,10 @@ use rear_proto::{
 
 use crate::{
     buying::{BoughtContract, SearchOptions},
-    data::{DataTerms, LeftData, RemoteData},
+    data::{DataTerms, DiskUse, LeftData, RemoteData},
     offers::PeerOutcome,
     partners::{Customer, Share},
+    users::Holder,
 };
 
 /// All messages to the REAR Manager from other managers.
@@ -156,6 +157,8 @@ pub enum ToRear {
         ceiling: Rate,
         /// Whether it is a hold that can't be purchased, and so may be any part of the flavour.
         is_probe: bool,
+        /// The buyer's id for the workload that will run.
+        workload: Option<Key>,
         /// The name by which later orders find its data; derived from the buyer's channel key.
         name: AllocationId,
         /// The party behind the buyer.
@@ -164,6 +167,10 @@ pub enum ToRear {
         domain: DomainKey,
         /// The standby order that this order begins or repeats. No other buyer can have the same id.
         standby: Option<Key>,
+        /// The user and node behind the order, if they are known.
+        holder: Option<Holder>,
+        /// The amounts by which a standby order exceeds its domain's quota. It can then only wait for a turn.
+        excess: Option<Box<Resources>>,
         /// The story that this belongs to.
         trace: Trace,
     },
@@ -313,11 +320,25 @@ pub enum ToRear {
         /// All bytes that they have on the disk, including those within its storage.
         bytes: u64,
     },
+    /// The disk use of an allocation with a storage budget has changed.
+    Occupied {
+        /// The allocation.
+        allocation: AllocationId,
+        /// Its current use.
+        used: DiskUse,
+    },
     /// As a provider: the worker on an allocation has no tasks left, and its customer is away. End the contract, so that only
     /// the results take capacity.
     Idle {
         /// The allocation.
         allocation: AllocationId,
+    },
+    /// As a provider: a guest has turned out to leave no data behind, or may now leave some after all.
+    Stateless {
+        /// The allocation.
+        allocation: AllocationId,
+        /// Whether all its storage becomes free when it ends.
+        on: bool,
     },
     /// As a provider: a worker for tasks has started on an allocation.
     Slot {
@@ -332,6 +353,8 @@ pub enum ToRear {
     // -- from Federation -----------------------------------------------------------------------------
     /// At a supernode, after each change: the terms of all partners in the zones that are shared with them.
     Shares(Vec<Share>),
+    /// At a member, passed on by Contract: a supernode has sent the current terms of some partners.
+    SharesUpdated(Vec<Share>),
     /// A node is no longer a member of the domain or of a partner; place no more orders with it.
     MemberGone {
         /// The node.

@@ -29,9 +29,14 @@ impl Capacity {
     /// Returns the notice that an offer has for other domains. Priced offers are firm, and so are all if a preemption would
     /// delete data.
     pub(super) fn notice_of(&self, offered: &Flavour) -> Option<Span> {
+        self.guests.lending.notice.filter(|_| self.can_reclaim(offered))
+    }
+
+    /// Returns whether sales of an offer may end early, for an owner or for a turn.
+    pub(super) fn can_reclaim(&self, offered: &Flavour) -> bool {
         let is_free = || offered.price_of(&offered.base).is_some_and(|rate| rate.amount.0 == 0);
         let can_preempt = runs_workloads(offered) && !offered.properties.additional.contains_key(FIRM_PROPERTY);
-        self.guests.lending.notice.filter(|_| can_preempt && is_free() && self.promise.keeps_data())
+        can_preempt && is_free() && self.promise.keeps_data()
     }
 
     /// Checks that another collector can run outside an offer. A full cluster would not schedule it.
@@ -57,6 +62,7 @@ impl Capacity {
     /// Returns the capacity that a borrower, or else an owner, can have now.
     pub(super) fn room_for(&self, offered: &Flavour, borrower: Option<DomainKey>, standby: Option<Key>) -> Resources {
         let room = offered.available.saturating_sub(&self.standbys.ahead(offered.id, borrower, standby));
+        let room = room.saturating_sub(&self.kept_for_turns(offered, borrower, standby));
         match borrower {
             Some(_) if self.closure_of(offered).is_some() => Resources::default(),
             Some(_) => room.saturating_sub(&self.withheld(offered)).saturating_sub(&self.given_back(offered.id)),
@@ -82,6 +88,7 @@ impl Capacity {
             let kept = self.standbys.ahead(offered.id, None, None);
             terms.preemptible = self.without_guests(&offered).saturating_sub(&kept).saturating_sub(&available);
         }
+        terms.slots = self.slots_of(offered.id);
         offered.available = available;
         terms.write(&mut offered.properties);
         offered
@@ -96,12 +103,12 @@ impl Capacity {
 
     /// Returns the capacity that others gain when an allocation ends. An unused sale that yields counts as available already.
     ///
-    /// A slot's files go once its results are fetched. Any other guest keeps its volumes, and is assured of their storage.
+    /// A slot's files go once its results are fetched. A guest with data keeps it, and is assured of its storage.
     pub(super) fn reclaimable(&self, allocation: &Allocation) -> Resources {
         let yields = allocation.role.flavour().is_some_and(|flavour| self.unused.yields(&allocation.id, &flavour));
         if yields {
             Resources::default()
-        } else if allocation.is_slot || allocation.status == Status::Released {
+        } else if allocation.is_slot || allocation.is_stateless || allocation.status == Status::Released {
             allocation.resources
         } else {
             Resources { storage: Quantity::ZERO, ..allocation.resources }

@@ -77,9 +77,9 @@ impl Capacity {
             Consumer::Remote { buyer, .. } => (Role::Node { flavour, buyer, price, granted: epoch }, Status::Inactive),
             Consumer::Local { origin } => (Role::Local { flavour, origin }, Status::Active),
         };
-        let (name, customer) = match consumer {
-            Consumer::Remote { name, customer, .. } => (Some(name), Some(customer.clone())),
-            Consumer::Local { .. } => (None, Some(Customer::Domain)),
+        let (name, customer, workload) = match consumer {
+            Consumer::Remote { name, customer, workload, .. } => (Some(name), Some(customer.clone()), workload),
+            Consumer::Local { .. } => (None, Some(Customer::Domain), None),
         };
         // After a loan, an order no longer names the terms under which the data counts.
         let customer = visited.and_then(|it| it.custody.customer.clone()).or(customer);
@@ -98,9 +98,28 @@ impl Capacity {
         // The data keeps its time until its user is certainly back.
         let kept = kept.and_then(|kept| kept.kept).filter(|_| status == Status::Inactive);
         let devices = self.choose_devices(&flavour, part.gpu);
+        let tenure = match consumer {
+            Consumer::Remote { holder, .. } if guest.is_some() || consumer.borrower().is_none() => {
+                holder.and_then(|it| self.begin_tenure(cx.now, flavour, it))
+            }
+            Consumer::Remote { .. } | Consumer::Local { .. } => None,
+        };
         let has_devices = !devices.is_empty();
-        let mut allocation =
-            Allocation { id, role, status, contract: None, resources: part, kept, devices, custody, is_slot, guest };
+        let mut allocation = Allocation {
+            id,
+            role,
+            status,
+            contract: None,
+            resources: part,
+            kept,
+            devices,
+            custody,
+            is_slot,
+            is_stateless: false,
+            guest,
+            workload,
+            tenure,
+        };
         allocation.promise(self.promise);
         self.put(cx, allocation);
         if let Some(earlier) = earlier {
@@ -145,6 +164,11 @@ impl Capacity {
         if let Some(closed) = self.closure_of(&offered).filter(|_| borrower.is_some() && !is_collector) {
             return Err(Refusal::new(Code::Unavailable, closed.cause.sentence()));
         }
+        if let Consumer::Remote { excess: Some(_), .. } = consumer {
+            let mut refusal = Refusal::new(Code::Unavailable, "the buyer's domain has used up its quota");
+            refusal.retry_after = self.queue_order(cx, flavour, wanted, consumer);
+            return Err(refusal);
+        }
         offered.available = if is_collector { self.room_for(&offered, None, None) } else { room };
         let storage = self.storage_for(&offered, part.storage, consumer, kept)?;
         let available = Resources { storage, ..offered.available };
@@ -152,10 +176,8 @@ impl Capacity {
             && !planted::is(Bug::SkipHoldCheck)
         {
             let mut refusal = Refusal::new(Code::Unavailable, format!("flavour {flavour}: {shortage}"));
-            if let Consumer::Remote { standby: Some(id), is_probe: false, .. } = consumer
-                && available.holds(&wanted).is_err()
-            {
-                refusal.retry_after = self.stand_by(cx, StandbyOrder::new(cx.now, id, flavour, wanted, borrower));
+            if available.holds(&wanted).is_err() {
+                refusal.retry_after = self.queue_order(cx, flavour, wanted, consumer);
             }
             return Err(refusal);
         }
@@ -164,11 +186,27 @@ impl Capacity {
         Ok((price, borrower.zip(self.notice_of(&offered)).map(guest)))
     }
 
+    /// Has guests, or else the buyer's colleagues, make room for a standby order. Returns when to repeat it, if they do.
+    fn queue_order(
+        &mut self,
+        cx: &mut Context<'_>,
+        flavour: FlavourId,
+        part: Resources,
+        consumer: Consumer<'_>,
+    ) -> Option<Span> {
+        let Consumer::Remote { standby: Some(id), is_probe: false, holder, excess, .. } = consumer else { return None };
+        let order = StandbyOrder::new(cx.now, id, flavour, part, consumer.borrower());
+        // Other domains can't help against a quota.
+        let pause = if excess.is_none() { self.stand_by(cx, order) } else { None };
+        pause.or_else(|| self.await_turn(cx, order, holder?, excess))
+    }
+
     /// Frees an allocation of any type; returns `None` if there is no such allocation.
     pub(crate) fn free(&mut self, cx: &mut Context<'_>, id: &AllocationId) -> Option<Allocation> {
         let mut freed = self.allocations.remove(id)?;
         self.unused.remove(id);
         self.writers.remove(id);
+        self.occupants.remove(id);
         cx.emit_all(freed.custody.name.map(|name| Effect::Contract(ToContract::DataAt { name, allocation: None })));
         cx.emit(Effect::Keep(Row::drop(Table::Allocations, id.as_bytes())));
         if let Some(flavour) = freed.role.flavour() {
@@ -191,6 +229,7 @@ impl Capacity {
     pub(crate) fn keep(&mut self, cx: &mut Context<'_>, id: &AllocationId, kept: KeptData) {
         let Some(allocation) = self.allocations.get(id).cloned() else { return };
         self.writers.remove(id);
+        self.occupants.remove(id);
         let (flavour, storage) = (allocation.role.flavour(), Quantity::bytes(kept.bytes));
         let assured = allocation.custody.assured.max(allocation.resources.storage);
         let custody = Custody { assured, ..allocation.custody };
@@ -207,6 +246,7 @@ impl Capacity {
                 devices: Vec::new(),
                 custody,
                 guest: None,
+                tenure: None,
                 ..allocation
             },
         );
@@ -222,6 +262,7 @@ impl Capacity {
     pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
         self.guests.rebase_times(cx, set);
         self.standbys.rebase(set);
+        self.turns.rebase(set);
         for (id, allocation) in &mut self.allocations {
             if set.rebase_changes(allocation) {
                 cx.emit(Effect::Keep(Row::put(Table::Allocations, id.as_bytes(), allocation)));

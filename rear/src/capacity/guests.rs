@@ -16,13 +16,15 @@ use crate::{
     lending::{LENDING_KEY, Lending, LendingChange},
     messages::{Context, Effect},
     outside::{OutsideHistory, OutsideNeed},
-    preemption::{Activity, Borrower, Occupant, Scene, TURN},
+    preemption::{Activity, Borrower, Occupant, Party, Scene, TURN},
 };
 
 /// How long a collector may stay where other guests can't; enough for some gigabytes over a home connection.
 const COLLECTOR_GRACE: Span = Span::secs(1800);
 /// The least time in which a slot hands over at the end of its turn. No owner is waiting then.
 const TURN_GRACE: Span = Span::secs(5);
+/// The time in which a member's idle slot sends its last results; the same as a guest gets by default.
+const MEMBER_GRACE: Span = Span::secs(120);
 
 /// What decides about guests, apart from allocations and standby orders.
 #[derive(Debug, Default)]
@@ -104,17 +106,30 @@ impl Guests {
 impl Capacity {
     /// Returns the allocations whose contracts have a notice, and have not ended.
     pub(crate) fn present_guests(&self) -> impl Iterator<Item = (&Allocation, Guest)> {
-        let own = self.parts.iter().filter_map(|(_, id)| self.allocations.get(id));
-        own.filter(|it| it.status != Status::Released).filter_map(|it| Some((it, it.guest?)))
+        self.present().filter_map(|it| Some((it, it.guest?)))
+    }
+
+    /// Returns the allocations of this node's capacity that have not ended.
+    pub(crate) fn present(&self) -> impl Iterator<Item = &Allocation> {
+        self.parts.iter().filter_map(|(_, id)| self.allocations.get(id)).filter(|it| it.status != Status::Released)
+    }
+
+    pub(crate) fn note_stateless(&mut self, cx: &mut Context<'_>, id: AllocationId, on: bool) {
+        self.update(cx, &id, |it| it.is_stateless = on);
+        if let Some(flavour) = self.allocations.get(&id).and_then(|it| it.role.flavour()) {
+            self.changed(cx, flavour);
+        }
     }
 
     /// Notes that a worker for tasks has started. It doesn't know what an earlier one was told.
     pub(crate) fn note_slot(&mut self, cx: &mut Context<'_>, id: AllocationId) {
-        let gains_storage = |it: &&Allocation| it.guest.is_some() && !it.is_slot && !it.resources.storage.is_zero();
-        let flavour = self.allocations.get(&id).filter(gains_storage).and_then(|it| it.role.flavour());
+        let shows = |it: &&Allocation| {
+            !it.is_slot && (it.tenure.is_some() || it.guest.is_some() && !it.resources.storage.is_zero())
+        };
+        let flavour = self.allocations.get(&id).filter(shows).and_then(|it| it.role.flavour());
         self.update(cx, &id, |it| it.is_slot = !it.is_local());
         if let Some(flavour) = flavour {
-            // The offer now shows the slot's storage as preemptible.
+            // The offer now shows the slot, and a guest's storage as preemptible.
             self.changed(cx, flavour);
         }
         if let Some(is_idle) = self.guests.yielding.get_mut(&id) {
@@ -123,7 +138,7 @@ impl Capacity {
         }
     }
 
-    /// Carries out the plan of each offer, and returns the guests that have been given notice.
+    /// Carries out the plan of each offer, and returns the allocations that must be told to leave.
     pub(crate) fn review(&mut self, cx: &mut Context<'_>) -> Vec<AllocationId> {
         if self.guests.refresh(cx) {
             self.announce_all(cx);
@@ -146,6 +161,13 @@ impl Capacity {
                 noticed.push(id);
             }
         }
+        for plan in self.review_turns(cx) {
+            yielding.extend(plan.yielding);
+            for (id, cause) in plan.notices {
+                self.give_notice(cx, id, cause);
+                noticed.push(id);
+            }
+        }
         self.set_yielding(cx, &yielding);
         self.guests.due = self.next_review(cx.now);
         self.guests.is_stale = false;
@@ -159,7 +181,9 @@ impl Capacity {
         for &StandbyOrder { id, part, borrower, .. } in self.standbys.of(flavour).chain(further) {
             match borrower {
                 None => scene.owners.push((id, part)),
-                Some(domain) if self.guests.closed.is_none() => scene.borrower = Some(Borrower { id, domain, part }),
+                Some(domain) if self.guests.closed.is_none() => {
+                    scene.borrower = Some(Borrower { id, party: Party::Domain(domain), part })
+                }
                 Some(_) => {}
             }
         }
@@ -197,12 +221,16 @@ impl Capacity {
             allocation.devices.iter().any(|gpu| self.is_used_outside(gpu)).then_some(NoticeCause::OutsideUse)
         };
         let part = self.reclaimable(allocation);
-        Some(Occupant { id, domain: guest.domain, part, since: guest.since, activity, must_leave })
+        Some(Occupant { id, party: Party::Domain(guest.domain), part, since: guest.since, activity, must_leave })
     }
 
     fn give_notice(&mut self, cx: &mut Context<'_>, id: AllocationId, cause: NoticeCause) {
         let given = cx.now;
         self.update(cx, &id, |it| {
+            let is_member = it.guest.is_none() && !it.is_local();
+            if let Some(tenure) = it.tenure.as_mut().filter(|_| is_member) {
+                tenure.leaving = Some(Notice { given, deadline: given + MEMBER_GRACE, cause });
+            }
             let Some(guest) = &mut it.guest else { return };
             let length = if Mutation::ShortNotice.is_active() { guest.notice.divided(2) } else { guest.notice };
             let least = if cause == NoticeCause::Turn { TURN_GRACE } else { Span::ZERO };
@@ -213,8 +241,8 @@ impl Capacity {
     /// Tells the slots that begin to yield, and those that may go on.
     fn set_yielding(&mut self, cx: &mut Context<'_>, yielding: &BTreeSet<AllocationId>) {
         let before = std::mem::take(&mut self.guests.yielding);
-        let staying = self.present_guests().filter(|(_, guest)| guest.leaving.is_none());
-        for allocation in staying.map(|(it, _)| it.id).collect::<Vec<_>>() {
+        let staying = self.present().filter(|it| it.notice().is_none());
+        for allocation in staying.map(|it| it.id).collect::<Vec<_>>() {
             let on = yielding.contains(&allocation);
             if on {
                 self.guests.yielding.insert(allocation, before.get(&allocation) == Some(&true));
@@ -230,7 +258,6 @@ impl Capacity {
         let has_borrower = self.standbys().any(|it| it.borrower.is_some());
         let of_guests = self.present_guests().flat_map(|(_, guest)| {
             [
-                guest.leaving.map(|notice| notice.deadline),
                 self.guests.last_call(guest.notice),
                 has_borrower.then_some(guest.since + TURN),
                 guest.is_collector.then_some(guest.since + COLLECTOR_GRACE),
@@ -238,6 +265,14 @@ impl Capacity {
         });
         let closes = self.guests.last_call(lending.notice.unwrap_or_default());
         let of_machine = [closes, closed.and_then(|it| it.until), lending.pause_ends(), history.expires()];
-        of_guests.chain(of_machine).flatten().chain(self.standbys.deadlines()).filter(|at| *at > now).min()
+        let notices = self.present().filter_map(|it| Some(it.notice()?.deadline));
+        of_guests
+            .chain(of_machine)
+            .flatten()
+            .chain(self.standbys.deadlines())
+            .chain(self.turn_deadlines())
+            .chain(notices)
+            .filter(|at| *at > now)
+            .min()
     }
 }

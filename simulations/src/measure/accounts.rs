@@ -85,6 +85,9 @@ mod tests {
         Allocation {
             guest: None,
             is_slot: false,
+            tenure: None,
+            is_stateless: false,
+            workload: None,
             devices: Vec::new(),
             id: AllocationId([0; 16]),
             role: Role::VirtualNode { key: Key([0; 16]), seller, price: price.parse().unwrap(), origin: None },

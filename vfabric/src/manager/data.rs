@@ -1,8 +1,8 @@
 //! Follows the data of hosted workloads: which volumes exist, how much they have written, and how much more they may write.
 
 use kernel::AllocationId;
-use manager_messages::ToRear;
-use rear_proto::data::{DataOptions, DataReport};
+use manager_messages::{DiskUse, ToRear};
+use rear_proto::data::{DataOptions, DataReport, StorageBudget};
 
 use super::Manager;
 use crate::messages::{Context, Effect, Instance, RuntimeCommand};
@@ -32,16 +32,34 @@ impl Manager {
         let Some(hosted) = self.hosted(instance).filter(|hosted| !hosted.log.is_closed()) else { return };
         let before = std::mem::replace(&mut hosted.data.options, options);
         if (before.lifetimes, before.resumes) != (options.lifetimes, options.resumes)
-            || hosted.stored && before.stop_order != options.stop_order
+            || hosted.stored && (before.stop_order, before.application) != (options.stop_order, options.application)
         {
             self.store_instance(cx, instance);
         }
         self.adjust(cx, instance.allocation);
         self.report_written(cx, instance.allocation);
+        self.report_stateless(cx, instance.allocation);
     }
 
-    /// Tells REAR how much an allocation has written, if it may exceed its storage.
+    /// Tells REAR whether preempting a guest would free its storage.
+    pub(super) fn report_stateless(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
+        let has_leftovers = self.left_on(allocation).is_some();
+        let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
+        if hosted.notice_period().is_none() || hosted.partition().is_none_or(|it| it.storage.is_zero()) {
+            return;
+        }
+        let keeps_data = hosted.workloads.values().any(|it| {
+            it.data.options.lifetimes == rear_proto::data::Lifetimes::Docker || it.workload.image.keeps_data()
+        });
+        let on = !hosted.is_slot && !has_leftovers && !keeps_data;
+        if std::mem::replace(&mut hosted.is_stateless, on) != on {
+            cx.emit(Effect::Rear(ToRear::Stateless { allocation, on }));
+        }
+    }
+
+    /// Tells REAR how much an allocation has written, if it has a budget or may exceed its storage.
     pub(crate) fn report_written(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
+        self.report_occupied(cx, allocation);
         let Some(hosted) = self.hosted_allocations.get(&allocation) else { return };
         let stopped = self.left_on(allocation).map_or(0, |left| left.bytes);
         let is_unreserved = hosted.partition().is_some_and(|it| stopped > it.storage.to_units());
@@ -68,7 +86,7 @@ impl Manager {
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return };
         let room = hosted_allocation.room_of_each();
         for (name, hosted) in &mut hosted_allocation.workloads {
-            let options = hosted.data.within(room);
+            let options = hosted.data.within(room, hosted_allocation.budget);
             if hosted.stopping.is_none()
                 && let Some(granted) = hosted.data.granted.as_mut().filter(|granted| **granted != options)
             {
@@ -76,6 +94,40 @@ impl Manager {
                 let instance = Instance { allocation, workload: name.clone() };
                 cx.emit(Effect::Runtime(RuntimeCommand::Adjust { instance, options }));
             }
+        }
+    }
+
+    /// Returns the storage budget of an instance, if its customer has a limit.
+    pub fn budget_of(&self, instance: &Instance) -> Option<StorageBudget> {
+        self.hosted_allocations.get(&instance.allocation)?.budget
+    }
+
+    pub(crate) fn budget_changed(
+        &mut self,
+        cx: &mut Context<'_>,
+        allocation: AllocationId,
+        budget: Option<StorageBudget>,
+    ) {
+        let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
+        hosted.budget = budget;
+        hosted.occupied = hosted.occupied.filter(|_| budget.is_some());
+        self.adjust(cx, allocation);
+        self.report_occupied(cx, allocation);
+    }
+
+    fn report_occupied(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
+        let stopped = self.left_on(allocation).map_or(0, |left| left.bytes);
+        let Some(hosted) = self.hosted_allocations.get_mut(&allocation).filter(|it| it.budget.is_some()) else {
+            return;
+        };
+        let mut used = DiskUse { stopped, ..DiskUse::default() };
+        for data in hosted.workloads.values().map(|it| &it.data) {
+            let sum = if data.granted.is_some() { &mut used.running } else { &mut used.stopped };
+            *sum = sum.saturating_add(data.bytes);
+            used.shared = used.shared.max(data.shared_bytes);
+        }
+        if hosted.occupied.replace(used) != Some(used) {
+            cx.emit(Effect::Rear(ToRear::Occupied { allocation, used }));
         }
     }
 }

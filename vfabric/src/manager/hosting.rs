@@ -154,6 +154,7 @@ impl Manager {
             cx.emit(Effect::Rear(ToRear::Idle { allocation: instance.allocation }));
         }
         self.report_slot(cx, instance);
+        self.report_stateless(cx, instance.allocation);
         self.continue_vacating(cx, instance.allocation);
     }
 
@@ -336,6 +337,7 @@ impl HostedWorkload {
         Self {
             workload,
             status: None,
+            since: None,
             deploy_version: None,
             waiting: Vec::new(),
             stopping: None,

@@ -147,7 +147,7 @@ fn an_owners_workload_may_grow_into_the_room_of_guests() {
 }
 
 #[test]
-fn only_slots_are_preempted_for_storage() {
+fn only_slots_and_stateless_guests_are_preempted_for_storage() {
     let part = Resources { storage: kernel::Quantity::bytes(2 << 30), ..cores("1") };
     let mut config = config();
     config.offers[0].base.storage = kernel::Quantity::bytes(5 << 30);
@@ -155,6 +155,10 @@ fn only_slots_are_preempted_for_storage() {
     n.start_slot(1, MIRA, part);
     n.start_server(2, MIRA, part);
     assert_eq!(n.shown_terms().preemptible.storage, part.storage);
+    for (on, gibibytes) in [(true, 4), (false, 2)] {
+        n.tell(ToRear::Stateless { allocation: allocation(2), on });
+        assert_eq!(n.shown_terms().preemptible.storage, kernel::Quantity::bytes(gibibytes << 30));
+    }
     assert_eq!(n.order_as(10, OWNER, part), "Standby Notice(1,Owner)");
     assert_eq!(n.order_as(11, OWNER, part), DENIED);
     assert_eq!(n.order_as(12, OWNER, cores("3")), "Standby Notice(2,Owner)");
