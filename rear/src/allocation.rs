@@ -36,7 +36,8 @@ pub struct Allocation {
     pub custody: Custody,
     /// Whether it has run tasks. For this node's own jobs, that is only noted if they take turns.
     pub is_slot: bool,
-    /// Whether it is a guest that is known to leave no data behind.
+    /// Whether it is a guest that is known to leave no data behind. The Virtual Fabric reports it again after a restart.
+    #[serde(skip)]
     pub is_stateless: bool,
     /// `None` unless its contract has a notice.
     pub guest: Option<Guest>,
