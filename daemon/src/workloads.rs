@@ -2,6 +2,7 @@
 
 mod data;
 mod pod;
+mod start_log;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,7 +31,10 @@ use tokio_util::{
 use vfabric::messages::{Instance, Keep, RuntimeEvent};
 
 pub use self::pod::Policy;
-use self::pod::{NODE_VARIABLE, limits, permitted_hosts};
+use self::{
+    pod::{NODE_VARIABLE, limits, permitted_hosts},
+    start_log::StartLine,
+};
 use crate::cluster::Places;
 
 /// Pause between two searches for workloads of earlier runs whose allocation has ended.
@@ -131,10 +135,11 @@ impl WorkloadExecutor {
         mut workload: Workload,
         within: Resources,
         abroad: bool,
-        options: PodOptions,
+        mut options: PodOptions,
     ) {
         let host_name = if abroad { self.names.domain.clone() } else { self.names.node.to_string() };
         let needed = workload.image.needs();
+        let line = StartLine::new(&self.agent, &instance, &workload, &options);
         match workload.image {
             Image::Wasm { digest, .. } | Image::Component { digest, .. } => {
                 let mounts = match &mut workload.image {
@@ -143,7 +148,11 @@ impl WorkloadExecutor {
                 };
                 workload.env.insert(NODE_VARIABLE.to_owned(), host_name);
                 let spec = self.spec(&instance, workload, within, digest);
-                self.start_with(instance, Some(digest), async move |driver| driver.start_mounted(spec, mounts).await);
+                self.start_with(instance, Some(digest), async move |driver| {
+                    driver.start_mounted(spec, mounts).await?;
+                    line.write(line.owner().await.as_deref());
+                    Ok(())
+                });
             }
             Image::Oci(_) | Image::Pod(_) | Image::Service { .. } => {
                 match pod::pod(&instance, workload, within, abroad, &self.policy, host_name) {
@@ -160,7 +169,11 @@ impl WorkloadExecutor {
                                     agent.read(move |managers, _| managers.rear.devices_of(&allocation).to_vec());
                                 pod.place.devices = devices.await.map_err(|_| StartError::ShuttingDown)?;
                             }
-                            start_pod(&*driver, pod, options, &bundles).await
+                            let owner = line.owner().await;
+                            options.owner.clone_from(&owner);
+                            start_pod(&*driver, pod, options, &bundles).await?;
+                            line.write(owner.as_deref());
+                            Ok(())
                         });
                     }
                     Err(reason) => {

@@ -23,6 +23,13 @@ pub(crate) fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
+/// Lists as many names as a person reads, and counts the others.
+pub(crate) fn listed(names: &[String]) -> String {
+    const SHOWN: usize = 8;
+    let shown = names.iter().take(SHOWN).map(Cell::cell).collect::<Vec<_>>().join(", ");
+    if names.len() > SHOWN { format!("{shown} and {} more", names.len() - SHOWN) } else { shown }
+}
+
 /// A value that can be shown in a table cell.
 pub(crate) trait Cell {
     /// Returns the text, with control characters escaped.
@@ -126,6 +133,14 @@ pub(crate) fn size(bytes: u64) -> String {
         Some((name, unit)) => format!("{:.1} {name}", bytes as f64 / unit as f64),
         None => format!("{bytes} B"),
     }
+}
+
+/// Returns a number of bytes for a narrow column, in the form that options accept, such as `1.5Gi` or `300Mi`.
+pub(crate) fn short_size(bytes: u64) -> String {
+    let units = [("Ti", 1 << 40), ("Gi", 1 << 30), ("Mi", 1 << 20), ("Ki", 1_u64 << 10)];
+    let (name, unit) = units.into_iter().find(|(_, unit)| bytes >= *unit).unwrap_or(("", 1));
+    let precision = if bytes / unit < 100 { 10.0 } else { 1.0 };
+    format!("{}{name}", (bytes as f64 / unit as f64 * precision).round() / precision)
 }
 
 /// Returns a number of seconds in the largest unit that it reaches twice, such as `90s` or `3d`.

@@ -18,8 +18,8 @@ mod progress;
 mod table;
 
 pub(crate) use progress::{stream, transfer};
-pub(crate) use table::SHORT_ID;
 pub use table::{Narrowing, table};
+pub(crate) use table::{SHORT_ID, lines as table_lines};
 
 /// The style of a heading.
 pub const HEADING: Style = Style::new().bold();
@@ -77,6 +77,14 @@ pub fn serialise(value: &impl serde::Serialize) -> anyhow::Result<String> {
 /// Prints a line on standard error; ignores errors, as there is no other place to report them.
 pub fn eprint_line(text: &str) {
     let _ = writeln!(anstream::stderr().lock(), "{text}");
+}
+
+/// Asks a question on standard error, and returns whether the answer is yes.
+pub(crate) fn confirm(question: &str) -> io::Result<bool> {
+    write!(anstream::stderr().lock(), "{question} [y/N] ")?;
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    Ok(matches!(&*answer.trim().to_lowercase(), "y" | "yes"))
 }
 
 /// Clears the screen and moves the cursor to the top.

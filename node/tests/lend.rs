@@ -1,5 +1,7 @@
 //! `lend` and `join` on machines without a node, and with one. Without Docker and a static busybox, the first test only says so.
 
+mod limits;
+
 use std::{
     fs,
     process::{Command, Stdio},
@@ -311,4 +313,81 @@ async fn a_node_without_an_offer_refuses_pauses_and_hours() {
         let refused = mira.0.command(&["lend", option]).await.unwrap();
         assert!(refused.code == Some(1) && refused.stderr.contains("doesn't offer its own"), "{}", refused.stderr);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn loans_are_listed_in_both_directions_with_open_invitations() {
+    let sandbox = support::sandbox();
+    let [ben, mira] = ["ben", "mira"].map(|name| Machine::new(&sandbox, name));
+    let (token, _) = ben.first(&["lend", "--to", "mira", "--limit", "cpu=1,memory=1Gi"]).await;
+    mira.first(&["join", &token]).await;
+    ben.run(&["lend", "--to", "carla"]).await;
+    refused(&ben.0.command(&["lend"]).await.unwrap(), 1, &["carla, mira", "tombolo loans"]);
+    mira.run(&["submit", "--wait", page(&sandbox, "page").to_str().unwrap()]).await;
+    let guest = ben.0.json(&["ps"]).await.unwrap()[0].clone();
+    assert_eq!(guest["owner"], "mira");
+
+    let lent = ben.0.json(&["loans"]).await.unwrap();
+    let borrowed = mira.0.json(&["loans"]).await.unwrap();
+    let all = rows(&lent).iter().chain(rows(&borrowed));
+    let all: Vec<_> = all.map(|it| ["direction", "partner", "state"].map(|field| text(it, field)).join(" ")).collect();
+    assert_eq!(all, ["lent carla invited", "lent mira active", "borrowed ben active"]);
+    for loan in [&lent[1], &borrowed[0]] {
+        assert_eq!((text(&loan["limit"], "memory"), &loan["used"]["cpu"]), ("1Gi", &guest["reserved"]["cpu"]));
+    }
+    assert!(ben.run(&["loans"]).await.contains("the invitation to carla is valid until"));
+
+    mira.run(&["delete", "page", "--wait"]).await;
+    ben.run(&["lend", "--stop", "--to", "carla"]).await;
+    ben.run(&["lend", "--pause", "3h"]).await;
+    let left = ben.run(&["loans"]).await;
+    assert!(left.contains("to mira is paused until") && !left.contains("carla"), "{left}");
+}
+
+/// Returns a lender, and a borrower that runs the application `page` there.
+async fn loan_with_a_page(sandbox: &Sandbox) -> [Machine; 2] {
+    let [ben, mira] = ["ben", "mira"].map(|name| Machine::new(sandbox, name));
+    let (token, _) = ben.first(&["lend", "--to", "mira"]).await;
+    mira.first(&["join", &token]).await;
+    mira.run(&["submit", "--wait", page(sandbox, "page").to_str().unwrap()]).await;
+    [ben, mira]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn evicted_workload_stays_away_and_holds_up_no_other() {
+    let sandbox = support::sandbox();
+    let [ben, mira] = loan_with_a_page(&sandbox).await;
+    ben.run(&["evict", "page", "--reason", "too loud"]).await;
+    let problem = async || mira.0.json(&["intents", "show", "page"]).await.unwrap()["problem"].to_string();
+    until(async || problem().await.contains("waits for another machine")).await;
+    assert!(problem().await.contains("too loud") && ben.run(&["evict", "--list"]).await.contains("too loud"));
+    mira.run(&["submit", "--wait", page(&sandbox, "other").to_str().unwrap()]).await;
+    assert_eq!(rows(&ben.0.json(&["contracts"]).await.unwrap()).len(), 2);
+
+    ben.run(&["release", text(&ben.active_contracts().await[0], "id")]).await;
+    ben.run(&["evict", "--undo", "mira/page"]).await;
+    until(async || mira.0.json(&["intents", "show", "page"]).await.unwrap()["phase"] == "Running").await;
+    let first = ben.active_contracts().await.remove(0);
+    ben.run(&["release", text(&first, "id"), "--allow-return"]).await;
+    let evicted = ben.run(&["evict", "--list"]).await;
+    assert!(evicted.contains("other") && !evicted.contains("page"), "{evicted}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn borrower_learns_that_its_loan_has_ended_and_that_its_lender_is_removed() {
+    let sandbox = support::sandbox();
+    let [ben, mira] = loan_with_a_page(&sandbox).await;
+    let warns = async |text: &str| mira.status().await["warnings"].to_string().contains(text);
+    ben.run(&["lend", "--stop"]).await;
+    until(async || warns("ben has ended the loan").await).await;
+    ben.run(&["lend", "--to", "mira"]).await;
+    until(async || !warns("ended").await && !ben.active_contracts().await.is_empty()).await;
+
+    let unconfirmed = ben.0.command(&["node", "remove"]).await.unwrap();
+    assert!(unconfirmed.code == Some(1) && unconfirmed.stderr.contains("workloads of mira"), "{unconfirmed:?}");
+    let notes = ben.0.dir().join("notes.txt");
+    fs::write(&notes, "mine").unwrap();
+    assert_eq!(ben.0.json(&["node", "remove", "--yes"]).await.unwrap()["kept"], serde_json::json!([notes]));
+    until(async || warns("ben has ended the partnership").await).await;
+    assert!(ben.run(&["node", "remove", "--yes"]).await.contains("no node") && notes.exists());
 }

@@ -9,7 +9,10 @@ use kernel::Key;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    extensions::{fabric_request::ACCOUNTS, resource_offer},
+    extensions::{
+        fabric_request::{ACCOUNTS, APPLICATION},
+        resource_offer,
+    },
     limits::{self, MAX_PORTS},
     refusal::{Code, Refusal},
     wire::{codec, extensions::Extensions},
@@ -155,6 +158,10 @@ pub fn attach(accounts: &[NamedAccount], extensions: &mut Extensions) -> Result<
         return Err(Refusal::new(Code::TooLarge, text));
     }
     ACCOUNTS.write(extensions, &bytes);
+    // The largest credentials leave no room for the name, which the workload can do without.
+    if extensions.len() > limits::MAX_EXTENSIONS {
+        APPLICATION.remove(extensions);
+    }
     Ok(())
 }
 
@@ -214,6 +221,15 @@ mod tests {
         sample.account.ports.push(("admin".to_owned(), 8080));
         let variables = sample.variables();
         assert_eq!([&variables["MY_DB_PORT"], &variables["MY_DB_PORT_ADMIN"]], ["5432", "8080"]);
+    }
+
+    #[test]
+    fn largest_accounts_displace_the_name_of_the_application() {
+        let mut large = sample();
+        large.account.values.insert("CERTIFICATE".to_owned(), "x".repeat(7800));
+        let mut extensions = Extensions::from([1, 29, 30, 35, 40].map(|number| (number, vec![1])));
+        attach(&vec![large; 6], &mut extensions).unwrap();
+        assert_eq!((extensions.len(), APPLICATION.read(&extensions)), (limits::MAX_EXTENSIONS, None));
     }
 
     #[test]

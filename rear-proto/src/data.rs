@@ -6,7 +6,8 @@ use kernel::Key;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    extensions::fabric_request::{ALLOWANCE, DATA_FLAGS, STOP_ORDER},
+    application::ApplicationName,
+    extensions::fabric_request::{ALLOWANCE, APPLICATION, DATA_FLAGS, STOP_ORDER},
     wire::extensions::Extensions,
     workload::LogLine,
 };
@@ -53,6 +54,29 @@ pub struct DataOptions {
     pub wants_sudo: bool,
     /// Set if it depends on other workloads, or they depend on it.
     pub stop_order: Option<StopOrder>,
+    /// Set by the provider if the owner's domain has a storage limit. It is never sent to other nodes.
+    pub budget: Option<StorageBudget>,
+    /// The name of its application. Version 0.3 doesn't send one.
+    pub application: Option<ApplicationName>,
+}
+
+/// A storage limit that all workloads of a partner on one machine share, together with their images and library files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StorageBudget {
+    /// The same for all workloads that share the limit.
+    pub id: Key,
+    /// The limit, in bytes.
+    pub limit: u64,
+    /// The bytes of it that the data of stopped workloads takes.
+    pub stopped: u64,
+}
+
+impl StorageBudget {
+    /// Creates a budget.
+    pub const fn new(id: Key, limit: u64, stopped: u64) -> Self {
+        Self { id, limit, stopped }
+    }
 }
 
 /// The position of a workload in the shutdown of its application.
@@ -93,6 +117,8 @@ pub struct PodOptions {
     /// Whether it has outlived an earlier run of the node, and is about to be stopped. The driver only restores its network, and
     /// starts nothing.
     pub only_reconnects: bool,
+    /// The name by which this node's operator knows its owner, for labels.
+    pub owner: Option<String>,
 }
 
 /// A driver's report on the data of a pod.
@@ -107,6 +133,8 @@ pub struct DataReport {
     pub has_writable_files: bool,
     /// The bytes in its volumes and containers, as last measured.
     pub bytes: u64,
+    /// The bytes of the images and library files that all pods with its [`StorageBudget`] are using.
+    pub shared_bytes: u64,
     /// The persistent volumes that exist, by their keys in the pod.
     pub usage: BTreeMap<String, VolumeUsage>,
     /// Problems that the owner should know of, although the pod runs.
@@ -144,12 +172,33 @@ impl DataOptions {
         let lifetimes = if is_docker { Lifetimes::Docker } else { Lifetimes::Kubernetes };
         let allowance = ALLOWANCE.read(extensions).unwrap_or_default();
         let stop_order = STOP_ORDER.read(extensions);
-        Self { lifetimes, allowance, resumes, expects_data, renews_images, wants_sudo, stop_order }
+        let application = APPLICATION.read(extensions).and_then(|name| name.parse().ok());
+        Self {
+            lifetimes,
+            allowance,
+            budget: None,
+            resumes,
+            expects_data,
+            renews_images,
+            wants_sudo,
+            stop_order,
+            application,
+        }
     }
 
     /// Adds the options to the extensions of a Deploy.
     pub fn write(self, extensions: &mut Extensions) {
-        let Self { lifetimes, allowance, resumes, expects_data, renews_images, wants_sudo, stop_order } = self;
+        let Self {
+            lifetimes,
+            allowance,
+            budget: _,
+            resumes,
+            expects_data,
+            renews_images,
+            wants_sudo,
+            stop_order,
+            application,
+        } = self;
         let flags = [
             (1, lifetimes == Lifetimes::Docker),
             (2, resumes),
@@ -166,6 +215,9 @@ impl DataOptions {
         }
         if let Some(order) = &stop_order {
             STOP_ORDER.write(extensions, order);
+        }
+        if let Some(name) = application {
+            APPLICATION.write(extensions, &String::from(name));
         }
     }
 }
@@ -192,6 +244,7 @@ mod tests {
         let none = DataOptions::default();
         for (options, expected) in [
             (none, None),
+            (DataOptions { application: "ab".parse().ok(), ..none }, Some((40, b"ab".to_vec()))),
             (DataOptions { lifetimes: Lifetimes::Docker, ..none }, Some((29, vec![1]))),
             (DataOptions { resumes: true, ..none }, Some((29, vec![2]))),
             (DataOptions { expects_data: true, ..none }, Some((29, vec![4]))),

@@ -159,7 +159,7 @@ pub fn service_name(name: &str) -> Result<(), Refusal> {
 }
 
 /// Checks the name of a workload, a port or a partner.
-fn label(what: &str, label: &str) -> Result<(), Refusal> {
+pub(crate) fn label(what: &str, label: &str) -> Result<(), Refusal> {
     at_most(&format!("bytes in the {what}"), label.len(), MAX_LABEL)?;
     let inner = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
     if label.is_empty() || !label.bytes().all(inner) || label.starts_with('-') || label.ends_with('-') {

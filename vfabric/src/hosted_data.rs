@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rear_proto::{
-    data::{DataOptions, DataReport, VolumeState},
+    data::{DataOptions, DataReport, StorageBudget, VolumeState},
     workload::{Image, LogLine, Workload},
 };
 
@@ -25,6 +25,8 @@ pub(crate) struct HostedData {
     /// What its owner is told.
     pub(crate) status: DataStatus,
     pub(crate) bytes: u64,
+    /// The bytes of all images and library files in its storage budget.
+    pub(crate) shared_bytes: u64,
     /// The last lines of a run that was stopped while its owner was away, until the runtime has them again.
     pub(crate) unread_log: Vec<LogLine>,
 }
@@ -35,6 +37,7 @@ impl HostedData {
         options.lifetimes = record.lifetimes;
         options.resumes = record.resumes;
         options.stop_order = record.stop_order;
+        options.application = record.application;
         Self {
             options,
             granted: None,
@@ -45,6 +48,7 @@ impl HostedData {
                 ..DataStatus::default()
             },
             bytes: record.data.unwrap_or_default(),
+            shared_bytes: 0,
             unread_log: record.lines.iter().filter(|_| record.end.is_none()).cloned().map(Into::into).collect(),
         }
     }
@@ -54,6 +58,7 @@ impl HostedData {
         let known = self.volumes.len();
         self.volumes.extend(report.volumes);
         self.bytes = report.bytes;
+        self.shared_bytes = report.shared_bytes;
         let are_same = report.usage.keys().eq(self.usage.keys());
         let before = std::mem::take(&mut self.usage);
         for (key, usage) in report.usage {
@@ -64,10 +69,11 @@ impl HostedData {
         self.volumes.len() > known || !are_same
     }
 
-    /// Returns the options with an allowance of at most `room`.
-    pub(crate) fn within(&self, room: u64) -> DataOptions {
+    /// Returns the options with a budget, and an allowance of at most `room`.
+    pub(crate) fn within(&self, room: u64, budget: Option<StorageBudget>) -> DataOptions {
         let mut options = self.options;
         options.allowance = options.allowance.min(room);
+        options.budget = budget;
         options
     }
 }

@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::AllocationId;
+use kernel::{AllocationId, Time};
 use manager_messages::Keep;
 use rear_proto::{
     Record, RecordError, Table,
+    application::ApplicationName,
     data::{Lifetimes, StopOrder},
     record::stored::{LogLine, Status, Workload},
     wire::codec,
@@ -45,6 +46,9 @@ pub(crate) struct WorkloadRecord {
     pub(crate) stop_order: Option<StopOrder>,
     /// Whether it has been given time beyond its notice.
     pub(crate) had_extra_time: bool,
+    pub(crate) application: Option<ApplicationName>,
+    /// When this node started it.
+    pub(crate) since: Option<Time>,
 }
 
 /// The last measurement of a volume, and its limit.
@@ -55,7 +59,7 @@ pub(crate) struct VolumeRecord {
 }
 
 impl Record for WorkloadRecord {
-    const VERSION: u16 = 6;
+    const VERSION: u16 = 7;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         let added = [
@@ -64,9 +68,10 @@ impl Record for WorkloadRecord {
             codec::encode(&(false, BTreeSet::<String>::new(), Lifetimes::Kubernetes, false)),
             codec::encode(&BTreeMap::<String, VolumeRecord>::new()),
             codec::encode(&(None::<StopOrder>, false)),
+            codec::encode(&(None::<ApplicationName>, None::<Time>)),
         ];
         let lacking = match version {
-            1..=5 => added[usize::from(version) - 1..].concat(),
+            1..=6 => added[usize::from(version) - 1..].concat(),
             _ => return Err(format!("unknown version {version}")),
         };
         codec::decode(&[bytes, &lacking].concat()).map_err(|error| error.to_string())
@@ -101,6 +106,8 @@ impl WorkloadRecord {
             usage: BTreeMap::new(),
             stop_order: None,
             had_extra_time: false,
+            application: None,
+            since: None,
         }
     }
 

@@ -12,7 +12,7 @@ use rear_proto::{
     workload::{Image, Restart, Status, Workload},
 };
 use vfabric::{
-    Config, Effect, Input,
+    Config, Effect, Input, ProgramState,
     messages::{RuntimeCommand, RuntimeEvent},
 };
 
@@ -189,6 +189,19 @@ fn allowance_follows_the_owner_and_the_room_without_a_restart() {
 }
 
 #[test]
+fn with_a_storage_budget_every_byte_is_reported() {
+    let budget = |budget| Input::Manager(ToVfabric::Budget { allocation: ALLOCATION, budget });
+    let limited = rear_proto::data::StorageBudget::new(kernel::Key([1; 16]), 1000, 0);
+    let mut test = ManagerTest::with(with_containers());
+    test.effects_of(deploy_with(HERE, pod(None), docker(0)));
+    test.on(budget(Some(limited)), &["allow 0", "occupies 0 + 0"])
+        .on(budget(Some(limited)), &[])
+        .on(data(report(&[], 100)), &["occupies 100 + 0"])
+        .on(budget(None), &["allow 0"])
+        .on(data(report(&[], 200)), &[]);
+}
+
+#[test]
 fn workload_that_resumes_runs_again_after_a_restart_of_its_node() {
     for resumes in [true, false] {
         let (mut test, mut options) = (ManagerTest::with(with_containers()), docker(0));
@@ -346,4 +359,30 @@ fn containers_that_are_given_up_during_their_stop_are_removed() {
     test.effects_of(clear_with(Keep::Data));
     test.on(gone_with(&[]), &["stop web in 0s"]);
     assert!(!test.effects_of(gone_with(&["data"])).contains(&"stop web in 0s".to_owned()));
+}
+
+#[test]
+fn program_keeps_its_name_and_age_across_a_restart_but_not_across_a_stop() {
+    let mut test = ManagerTest::with(with_containers());
+    let mut options = docker(0);
+    options.application = Some("shop".parse().unwrap());
+    let deploy = || deploy_with(HERE, pod(None), options);
+    let listed = |test: &ManagerTest| test.manager.programs().next().map(|it| (it.application, it.state, it.since));
+    let first = Some(test.now);
+    test.effects_of(deploy());
+    test.effects_of(status("web", Status::Running));
+    assert_eq!(listed(&test), Some((options.application, ProgramState::Running, first)));
+
+    test.now = test.now + Span::secs(60);
+    test.restart();
+    assert_eq!(listed(&test), Some((options.application, ProgramState::Unknown, first)));
+    test.effects_of(deploy());
+    assert_eq!(listed(&test), Some((options.application, ProgramState::Starting, first)));
+
+    test.effects_of(clear_with(Keep::All));
+    assert_eq!(listed(&test), Some((options.application, ProgramState::Stopping, first)));
+    test.effects_of(gone_with(&["a"]));
+    assert_eq!(listed(&test), None);
+    test.restart().effects_of(deploy());
+    assert_eq!(listed(&test), Some((options.application, ProgramState::Starting, Some(test.now))));
 }

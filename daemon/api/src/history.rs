@@ -42,7 +42,7 @@ pub(super) struct Reading {
 
 impl Reading {
     /// Converts a provider's answer; `before` is the previous reading, with its age.
-    fn new(usage: &PodUsage, before: Option<(Self, Span)>) -> Option<Self> {
+    pub(super) fn new(usage: &PodUsage, before: Option<(Self, Span)>) -> Option<Self> {
         let containers = Some(&usage.containers).filter(|containers| !containers.is_empty())?;
         let cpu_time = containers.iter().try_fold(0, |sum, it| Some(it.cpu_time?.saturating_add(sum)));
         let millicores = match cpu_time {

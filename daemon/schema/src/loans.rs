@@ -4,7 +4,7 @@ use kernel::{Span, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AmountsBody, Flavour, Limits};
+use super::{Amounts, AmountsBody, EnumValue, Flavour, Limits};
 
 /// The body of `POST /v1/loans`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -18,6 +18,10 @@ pub struct LoanBody {
     /// The maximum resources that the borrower may use; defaults to the previous limit, or else to everything that the
     /// machine offers.
     pub limit: Option<AmountsBody>,
+    /// Amounts of the limit to change, leaving the others as they are. The largest quantity, `9223372036854775807`, means
+    /// unlimited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub change: Option<AmountsBody>,
     /// How long the invitation is valid; an hour by default.
     pub ttl: Option<Span>,
 }
@@ -102,4 +106,36 @@ pub struct BorrowBody {
     /// Your name for the lender. Defaults to its current name if it is already a partner, or else to the name in the
     /// invitation.
     pub name: Option<String>,
+}
+
+/// A loan to or from another domain, or an open invitation to borrow.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LoanStatus {
+    /// `lent` or `borrowed`.
+    pub direction: EnumValue,
+    /// Your name for the borrower or lender.
+    pub partner: String,
+    /// The zone that contains the lent machines.
+    pub zone: String,
+    /// The name of the machine, if this domain has lent it with `tombolo lend`.
+    pub machine: Option<String>,
+    /// `active`, `invited`, `pending` (the borrower hasn't registered the zone), `paused` (also outside the lending
+    /// hours), `offline` (the partner isn't connected) or `suspended`.
+    pub state: EnumValue,
+    /// The maximum resources that the borrower may use.
+    pub limit: Limits,
+    /// The resources that count towards the limit. A borrower only knows what its contracts reserve.
+    pub used: Amounts,
+    /// When the unused invitation expires, in milliseconds since 1970.
+    pub invited_until: Option<Time>,
+    /// When a paused loan resumes, if that is known, in milliseconds since 1970.
+    pub resumes_at: Option<Time>,
+}
+
+/// The response to `GET /v1/loans/limit`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LoanLimit {
+    /// The limit of the borrower's loan or invitation, or else of its ended loan.
+    pub limit: Limits,
 }

@@ -49,6 +49,11 @@ impl<'a> Names<'a> {
         self.managers.federation.name(node).map(str::to_owned).or_else(partner)
     }
 
+    /// Returns the local name of a partner.
+    pub fn of_partner(&self, domain: &DomainKey) -> Option<String> {
+        self.partners().by_key.get(domain).cloned()
+    }
+
     /// Returns the providers of an intent. The node of a replica may be a supernode that only relays.
     pub fn providers(&self, view: &IntentView) -> Providers {
         let requests = self.managers.orchestrator.requests_of(&view.id);
@@ -57,7 +62,7 @@ impl<'a> Names<'a> {
         let names = view.workloads.iter().filter_map(|replica| {
             let node = replica.node?;
             let domain = choices.get(&*replica.name).map(|choice| choice.domain);
-            let partner = domain.and_then(|domain| self.partners().by_key.get(&domain).cloned());
+            let partner = domain.and_then(|domain| self.of_partner(&domain));
             Some((replica.name.clone(), partner.or_else(|| self.of(&node))?))
         });
         let offers = choices.values().map(|choice| choice.offers).max();

@@ -8,7 +8,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use kernel::{DomainKey, Resources, Span, Time};
+use kernel::{DomainKey, Quantity, Resource, Resources, Span, Time};
 use rear_proto::{
     Code, Flavour, Refusal,
     flavour::Domain,
@@ -70,18 +70,31 @@ impl Manager {
         loans
     }
 
+    /// Returns the limit of a borrower, or of the zone's only one. The limit of an ended loan applies again.
+    ///
+    /// # Errors
+    /// If there are several borrowers, and none is named.
+    pub fn loan_limit(&self, zone: &ZoneId, to: Option<&str>) -> Result<Resources, Refusal> {
+        let link = to.and_then(|name| self.interconnect().link(&self.interconnect().named(name)?));
+        let earlier = link.map_or_else(Quota::whole, |link| link.quota(zone)).limit;
+        Ok(self.find_loan(zone, to)?.map_or(earlier, |loan| loan.limit))
+    }
+
     /// Lends a zone, or changes the limit of a loan. Returns an invitation, unless the borrower has joined.
     pub(super) fn lend(
         &mut self,
         cx: &mut Context<'_>,
         zone: &ZoneId,
         to: Option<String>,
-        (limit, ttl): (Option<Resources>, Span),
+        (changes, ttl): (Vec<(Resource, Quantity)>, Span),
         offers: &[Arc<Flavour>],
     ) -> Result<Option<PartnerToken>, Refusal> {
         let known = self.find_loan(zone, to.as_deref())?;
         let was_named = self.invitations.loans(zone).any(|(_, terms)| terms.is_named);
-        let limit = limit.or(known.as_ref().map(|loan| loan.limit));
+        let mut limit = self.loan_limit(zone, to.as_deref())?;
+        for (resource, amount) in changes {
+            *limit.of_mut(resource) = amount;
+        }
         let chosen = to.clone().or(known.map(|loan| loan.borrower));
         let name = chosen.unwrap_or_else(|| self.free_guest_name());
         let is_known = self.interconnect().named(&name).is_some() || self.partners.is_taken(&name, None);
@@ -93,9 +106,6 @@ impl Manager {
             );
             return Err(Refusal::new(Code::Closed, text));
         }
-        // The limit of an ended loan applies again.
-        let link = partner.and_then(|partner| self.interconnect().link(&partner));
-        let limit = limit.unwrap_or_else(|| link.map_or_else(Quota::whole, |link| link.quota(zone)).limit);
         let terms = LoanTerms { zone: zone.clone(), limit, is_named: to.is_some() || was_named || is_known };
         if let Some(partner) = partner {
             self.share_loan(cx, partner, &terms, offers)?;
@@ -179,8 +189,10 @@ fn choose(borrowers: impl Iterator<Item = String>, to: Option<&str>) -> Result<O
     let mut names: BTreeSet<String> = borrowers.filter(|borrower| to.is_none_or(|name| borrower == name)).collect();
     if names.len() > 1 {
         let names = Vec::from_iter(names).join(", ");
-        let text =
-            format!("this machine is lent to {names}: use --to to choose one of these borrowers or to name a new one");
+        let text = format!(
+            "this machine is lent to {names}: run `tombolo loans` to see these loans, or use --to to choose a borrower \
+             or to name a new one"
+        );
         return Err(Refusal::new(Code::Malformed, text));
     }
     Ok(names.pop_first())

@@ -38,6 +38,11 @@ impl Manager {
         own.or_else(|| self.names.get(node)).map(String::as_str)
     }
 
+    /// Returns this node's name, or its short id if it has none.
+    pub fn display_name(&self) -> String {
+        self.name(&self.me).map_or_else(|| self.me.short(), str::to_owned)
+    }
+
     /// Returns the names of this node and of the known members that have one.
     pub fn names(&self) -> BTreeMap<NodeId, String> {
         let own = Some((self.me, self.name.clone())).filter(|(_, name)| !name.is_empty());

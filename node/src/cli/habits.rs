@@ -13,7 +13,7 @@ const HABITS: [(&[&str], &str); 19] = [
         &["up", "apply", "create", "deploy", "compose", "stack"],
         "`tombolo submit FILE` runs an intent, a compose file or Kubernetes manifests",
     ),
-    (&["ps", "list", "ls", "get", "pods"], "`tombolo intents` lists the workloads that you have submitted"),
+    (&["list", "ls", "get", "pods"], "`tombolo intents` lists the workloads that you have submitted"),
     (&["down"], "`tombolo stop NAME` stops an application, and keeps its data"),
     (&["pause"], "`tombolo stop NAME` stops an application; `tombolo lend --pause` takes a lent machine back"),
     (&["rm", "kill", "remove"], "`tombolo delete NAME` stops an intent; its providers keep its data for a while"),
@@ -22,7 +22,7 @@ const HABITS: [(&[&str], &str); 19] = [
         &["describe", "inspect", "show", "events", "alloc"],
         "`tombolo intents show NAME` shows an intent with its events",
     ),
-    (&["top", "stats"], "`tombolo intents show NAME` shows an intent's CPU and memory usage"),
+    (&["top", "stats"], "`tombolo ps --watch` shows the CPU and memory usage of running workloads"),
     (
         &["port-forward", "expose"],
         "workload ports are already reachable on this machine: `tombolo port` lists them, and opens one to others",
@@ -133,7 +133,7 @@ mod tests {
     fn habits_lead_to_the_command_that_does_the_same() {
         for (line, advice) in [
             ("tombolo up -d", "tombolo submit FILE"),
-            ("tombolo --data-dir x ps", "tombolo intents"),
+            ("tombolo --data-dir x ls", "tombolo intents"),
             ("tombolo rm web", "tombolo delete NAME"),
             ("tombolo run nginx", "tombolo submit --image"),
             ("tombolo run -p 80:80 nginx", "tombolo submit --image"),

@@ -11,6 +11,8 @@ use super::{DIM, HEADING, print_line};
 pub enum Narrowing {
     /// Shows only the start of the ids in a column, which commands accept, too.
     Shorten(&'static str),
+    /// Replaces each text of a column with a shorter form.
+    Abbreviate(&'static str, fn(&str) -> String),
     /// Cuts the texts of a column as far as needed, but not below this width.
     Cut(&'static str, usize),
     /// Leaves out a column.
@@ -50,7 +52,7 @@ impl Column<'_> {
     }
 }
 
-fn lines(heading: &[&str], rows: &[Vec<String>], narrowings: &[Narrowing], width: usize) -> Vec<String> {
+pub(crate) fn lines(heading: &[&str], rows: &[Vec<String>], narrowings: &[Narrowing], width: usize) -> Vec<String> {
     let cells = |at: usize| rows.iter().map(|row| row.get(at).cloned().unwrap_or_default()).collect();
     let mut columns: Vec<_> =
         heading.iter().enumerate().map(|(at, heading)| Column { heading, cells: cells(at), least: None }).collect();
@@ -92,6 +94,10 @@ impl Narrowing {
             Self::Shorten(name) => {
                 let cells = columns.iter_mut().filter(|it| it.heading == name).flat_map(|it| &mut it.cells);
                 cells.for_each(|id| *id = id.chars().take(SHORT_ID).collect());
+            }
+            Self::Abbreviate(name, short) => {
+                let cells = columns.iter_mut().filter(|it| it.heading == name).flat_map(|it| &mut it.cells);
+                cells.for_each(|text| *text = short(text));
             }
             Self::Cut(name, least) => {
                 columns.iter_mut().filter(|it| it.heading == name).for_each(|it| it.least = Some(least));

@@ -75,6 +75,9 @@ extensions! {
         KNOWN_NAMES: Vec<String> = 9, encoded();
         /// The sender's addresses that may be given to other domains. Only sent within a domain.
         OUTER_ADDRESSES: Vec<String> = 10, encoded();
+        /// Sent by an issuer to the members of its domain. Holds a map from the nodes that it invited for a user to the
+        /// users' names, followed by a map from those names to their resource limits.
+        USERS: Vec<u8> = 16..=22, BYTES;
     }
     joined: Joined, "`Joined`" {
         /// The domain's secret (32 bytes). Only sent to supernodes.
@@ -187,6 +190,12 @@ extensions! {
         STANDBY: Key = 8, encoded();
         /// The name of the user for whom the buyer orders. Only sent within a domain.
         USER: UserName = 9, encoded();
+        /// Two opaque ids (16 bytes each) for the user and the node behind the order, so that the users of one domain
+        /// can take turns. Only supernodes send it.
+        HOLDER: (Key, Key) = 10, encoded();
+        /// Sent by a supernode to a member of its domain. Gives the amounts by which a partner's standby order exceeds
+        /// its quota. The provider never grants such an order, but may ask the partner's other users to make room.
+        EXCESS: Resources = 11, encoded();
         /// An opaque id (16 bytes) that is the same in all orders for one workload, so that a provider can refuse a
         /// workload that its owner has evicted. Orders that only fetch data or results have none.
         WORKLOAD: Key = 12, encoded();

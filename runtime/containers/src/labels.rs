@@ -14,3 +14,7 @@ pub(super) const DEFINITION: &str = "io.tombolo.definition";
 pub(super) const GPUS: &str = "io.tombolo.gpus";
 /// Marks persistent volumes, and containers that keep their files.
 pub(super) const KEPT: &str = "io.tombolo.kept";
+/// The image as its owner has named it. The engine only knows its id.
+pub(super) const IMAGE: &str = "io.tombolo.image";
+/// The start of the labels that name a workload and its owner.
+pub(super) const PREFIX: &str = "io.tombolo.";

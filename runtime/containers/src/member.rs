@@ -123,6 +123,7 @@ impl Member {
             program: &workload.program,
             namespace: workload.namespace(),
             digests: &self.digests,
+            name_labels: workload.name_labels(),
             options: workload.data.options(),
             is_guest: workload.is_guest,
             grace: workload.grace,

@@ -16,7 +16,7 @@ use driver::pod_data::PodData;
 use driver::spec::Spec;
 use driver::{CallError, ConnectError, Driver, StartError, Status, Stream, Usage};
 use futures::FutureExt as _;
-use rear_proto::pod::{PodAnswer, PodCall, PodRequest};
+use rear_proto::pod::{PodAction, PodAnswer, PodCall, PodRequest};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -97,6 +97,7 @@ impl Driver for Containers {
             }
             workload.claims.release(&id).await;
             workload.engine.disk.accounts().remove(&id);
+            workload.engine.disk.budgets().remove(&id);
             workloads.remove(&id);
             workload.lifecycle.gone.cancel();
         });
@@ -107,6 +108,7 @@ impl Driver for Containers {
         let Some(workload) = self.workloads.get(id) else { return };
         workload.data.adjust(options);
         self.engine.disk.accounts().allow(id, options.allowance);
+        self.engine.disk.budgets().adjust(id, options.budget);
         workload.store_lifetimes().await;
     }
 
@@ -204,8 +206,11 @@ impl Driver for Containers {
     }
 
     async fn call(&self, id: &str, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
-        let workload = self.workloads.get(id).ok_or(CallError::Unavailable)?;
-        workload.call(call, self.config.clock.as_ref()).await
+        match self.workloads.get(id) {
+            Some(workload) => workload.call(call, self.config.clock.as_ref()).await,
+            None if matches!(call.action, PodAction::Usage) => self.engine.usage_of_leftover(id).await,
+            None => Err(CallError::Unavailable),
+        }
     }
 
     async fn request(&self, id: &str, request: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {

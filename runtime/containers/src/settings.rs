@@ -20,7 +20,7 @@ use super::devices;
 use super::digests::Digests;
 use super::engine::Engine;
 use super::images::Image;
-use super::labels::{DEFINITION, KEPT, SETTINGS};
+use super::labels::{DEFINITION, IMAGE, KEPT, SETTINGS};
 use super::names::NAME_FILES;
 use super::namespace::{NAME_SERVER, VOLUMES};
 use super::processors::billionths;
@@ -72,6 +72,8 @@ pub(super) struct ContainerPlan<'a> {
     pub(super) namespace: String,
     /// The digests by which a later start recognises the container as unchanged.
     pub(super) digests: &'a Digests,
+    /// The labels that name its workload and its owner.
+    pub(super) name_labels: Vec<(String, String)>,
     pub(super) options: DataOptions,
     pub(super) is_guest: bool,
     /// The time that it gets when the engine stops it.
@@ -143,6 +145,7 @@ impl Engine {
             program,
             namespace,
             digests,
+            name_labels,
             options,
             is_guest,
             grace,
@@ -187,6 +190,8 @@ impl Engine {
         let log = HashMap::from([("max-size".to_owned(), ENGINE_LOG.to_owned())]);
         let keeps_files = options.lifetimes == Lifetimes::Docker;
         let mut labels = self.labels(&spec.id, &spec.digest());
+        labels.extend(name_labels);
+        labels.insert(IMAGE.to_owned(), container.image.escape_debug().to_string());
         // A container with frozen volumes suits no later start.
         for (label, digest) in [(SETTINGS, &digests.settings), (DEFINITION, &digests.definition)] {
             labels.insert(label.to_owned(), if frozen.is_empty() { digest.clone() } else { String::new() });

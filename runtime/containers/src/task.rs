@@ -98,7 +98,7 @@ impl PodTask {
 
     /// Stops a pod that has `ended` by itself, or whose stop was requested.
     async fn finish(&self, ended: Option<Status>) {
-        let Workload { lifecycle, engine, spec, folder, left, reading, .. } = &*self.workload;
+        let Workload { lifecycle, spec, folder, left, reading, .. } = &*self.workload;
         if let Some(status) = &ended {
             // The owner learns the result before the containers are gone. A node that stops earlier learns it from them later.
             tokio::select! {
@@ -119,9 +119,7 @@ impl PodTask {
             let _turn = reading.lock().await;
             self.release().await
         };
-        for container in spec.pod.all_containers() {
-            engine.images.release(&container.image).await;
-        }
+        self.workload.release_inputs().await;
         match released {
             // The data of an ended pod may change until its stop.
             Ok(parts) if ended.is_some() && parts.has_data() => {}
@@ -195,7 +193,7 @@ impl PodTask {
         let (reason, after) = restarts.next(ended, Duration::ZERO)?;
         logs.note(reason.text());
         lifecycle.report(backing_off(reason, after)).await;
-        tokio::time::sleep(after).await;
+        let _ = tokio::time::timeout(after, self.workload.until_budget_grows()).await;
         self.workload.until_admitted(self.backoff).await;
         if needs_room.swap(false, Ordering::Relaxed) {
             engine.disk.until(true).await;
@@ -468,7 +466,8 @@ impl PodTask {
             }
         }
         let server = settings::server(program, &self.serve_args, folder, &self.workload.volume_names(|_| true));
-        let settings = engine.namespace_settings(spec, &claims.of(&spec.id).await, server);
+        let mut settings = engine.namespace_settings(spec, &claims.of(&spec.id).await, server);
+        settings.labels.get_or_insert_default().extend(self.workload.name_labels());
         let has_stayed = self.workload.remove_outdated(parts, &members.all(), &settings).await?;
         Ok((!has_stayed).then_some(settings))
     }

@@ -4,6 +4,7 @@ use bollard::models::ContainerStatsResponse;
 use bollard::query_parameters::StatsOptionsBuilder;
 use driver::{CallError, Stream, text_answer};
 use futures::TryStreamExt as _;
+use futures::future::join_all;
 use rear_proto::pod::{ContainerUsage, PodAnswer, PodUsage, UsedGpu};
 
 use super::engine::Engine;
@@ -26,6 +27,13 @@ impl Engine {
             .id?;
         tokio::task::spawn_blocking(move || cgroups::usage(&id)).await.ok()?
     }
+
+    /// Returns the usage of a pod that has outlived an earlier run of the node, as JSON.
+    pub(super) async fn usage_of_leftover(&self, id: &str) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+        let parts = self.marked_parts(id).await.ok().filter(|parts| parts.runs()).ok_or(CallError::Unavailable)?;
+        let found = join_all(parts.members.iter().map(|name| self.usage(name))).await;
+        answer(&PodUsage { containers: found.into_iter().flatten().collect() })
+    }
 }
 
 impl Workload {
@@ -33,15 +41,20 @@ impl Workload {
     pub(super) async fn usage(&self) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
         let mut usage = PodUsage::default();
         let of_pod = self.claims.of(&self.spec.id).await;
-        for (number, container) in self.spec.pod.all_containers().enumerate() {
-            let found = self.engine.usage(&self.name_of(container)).await;
+        let names: Vec<_> = self.spec.pod.all_containers().map(|container| self.name_of(container)).collect();
+        // Older engines take a second for each answer.
+        let found = join_all(names.iter().map(|name| self.engine.usage(name))).await;
+        for (number, (container, found)) in self.spec.pod.all_containers().zip(found).enumerate() {
             let own = devices::of_container(&self.spec, &of_pod, number);
             let gpus = self.gpus.borrow().iter().filter(|gpu| gpu.is_among(&own)).map(UsedGpu::from).collect();
             usage.containers.extend(found.map(|found| ContainerUsage { name: container.name.clone(), gpus, ..found }));
         }
-        let usage = serde_json::to_vec(&usage).map_err(|_| CallError::Invalid)?;
-        Ok(text_answer(200, usage))
+        answer(&usage)
     }
+}
+
+fn answer(usage: &PodUsage) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+    Ok(text_answer(200, serde_json::to_vec(usage).map_err(|_| CallError::Invalid)?))
 }
 
 fn of(stats: ContainerStatsResponse) -> Option<ContainerUsage> {

@@ -20,6 +20,7 @@ use tokio_util::task::TaskTracker;
 
 use super::devices::Claims;
 use super::engine::Engine;
+use super::labels;
 use super::numbering::Numbering;
 use super::parts::Parts;
 use super::pod_folder::{self, KEEPS_FILES};
@@ -75,6 +76,10 @@ pub(super) struct Workload {
 }
 
 impl Workload {
+    pub(super) fn name_labels(&self) -> Vec<(String, String)> {
+        self.data.labels(labels::PREFIX, &self.spec.name)
+    }
+
     /// Returns whether it has Docker's lifetimes.
     pub(super) fn keeps_files(&self) -> bool {
         self.data.options().lifetimes == Lifetimes::Docker

@@ -87,6 +87,8 @@ pub trait Driver: Send + Sync {
         required.wants_sudo = false;
         // The node decides when each pod stops.
         required.stop_order = None;
+        // This is only for people to read.
+        required.application = None;
         if required != DataOptions::default() || !options.volumes.is_empty() || options.only_reconnects {
             return Err(StartError::Invalid("this node has no container engine that keeps data".to_owned()));
         }

@@ -19,6 +19,7 @@ const KILL_WARNING: Duration = Duration::from_hours(24);
 /// The data of one pod, shared between its driver and its task.
 pub struct PodData {
     options: watch::Sender<DataOptions>,
+    owner: Option<String>,
     /// All persistent volumes that the pod has had.
     known: Mutex<BTreeSet<String>>,
     report: Mutex<Option<DataReport>>,
@@ -32,6 +33,7 @@ impl PodData {
     pub fn new(options: PodOptions) -> Self {
         Self {
             options: watch::Sender::new(options.data),
+            owner: options.owner,
             known: Mutex::new(options.volumes),
             report: Mutex::default(),
             conflicts: Mutex::default(),
@@ -42,6 +44,21 @@ impl PodData {
     /// Returns the current options.
     pub fn options(&self) -> DataOptions {
         *self.options.borrow()
+    }
+
+    /// Returns the labels that tell an operator whose workload this is, with a prefix before each key. They must never decide
+    /// whether a container is up to date: older containers lack them, and would lose their files.
+    pub fn labels(&self, prefix: &str, workload: &str) -> Vec<(String, String)> {
+        let names = [
+            ("owner", self.owner.clone()),
+            ("application", self.options().application.map(String::from)),
+            ("name", Some(workload.to_owned())),
+        ];
+        // An unknown name is empty rather than absent, since a container would inherit the label from its image.
+        names
+            .into_iter()
+            .map(|(key, name)| (format!("{prefix}{key}"), label_value(&name.unwrap_or_default())))
+            .collect()
     }
 
     /// Replaces the options.
@@ -138,6 +155,18 @@ impl PodData {
     pub fn measured(&self, bytes: u64) {
         self.report.lock().get_or_insert_default().bytes = bytes;
     }
+
+    /// Notes the size of the images and library files in the pod's storage budget.
+    pub fn measured_shared(&self, bytes: u64) {
+        self.report.lock().get_or_insert_default().shared_bytes = bytes;
+    }
+}
+
+/// Turns a name into a label value that Kubernetes accepts.
+fn label_value(name: &str) -> String {
+    let permitted = |letter: char| if letter.is_ascii_alphanumeric() || "_.".contains(letter) { letter } else { '-' };
+    let value: String = name.chars().map(permitted).take(rear_proto::limits::MAX_LABEL).collect();
+    value.trim_matches(['-', '_', '.']).to_owned()
 }
 
 #[cfg(test)]

@@ -247,6 +247,7 @@ impl PodTask {
             Cluster::mark_shared(&mut pod);
         }
         pod.labels_mut().insert(POD.to_owned(), key.1.clone());
+        pod.labels_mut().extend(data.labels("tombolo.io/", &spec.name));
         let created = cluster.create(&key.0, pod).await.map_err(refusal)?;
         let has_sidecars = created.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
         let has_sidecars = has_sidecars.filter(|init| init.restart_policy.is_some()).count();

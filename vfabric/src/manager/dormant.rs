@@ -76,7 +76,7 @@ impl Dormant {
     }
 
     /// Returns whether its containers may have outlived the previous run of this node.
-    pub(super) fn may_run(&self) -> bool {
+    pub(crate) fn may_run(&self) -> bool {
         let WorkloadRecord { workload, end, lines, data, is_stopped, .. } = &self.record;
         let is_live_pod =
             || end.is_none() && lines.is_empty() && Workload::from(workload.clone()).image.runtime() == CONTAINERS;
@@ -182,6 +182,7 @@ impl Manager {
     /// Tells REAR that nothing runs on an allocation any more, and how much data is left.
     pub(crate) fn report_cleared(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         self.notices.remove(&allocation);
+        self.bars.remove(&allocation);
         cx.emit(Effect::Rear(ToRear::Cleared { allocation, left: self.left_on(allocation) }));
     }
 

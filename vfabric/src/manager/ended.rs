@@ -52,18 +52,21 @@ impl Manager {
         abroad: bool,
     ) {
         let was_stored = self.dormant.contains_key(&instance);
+        let since = self.dormant.get(&instance).filter(|it| it.may_run()).and_then(|it| it.record.since);
         let before = self.dormant.remove(&instance).map(|it| HostedData::restored(&it.record)).unwrap_or_default();
         let allocation = instance.allocation;
         let room = self.hosted_allocations.get(&allocation).map_or(0, |it| it.room);
+        let budget = self.budget_of(&instance);
         // At a guest's priority, a collector would starve on a full machine.
         let is_guest = self
             .hosted_allocations
             .get(&allocation)
             .is_some_and(|it| it.notice_period().is_some() && !it.partition().is_some_and(|it| is_storage_only(&it)));
         let Some(hosted) = self.hosted(&instance) else { return };
+        hosted.since = since.or(Some(cx.now));
         hosted.data = HostedData { options, status: DataStatus::default(), ..before };
         let (workload, mut options) = (hosted.workload.clone(), Box::<PodOptions>::default());
-        options.data = *hosted.data.granted.insert(hosted.data.within(room));
+        options.data = *hosted.data.granted.insert(hosted.data.within(room, budget));
         options.is_guest = is_guest;
         options.earlier_log.clone_from(&hosted.data.unread_log);
         // A worker that has lost its results runs their tasks again.
@@ -235,12 +238,14 @@ impl HostedWorkload {
             usage: self.data.usage.clone(),
             stop_order: self.data.options.stop_order,
             had_extra_time: self.had_extra_time,
+            application: self.data.options.application,
+            since: self.since,
         }
     }
 
     /// Returns the record to store once the runtime no longer has its log.
     pub(crate) fn last_record(&self, has_data: bool) -> WorkloadRecord {
-        let mut record = self.record(has_data);
+        let mut record = WorkloadRecord { since: None, ..self.record(has_data) };
         let workload = &self.workload;
         let is_job =
             workload.image.runtime() == CONTAINERS && workload.restart != Restart::Always && workload.ports.is_empty();

@@ -38,11 +38,13 @@ fn version_1_records_round_trip() {
             usage: BTreeMap::new(),
             stop_order: None,
             had_extra_time: false,
+            application: None,
+            since: None,
         };
         // Later versions have their fields at the end.
         assert_eq!(
             hex::encode(record::encode(&again)),
-            format!("0600{}00000000000000000000", hex::encode(&bytes[2..]))
+            format!("0700{}000000000000000000000000", hex::encode(&bytes[2..]))
         );
     }
     let failed = workload::Status::Failed { reason: "exit 1".into() };
@@ -55,7 +57,7 @@ fn version_1_records_round_trip() {
 }
 
 #[test]
-fn records_of_versions_2_to_5_keep_their_cause_and_data() {
+fn records_of_versions_2_to_6_keep_their_cause_and_data() {
     let text = VERSION_1.split("\n\n").nth(1).unwrap();
     let bytes = hex::decode(text.split_whitespace().collect::<String>()).unwrap();
     let failed: WorkloadRecord = record::decode(Table::Workloads, &bytes).unwrap();
@@ -66,13 +68,15 @@ fn records_of_versions_2_to_5_keep_their_cause_and_data() {
     assert_eq!(stored.end_after_restart().cause(), Some(Cause::Exited(1)));
     assert_eq!(stored, failed);
     let with_data = WorkloadRecord { data: Some(7), is_stopped: true, ..stored };
-    assert_eq!(record::encode(&with_data)[version_2.len()..], [1, 7, 1, 0, 0, 0, 0, 0, 0, 0]);
+    assert_eq!(record::encode(&with_data)[version_2.len()..], [1, 7, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
     let version_3 = [&[3, 0], &version_2[2..], &[1, 7, 1]].concat();
     assert_eq!(record::decode::<WorkloadRecord>(Table::Workloads, &version_3).unwrap(), with_data);
     let version_4 = [&[4, 0], &version_3[2..], &[0; 4]].concat();
     assert_eq!(record::decode::<WorkloadRecord>(Table::Workloads, &version_4).unwrap(), with_data);
     let version_5 = [&[5, 0], &version_4[2..], &[0]].concat();
     assert_eq!(record::decode::<WorkloadRecord>(Table::Workloads, &version_5).unwrap(), with_data);
+    let version_6 = [&[6, 0], &version_5[2..], &[0; 2]].concat();
+    assert_eq!(record::decode::<WorkloadRecord>(Table::Workloads, &version_6).unwrap(), with_data);
     assert_eq!(with_data.keep(), Keep::Data);
     assert_eq!(record::decode::<WorkloadRecord>(Table::Workloads, &record::encode(&with_data)).unwrap(), with_data);
 }

@@ -103,6 +103,9 @@ fn every_extension_keeps_its_number_and_bytes() {
     let terms = vec![(DomainKey([0xfe; 32]), "aaaaaaaa".parse().unwrap(), 7, true)];
     pin!(keepalive::SHARES, terms, 1, &format!("01 {id}{id} 08 6161616161616161 07 01"));
     pin!(order::PROBE, (), 7, "");
+    pin!(order::HOLDER, (Key([0xfe; 16]), Key([0xfe; 16])), 10, &key);
+    pin!(order::EXCESS, limit, 11, LIMIT);
+    pin!(hello::USERS, vec![1, 2], 16, "0102");
     pin!(order::WORKLOAD, Key([0xfe; 16]), 12, &id);
     pin!(order::STANDBY, Key([0xfe; 16]), 8, &id);
     pin!(order::USER, "ana".parse().unwrap(), 9, "03 616e61");

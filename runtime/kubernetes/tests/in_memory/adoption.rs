@@ -1,5 +1,6 @@
 //! Restarts of the node, whose pods run on meanwhile.
 
+use driver::data::PodOptions;
 use driver::pod::PodSpec;
 use driver::{Cause, Driver as _, StartError, Status};
 use serde_json::json;
@@ -129,4 +130,24 @@ async fn endpoints_of_an_earlier_version_give_way_to_slices() {
     provider.start(web()).await;
     provider.until_gone(&old).await;
     assert!(provider.stays(&foreign));
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_pod_is_labelled_with_its_names_but_an_existing_one_is_not_replaced() {
+    let mut options = PodOptions::default();
+    options.owner = Some("Mira's laptop!".to_owned());
+    options.data.application = "shop".parse().ok();
+    let provider = Provider::new().await;
+    provider.driver.start_pod_with(web(), options.clone()).await.unwrap();
+    let pod = provider.object(&provider.scheduled(WEB).await);
+    for (key, value) in [("owner", "Mira-s-laptop"), ("application", "shop"), ("name", "web")] {
+        assert_eq!(pod["metadata"]["labels"][format!("tombolo.io/{key}")], value);
+    }
+
+    let (mut provider, pod) = Provider::running(web()).await;
+    let before = provider.uid(&pod);
+    provider.restart().await;
+    provider.driver.start_pod_with(web(), options).await.unwrap();
+    provider.until_status(WEB, &Status::Running).await;
+    assert_eq!(provider.uid(&pod), before);
 }

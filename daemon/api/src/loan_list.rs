@@ -1,0 +1,132 @@
+//! `GET /v1/loans`: what this domain lends and borrows, with limits and usage.
+
+use std::collections::BTreeMap;
+
+use agent::Managers;
+use daemon_http::problem::Problem;
+use daemon_views::page::{Page, small};
+use federation::{
+    interconnect::{Phase, Role},
+    messages::PartnerView,
+};
+use kernel::{NodeId, Resources, Time};
+use rear_proto::{
+    Flavour, Kind,
+    lending::{Closed, LendingTerms},
+    local::Side,
+    operator::{Nodes, ZoneId},
+    partner::PartnerState,
+};
+
+use super::{
+    State,
+    schema::{Amounts, LoanStatus},
+    zones::{self, limits},
+};
+
+/// The partners that are connected through their supernodes, by name.
+type Partners = BTreeMap<String, PartnerView>;
+
+pub(super) async fn list(state: State) -> Result<Page<Vec<LoanStatus>>, Problem> {
+    let me = state.0.id;
+    let read = move |managers: &Managers, now: Time| {
+        let partners: Partners = managers.federation.partners(now).map(|it| (it.name.clone(), it)).collect();
+        let mut rows = lent(managers, now, me, &partners);
+        rows.sort_by(|a, b| a.partner.cmp(&b.partner));
+        rows.extend(partners.values().flat_map(|lender| borrowed(managers, now, lender)));
+        small(rows)
+    };
+    Ok(state.0.reader.table("loans", read).await?)
+}
+
+fn lent(managers: &Managers, now: Time, me: NodeId, partners: &Partners) -> Vec<LoanStatus> {
+    let federation = &managers.federation;
+    let mut rows = Vec::new();
+    for (id, zone) in federation.interconnect().zones() {
+        let machine = machine(id, &zone.nodes);
+        let offers = managers.discovery.offers_of_domain().filter(|offer| zone.nodes.contain(offer));
+        let closed = if machine == Some(me) { managers.rear.closed() } else { pause(offers.map(|it| &**it)) };
+        for loan in federation.loans(id) {
+            let invited_until = loan.invited_until.filter(|until| *until > now && !loan.has_joined);
+            let partner = partners.get(&loan.borrower);
+            let state = match invited_until {
+                Some(_) => "invited",
+                None if loan.has_joined => {
+                    state(partner, partner.is_none_or(|it| it.state == PartnerState::On), closed)
+                }
+                None if loan.is_partner => "pending",
+                None => continue,
+            };
+            let used = federation.interconnect().named(&loan.borrower).map(|key| zones::used(managers, &key, id));
+            rows.push(LoanStatus {
+                direction: "lent".into(),
+                partner: loan.borrower,
+                zone: id.to_string(),
+                machine: machine.map(|node| federation.name(&node).map_or_else(|| node.short(), str::to_owned)),
+                state: state.into(),
+                limit: limits(&loan.limit),
+                used: Amounts(used.unwrap_or_default()),
+                invited_until,
+                resumes_at: closed.and_then(|closed| closed.until),
+            });
+        }
+    }
+    rows
+}
+
+fn borrowed(managers: &Managers, now: Time, lender: &PartnerView) -> Vec<LoanStatus> {
+    let link = managers.federation.interconnect().link(&lender.domain.key);
+    let Some(link) = link.filter(|link| link.federation(Role::Consumer) != Phase::Planned) else { return Vec::new() };
+    let is_lender = |node: NodeId| lender.supernodes.iter().any(|(party, _)| party.node == node);
+    let bought = managers.contract.contracts().filter(|it| it.state.is_live() && it.role == Side::Consumer);
+    let bought: Vec<_> = bought.filter(|it| is_lender(it.seller)).collect();
+    let offers = managers.discovery.candidates(now).map(|it| it.flavour);
+    let offers: Vec<_> = offers.filter(|it| is_lender(it.provider.node)).collect();
+    let granted = link.offered().filter_map(|(zone, _)| Some((zone, link.granted(zone)?)));
+    let rows = granted.enumerate().map(|(number, (zone, grant))| {
+        // Only the offer says which zone a contract is in. Once that has expired, the contract counts for the first one.
+        let is_inside = |seller: NodeId, offer| {
+            managers.discovery.zone_of(&seller, offer).map_or(number == 0, |found| found == zone.as_str())
+        };
+        let contracts = bought.iter().filter(|it| is_inside(it.seller, it.flavour));
+        let closed = pause(offers.iter().copied().filter(|it| is_inside(it.provider.node, it.id)));
+        LoanStatus {
+            direction: "borrowed".into(),
+            partner: lender.name.clone(),
+            zone: zone.to_string(),
+            machine: None,
+            state: state(Some(lender), lender.grants_access != Some(false), closed).into(),
+            limit: limits(&grant.quota.limit),
+            used: Amounts(contracts.fold(Resources::default(), |sum, it| sum.saturating_add(&it.partition))),
+            invited_until: None,
+            resumes_at: closed.and_then(|closed| closed.until),
+        }
+    });
+    rows.collect()
+}
+
+/// Returns the machine of a zone that `lend` has created.
+fn machine(zone: &ZoneId, nodes: &Nodes) -> Option<NodeId> {
+    let Nodes::Listed(nodes) = nodes else { return None };
+    nodes.first().copied().filter(|node| federation::loan_zone(node) == zone.as_str())
+}
+
+/// Returns the pause that ends first, if all of the offers are paused.
+fn pause<'a>(offers: impl Iterator<Item = &'a Flavour>) -> Option<Closed> {
+    let machines = offers.filter(|offer| matches!(offer.kind, Kind::K8Slice(_)));
+    let all: Option<Vec<_>> = machines.map(|offer| LendingTerms::read(&offer.properties).closed).collect();
+    all?.into_iter().min_by_key(|closed| (closed.until.is_none(), closed.until))
+}
+
+/// Returns the state of a loan that its borrower has accepted.
+fn state(partner: Option<&PartnerView>, has_access: bool, closed: Option<Closed>) -> &'static str {
+    if !has_access || partner.is_some_and(|it| it.ban_reason.is_some()) {
+        "suspended"
+    } else if closed.is_some() {
+        "paused"
+    } else if partner.is_some_and(|it| it.supernodes.iter().all(|(_, is_connected)| !is_connected)) {
+        "offline"
+    } else {
+        "active"
+    }
+}

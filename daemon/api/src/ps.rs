@@ -1,0 +1,87 @@
+//! `GET /v1/ps`: adds measurements to the list of running workloads.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use daemon_channels::tunnel::{PodPlace, Tunnels};
+use daemon_host::clock::Stopwatch;
+use futures::{StreamExt as _, future::join_all, stream};
+use kernel::Span;
+use orchestrator::view::Condition;
+use parking_lot::Mutex;
+use vfabric::ProgramState;
+
+use super::{
+    State,
+    answer::Answer,
+    history::Reading,
+    schema::{Row as _, RunningWorkload},
+};
+
+/// The time for one round of questions. Older engines take up to two seconds to answer.
+const ROUND_TIMEOUT: Duration = Duration::from_secs(3);
+/// CPU usage is the difference between two readings. They must be several of the kernel's 100 ms throttling periods apart.
+const MIN_INTERVAL: Duration = Duration::from_millis(700);
+/// An older reading would turn the current CPU usage into an average.
+const MAX_INTERVAL: Duration = Duration::from_secs(5);
+/// The most questions at once for one provider: each takes one of the connections of a contract.
+const AT_ONCE: usize = 32;
+
+/// The latest readings by row, which all clients share.
+#[derive(Default)]
+pub(super) struct Meter(Mutex<BTreeMap<String, (Reading, Stopwatch)>>);
+
+pub(super) async fn list(state: State) -> Answer<Vec<RunningWorkload>> {
+    let mut rows = state.0.agent.read(daemon_views::ps::all).await?;
+    if let Some(here) = &state.0.surroundings {
+        // An unreachable provider must not use up the time of the others.
+        let mut by_provider = BTreeMap::<_, Vec<_>>::new();
+        for row in rows.iter().filter(|row| row.state != Condition::Silent.name()) {
+            by_provider.entry(row.provider.clone()).or_default().push(row.clone());
+        }
+        let meter = &state.0.meter;
+        meter.0.lock().retain(|_, (_, age)| age.elapsed() < MAX_INTERVAL);
+        let measured = join_all(by_provider.into_values().map(|rows| meter.measure(&here.tunnels, rows))).await;
+        let readings: BTreeMap<_, _> = measured.into_iter().flatten().collect();
+        for row in &mut rows {
+            let reading = readings.get(&row.key());
+            row.millicores = reading.and_then(|it| it.millicores);
+            row.memory_bytes = reading.map(|it| it.memory_bytes);
+            if reading.is_some() && row.state == ProgramState::Unknown.name() {
+                row.state = ProgramState::Running.name().into();
+            }
+        }
+    }
+    Ok(axum::Json(rows))
+}
+
+impl Meter {
+    /// Measures the workloads of one provider: twice, unless there is a recent reading to compare with.
+    async fn measure(&self, tunnels: &Tunnels, mut rows: Vec<RunningWorkload>) -> BTreeMap<String, Reading> {
+        let mut readings = self.round(tunnels, rows.clone()).await;
+        rows.retain(|row| readings.get(&row.key()).is_some_and(|it| it.millicores.is_none()));
+        if !rows.is_empty() {
+            tokio::time::sleep(MIN_INTERVAL).await;
+            readings.extend(self.round(tunnels, rows).await);
+        }
+        readings
+    }
+
+    async fn round(&self, tunnels: &Tunnels, rows: Vec<RunningWorkload>) -> BTreeMap<String, Reading> {
+        let answers = stream::iter(rows).map(|row| self.read(tunnels, row)).buffer_unordered(AT_ONCE);
+        let answers: Vec<_> = answers.take_until(tokio::time::sleep(ROUND_TIMEOUT)).collect().await;
+        answers.into_iter().flatten().collect()
+    }
+
+    async fn read(&self, tunnels: &Tunnels, row: RunningWorkload) -> Option<(String, Reading)> {
+        let key = row.key();
+        let before = self.0.lock().get(&key).copied();
+        if let Some((reading, _)) = before.filter(|(_, age)| age.elapsed() < MIN_INTERVAL) {
+            return Some((key, reading));
+        }
+        let place = row.allocation.map(PodPlace::Here).or(row.contract.map(PodPlace::There))?;
+        let usage = tunnels.pod_usage(place, &row.workload).await?;
+        let reading = Reading::new(&usage, before.map(|(reading, age)| (reading, Span::from_std(age.elapsed()))))?;
+        self.0.lock().insert(key.clone(), (reading, Stopwatch::start()));
+        Some((key, reading))
+    }
+}

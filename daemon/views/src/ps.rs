@@ -1,0 +1,170 @@
+//! The workloads on this machine and those that this node runs elsewhere, without their measured usage.
+
+use std::collections::BTreeMap;
+
+use agent::Managers;
+use daemon_schema::{Amounts, RunningWorkload};
+use kernel::{AllocationId, IntentId, NodeId, Time};
+use orchestrator::view::Condition;
+use rear_proto::{
+    local::Placement,
+    pod::Pod,
+    workload::{Image, Workload},
+};
+use vfabric::{Program, ProgramState, messages::Instance};
+
+use crate::providers::Names;
+
+/// The owner of a workload from a domain that has no name on this node.
+const OTHER_DOMAIN: &str = "other-domain";
+
+/// Returns all workloads: first those of other owners, then this node's own.
+pub fn all(managers: &Managers, now: Time) -> Vec<RunningWorkload> {
+    let names = Names::new(managers, now);
+    let me = managers.federation.display_name();
+    let mut rows = here(managers, now);
+    rows.extend(managers.orchestrator.ids().flat_map(|id| elsewhere(managers, &names, &me, id)));
+    // The length puts replica 10 after replica 9.
+    rows.sort_by_cached_key(|it| {
+        let stem = it.name.trim_end_matches(|letter: char| letter.is_ascii_digit()).to_owned();
+        (it.own, it.owner.clone(), stem, it.name.len(), it.name.clone())
+    });
+    rows
+}
+
+/// Returns the workloads on this machine, in no order.
+pub fn here(managers: &Managers, now: Time) -> Vec<RunningWorkload> {
+    let names = Names::new(managers, now);
+    let rows = managers.vfabric.programs().filter_map(|Program { instance, application, workload, state, since }| {
+        let allocation = managers.rear.allocation(&instance.allocation)?;
+        // Its workloads were stopped before it got this status.
+        if state == ProgramState::Unknown && allocation.status == rear::Status::Kept {
+            return None;
+        }
+        let user = user(managers, &instance);
+        Some(RunningWorkload {
+            owner: user.clone().or_else(|| owner(managers, &names, allocation.id))?,
+            user,
+            own: matches!(allocation.role, rear::Role::Local { .. }),
+            intent: intent(managers, &instance),
+            allocation: Some(allocation.id),
+            contract: allocation.contract,
+            state: state.name().into(),
+            since,
+            ..described(application.map(String::from), &workload)
+        })
+    });
+    rows.collect()
+}
+
+/// Returns the replicas of an intent that run on other nodes.
+fn elsewhere(managers: &Managers, names: &Names<'_>, me: &str, id: IntentId) -> Vec<RunningWorkload> {
+    let orchestrator = &managers.orchestrator;
+    let deployed: BTreeMap<_, _> = orchestrator.deployed(&id).map(|it| (it.0.name.as_str(), it)).collect();
+    if deployed.is_empty() {
+        return Vec::new();
+    }
+    let user = orchestrator
+        .definition(&id)
+        .and_then(|intent| intent.user)
+        .or(managers.federation.node_user())
+        .map(|user| user.to_string());
+    let rows = orchestrator.workloads(&id).into_iter().filter_map(|replica| {
+        let (workload, request) = *deployed.get(replica.name.as_str())?;
+        let node = replica.contract.and(replica.node).or(replica.silence.map(|silence| silence.node))?;
+        let choice = request.and_then(|request| managers.rear.choice(request));
+        let partner = choice.and_then(|choice| names.of_partner(&choice.domain));
+        let contract = replica.contract.and_then(|contract| managers.contract.contract(&contract));
+        let state = match replica.standing.condition {
+            Condition::Done | Condition::Failed => return None,
+            Condition::Deleted | Condition::Stopped => ProgramState::Stopping.name(),
+            live @ (Condition::Running
+            | Condition::Starting
+            | Condition::Waiting
+            | Condition::Restarting
+            | Condition::Silent) => live.name(),
+        };
+        Some(RunningWorkload {
+            owner: user.as_deref().unwrap_or(me).to_owned(),
+            user: user.clone(),
+            own: true,
+            intent: Some(id),
+            provider: Some(partner.unwrap_or_else(|| node_name(names, &node))),
+            contract: replica.contract,
+            state: state.into(),
+            // The contract of a virtual node is older than its pods.
+            since: contract.zip(orchestrator.arrived(&id)).map(|(contract, arrived)| contract.start.max(arrived)),
+            ..described(orchestrator.name(&id).map(str::to_owned), workload)
+        })
+    });
+    rows.collect()
+}
+
+/// Returns a row with the fields that don't depend on where the workload runs.
+pub fn described(application: Option<String>, workload: &Workload) -> RunningWorkload {
+    let name = match &application {
+        Some(application) if *application != workload.name => format!("{application}/{}", workload.name),
+        _ => workload.name.clone(),
+    };
+    RunningWorkload {
+        name,
+        application,
+        workload: workload.name.clone(),
+        images: images(&workload.image),
+        has_containers: matches!(workload.image, Image::Oci(_) | Image::Pod(_)),
+        reserved: Amounts(workload.resources),
+        ..RunningWorkload::default()
+    }
+}
+
+/// Returns the name of the partner or node whose workloads run in an allocation of this machine.
+pub fn owner(managers: &Managers, names: &Names<'_>, allocation: AllocationId) -> Option<String> {
+    let allocation = managers.rear.allocation(&allocation)?;
+    let Some(buyer) = allocation.role.buyer() else { return Some(managers.federation.display_name()) };
+    let is_abroad = allocation.contract.is_some_and(|contract| managers.contract.is_abroad(&contract));
+    let partner = match allocation.share() {
+        Some(share) => names.of_partner(&share.partner),
+        // The buyer may be a supernode of this domain that only relays.
+        None if is_abroad => names.of(&buyer).filter(|_| managers.federation.name(&buyer).is_none()),
+        None => return Some(node_name(names, &buyer)),
+    };
+    Some(partner.unwrap_or_else(|| OTHER_DOMAIN.to_owned()))
+}
+
+/// Returns the user who has submitted a workload on this machine, if that is one of this domain.
+pub fn user(managers: &Managers, instance: &Instance) -> Option<String> {
+    let user = match managers.rear.allocation(&instance.allocation)?.contract {
+        Some(contract) => managers.contract.named_user(&contract),
+        None => {
+            managers.orchestrator.definition(&intent(managers, instance)?)?.user.or(managers.federation.node_user())
+        }
+    };
+    user.map(|user| user.to_string())
+}
+
+fn intent(managers: &Managers, Instance { allocation, workload }: &Instance) -> Option<IntentId> {
+    managers.orchestrator.requester(managers.vfabric.request_at(Placement::Local(*allocation), workload)?)
+}
+
+fn node_name(names: &Names<'_>, node: &NodeId) -> String {
+    names.of(node).unwrap_or_else(|| node.short())
+}
+
+/// Returns each image once, those of the main containers first.
+fn images(image: &Image) -> Vec<String> {
+    match image {
+        Image::Wasm { digest, .. } | Image::Component { digest, .. } => vec![format!("wasm@{digest}")],
+        Image::Oci(reference) => vec![reference.clone()],
+        Image::Service { .. } => Vec::new(),
+        Image::Pod(text) => {
+            let pod = Pod::from_json(text).unwrap_or_default();
+            let mut images = Vec::new();
+            for container in pod.containers.into_iter().chain(pod.init_containers) {
+                if !images.contains(&container.image) {
+                    images.push(container.image);
+                }
+            }
+            images
+        }
+    }
+}

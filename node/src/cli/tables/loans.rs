@@ -1,0 +1,75 @@
+//! The table of loans.
+
+use daemon::api::schema::LoanStatus;
+use kernel::{Quantity, Resource};
+
+use super::Table;
+use crate::{
+    cells::{Cell, short_size, time_of_day},
+    cli::empty::{EmptyTable, EntriesAt},
+    terminal::Narrowing::{Cut, Hide, HideUsual},
+};
+
+pub(crate) const LOANS: Table<LoanStatus> = Table {
+    path: "/v1/loans",
+    empty: EmptyTable {
+        text: "there are no loans or open invitations",
+        remedy: Some("tombolo lend"),
+        kept: EntriesAt::SupernodesOnly,
+    },
+    columns: &[
+        ("LOAN", name),
+        ("MACHINE", |it| it.machine.as_ref().unwrap_or(&it.zone).cell()),
+        ("STATE", |it| it.state.cell()),
+        ("CPU", |it| usage(it, Resource::Cpu, number)),
+        ("MEMORY", |it| usage(it, Resource::Memory, bytes)),
+        ("GPU", |it| usage(it, Resource::Gpu, number)),
+        ("STORAGE", |it| usage(it, Resource::Storage, bytes)),
+    ],
+    narrowings: &[Cut("MACHINE", 11), HideUsual("GPU", "0/all"), Cut("LOAN", 14), Hide("MACHINE")],
+    note,
+    ..Table::PLAIN
+};
+
+fn name(loan: &LoanStatus) -> String {
+    format!("{} {}", if loan.direction == "lent" { "to" } else { "from" }, loan.partner.cell())
+}
+
+/// Returns the used amount of a resource and its limit, such as `0.5/4`.
+fn usage(loan: &LoanStatus, resource: Resource, show: fn(Quantity) -> String) -> String {
+    let limit = loan.limit.get(resource.name()).copied().map(show);
+    format!("{}/{}", show(loan.used.0.of(resource)), limit.as_deref().unwrap_or("all"))
+}
+
+fn number(amount: Quantity) -> String {
+    (amount.to_millis() as f64 / 1000.0).to_string()
+}
+
+fn bytes(amount: Quantity) -> String {
+    short_size(amount.to_units())
+}
+
+fn note(loan: &LoanStatus) -> Option<String> {
+    match loan.invited_until {
+        Some(until) => Some(format!("the invitation {} is valid until {}", name(loan), time_of_day(until))),
+        None => Some(format!("the loan {} is paused until {}", name(loan), time_of_day(loan.resumes_at?))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn every_amount_of_a_large_loan_fits_80_columns() {
+        let amounts = json!({ "cpu": "127500m", "memory": "1000Gi", "gpu": "16", "storage": "1536Gi" });
+        let loan = json!({
+            "direction": "borrowed", "partner": "p".repeat(63), "zone": "z".repeat(63), "state": "suspended",
+            "limit": amounts, "used": amounts,
+        });
+        let lines = LOANS.lines(&[serde_json::from_value(loan).unwrap()], 80);
+        assert!(lines[1].ends_with("suspended  127.5/127.5  1000Gi/1000Gi  16/16  1.5Ti/1.5Ti"), "{lines:?}");
+    }
+}

@@ -1,0 +1,70 @@
+//! The table of running workloads.
+
+use daemon::{api::schema::RunningWorkload, clock};
+
+use super::Table;
+use crate::{
+    cells::{self, Cell, duration, short_size},
+    cli::empty::{EmptyTable, EntriesAt},
+    terminal::Narrowing::{Abbreviate, Cut, HideUsual},
+};
+
+pub(crate) const PS: Table<RunningWorkload> = Table {
+    path: "/v1/ps",
+    empty: EmptyTable {
+        text: "nothing is running on this machine, and this node runs nothing elsewhere",
+        remedy: None,
+        kept: EntriesAt::Everywhere,
+    },
+    columns: &[
+        ("OWNER", |it| if it.own && it.user.is_none() { "(self)".cell() } else { it.owner.cell() }),
+        ("NAME", |it| it.name.cell()),
+        ("IMAGE", |it| it.images.join(",").cell()),
+        ("WHERE", |it| it.provider.as_deref().unwrap_or("(here)").cell()),
+        ("STATE", |it| if it.state == "running" { it.state.cell() } else { cells::state(&it.state, "") }),
+        ("AGE", |it| it.since.map(|since| duration(clock::wall().since(since).as_secs())).cell()),
+        ("CPU", |it| it.millicores.map(|millis| format!("{:.2}", millis as f64 / 1000.0)).cell()),
+        ("MEMORY", |it| it.memory_bytes.map(short_size).cell()),
+    ],
+    narrowings: &[
+        Abbreviate("IMAGE", short_images),
+        HideUsual("STATE", "running"),
+        HideUsual("WHERE", "(here)"),
+        HideUsual("OWNER", "(self)"),
+        Cut("IMAGE", 10),
+        Cut("WHERE", 6),
+        Cut("OWNER", 8),
+        Cut("NAME", 12),
+    ],
+    ..Table::PLAIN
+};
+
+/// Leaves out the registry, the path and the digest of each image.
+fn short_images(images: &str) -> String {
+    let names = images.split(',').filter_map(|image| image.split('@').next()?.rsplit('/').next());
+    names.collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_names_leave_room_for_all_columns_and_stay_text() {
+        let row = RunningWorkload {
+            name: "n".repeat(127),
+            owner: format!("\x1b[2J{}", "o".repeat(60)),
+            provider: Some("p".repeat(63)),
+            images: vec!["example.org:5000/team/redis:7@sha256:ab".to_owned(), "i".repeat(200)],
+            state: "restarting".into(),
+            since: Some(kernel::Time(0)),
+            millicores: Some(128_000),
+            memory_bytes: Some(1023 << 30),
+            ..RunningWorkload::default()
+        };
+        let lines = PS.lines(&[row], 80);
+        assert_eq!(lines.len(), 2, "{lines:?}");
+        assert!(lines[1].contains(" redis:7,") && lines[1].ends_with("128.00  1023Gi"), "{lines:?}");
+        assert!(!lines[1].contains("\x1b[2J"));
+    }
+}
