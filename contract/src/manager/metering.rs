@@ -42,6 +42,8 @@ impl Manager {
             let joined = Meter::of(&self.contracts.get(&link.other)?.record, now)?;
             meter.account = meter.account.at_relay(record.abroad, joined.account)?;
         }
+        let invited = meter.account.member.and_then(|member| self.roster.users.get(&member).copied());
+        meter.account.user = invited.or(meter.account.user);
         Some(meter)
     }
 
