@@ -150,6 +150,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .delete(Operate, "/v1/backups/{name}/{number}", backups::delete, "Deletes a backup")
         .group("Jobs")
         .post(Operate, "/v1/inputs", jobs::input, "Creates a job's input from uploaded files")
+        .get(Operate, "/v1/intents/{id}/tasks", super::tasks::list, "A page of a job's tasks: failed, running, succeeded, then pending")
+        .get(Operate, "/v1/intents/{id}/tasks/{task}", super::tasks::show, "A task, with the end of its latest finished attempt's output")
         .get(Operate, "/v1/intents/{id}/results", jobs::results, "The result of each finished attempt to run a job's tasks")
         .get(Operate, "/v1/intents/{id}/results/{digest}", jobs::archive, "Downloads a task's result archive")
         .get(Operate, "/v1/intents/{id}/stored", jobs::stored, "Lists a job's checkpoints, and any missing or damaged results")

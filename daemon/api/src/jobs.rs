@@ -42,7 +42,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 const OLD_WORKER: &str = "warning: some tasks ran under Tombolo 0.3, so they may have seen each other's files; if that \
                           matters, run the job again on providers with 0.4 or later";
 
-fn jobs(state: &State) -> Result<&Jobs, Problem> {
+pub(crate) fn jobs(state: &State) -> Result<&Jobs, Problem> {
     state
         .0
         .surroundings
@@ -210,7 +210,7 @@ pub(crate) async fn results(
     Ok(axum::Json(Results { results, next: page.next, more: page.has_more, ended: has_ended && !page.has_more }))
 }
 
-fn result(Entry { outcome, node, inline }: Entry, needs_reset: bool) -> TaskResult {
+pub(crate) fn result(Entry { outcome, node, inline }: Entry, needs_reset: bool) -> TaskResult {
     let data = (!inline.is_empty()).then(|| BASE64_STANDARD.encode(inline));
     let (mut details, failure) = (outcome.details, outcome.end.failure.map(daemon_views::jobs::failure));
     if needs_reset && details.version.is_none() && failure.is_none() {

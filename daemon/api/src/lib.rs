@@ -8,7 +8,7 @@
 //! | tokens, logins and rights | `tokens.rs`, `tokens/sessions.rs`, `caller.rs`, `access.rs`, `user_rights.rs`, `users.rs` |
 //! | reading and watching the agent's tables | `reader.rs`, `list.rs`, `resolve.rs`, `events.rs`, `watched.rs` |
 //! | submitting intents | `posted_intent.rs`, `documents.rs`, `applications.rs`, `manifests.rs`, `submission.rs` |
-//! | running workloads | `services.rs`, `ports.rs`, `logs.rs`, `inside.rs`, `scale.rs`, `lifecycle.rs`, `jobs.rs`, `explain.rs` |
+//! | running workloads | `services.rs`, `ports.rs`, `logs.rs`, `inside.rs`, `scale.rs`, `lifecycle.rs`, `jobs.rs`, `tasks.rs`, `explain.rs` |
 //! | data | `volumes.rs`, `backups.rs` |
 //! | other domains | `partners.rs`, `operators.rs`, `zones.rs`, `loans.rs`, `loan_list.rs`, `federations.rs`, `interconnect.rs` |
 //! | the library | `library.rs`, `local_images.rs` |
@@ -65,6 +65,7 @@ mod services;
 mod submission;
 mod subscriptions;
 mod survey;
+mod tasks;
 mod tokens;
 mod ui;
 mod usage;

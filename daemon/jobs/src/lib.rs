@@ -11,15 +11,18 @@
 //! | `job.rs` | stores the results of all slots in batches, and reports them |
 //! | `hold.rs` | at the provider: keeps a worker from starting tasks |
 //! | `store.rs` | the folder of a job, with its journal |
+//! | `index.rs`, `tail.rs` | finds a task's latest result; reads the end of its output |
 //! | `check.rs`, `checksum.rs` | finds results that are missing or damaged; damaged checkpoints |
 
 mod calls;
 mod check;
 mod checksum;
 mod hold;
+mod index;
 mod job;
 mod slot;
 mod store;
+mod tail;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -50,11 +53,15 @@ pub use self::{
     calls::LiveOutput,
     hold::hold_worker,
     store::{Entry, Page},
+    tail::Tail,
 };
-use self::{calls::Worker, job::Job, slot::SlotSession, store::Folder};
+use self::{calls::Worker, index::Indexes, job::Job, slot::SlotSession, store::Folder};
 
 /// The files of an input that define its tasks, as opposed to their working folder.
 pub const TASK_FILES: [&str; 2] = [worker::values::VALUES_FILE, worker::values::STDIN_FILE];
+
+/// A result, with the end of its standard output and of its standard error.
+pub type WithOutput = (Entry, [Tail; 2]);
 
 /// The parts of a node that the executor uses.
 pub struct Parts {
@@ -77,6 +84,7 @@ struct Inner {
     parts: Parts,
     jobs: Mutex<BTreeMap<IntentId, Arc<Job>>>,
     slots: Mutex<BTreeMap<RequestId, Served>>,
+    indexes: Indexes,
 }
 
 /// A slot whose worker this node follows.
@@ -91,7 +99,7 @@ struct Served {
 
 impl Jobs {
     pub fn new(parts: Parts) -> Self {
-        Self(Arc::new(Inner { parts, jobs: Mutex::default(), slots: Mutex::default() }))
+        Self(Arc::new(Inner { parts, jobs: Mutex::default(), slots: Mutex::default(), indexes: Indexes::default() }))
     }
 
     /// Carries out an order of the agent, without waiting.
@@ -222,6 +230,45 @@ impl Jobs {
             let end = job.stored_beyond(after, wait).await;
             tokio::task::spawn_blocking(move || folder.read(after..end, task)).await?
         })
+    }
+
+    /// Returns the latest result of each of these tasks, without its archive.
+    ///
+    /// # Errors
+    /// If the journal can't be read.
+    pub fn latest(&self, intent: IntentId, tasks: Vec<u32>) -> BoxFuture<'_, io::Result<Vec<Option<Entry>>>> {
+        Box::pin(self.read_latest(intent, tasks, |_, entry| Ok(Entry { inline: Vec::new(), ..entry })))
+    }
+
+    /// Returns a task's latest result, with the end of its standard output and error instead of its archive.
+    ///
+    /// # Errors
+    /// If the journal or the archive can't be read.
+    pub fn latest_output(&self, intent: IntentId, task: u32) -> BoxFuture<'_, io::Result<Option<WithOutput>>> {
+        let reading = self.read_latest(intent, vec![task], |folder, entry| {
+            let tails = tail::read(folder, &entry)?;
+            Ok((Entry { inline: Vec::new(), ..entry }, tails))
+        });
+        Box::pin(async move { Ok(reading.await?.pop().flatten()) })
+    }
+
+    async fn read_latest<T: Send + 'static>(
+        &self,
+        intent: IntentId,
+        tasks: Vec<u32>,
+        convert: fn(&Folder, Entry) -> io::Result<T>,
+    ) -> io::Result<Vec<Option<T>>> {
+        let length = self.job(intent).stored_beyond(0, Duration::ZERO).await;
+        let folder = self.folder(intent);
+        let inner = Arc::clone(&self.0);
+        let read_all = move || -> io::Result<Vec<Option<T>>> {
+            let read = |offset: u64| -> io::Result<Option<T>> {
+                index::entry_at(&folder, offset)?.map(|entry| convert(&folder, entry)).transpose()
+            };
+            let offsets = inner.indexes.find(&folder, length, &tasks)?;
+            offsets.into_iter().map(|offset| offset.map_or(Ok(None), read)).collect()
+        };
+        tokio::task::spawn_blocking(read_all).await?
     }
 
     /// Waits until the journal of an ended job has all results that have arrived.

@@ -18,7 +18,7 @@
 //! | `ps.rs` | running workloads, with their owners and their usage |
 //! | `services.rs` | the services of an application, and their ports |
 //! | `volumes.rs` | volumes and their backups |
-//! | `jobs.rs` | tasks and their results |
+//! | `jobs.rs`, `tasks.rs` | tasks and their results |
 //! | `partners.rs`, `federator.rs`, `zones.rs`, `subscriptions.rs`, `federations.rs` | other domains |
 //! | `loans.rs`, `lending.rs` | who borrows a machine; when it is lent |
 //! | `usage.rs`, `domain.rs` | the use of capacity over time; the capacity of the whole domain |
@@ -66,6 +66,7 @@ mod services;
 mod sessions;
 mod status;
 mod subscriptions;
+mod tasks;
 mod tokens;
 mod usage;
 mod users;
@@ -131,6 +132,7 @@ pub use services::{IntentService, IntentServices, PortBody, PublishedPort, Resta
 pub use sessions::{ExchangeBody, ResumeBody, Session, SessionBody, SessionCode};
 pub use status::{Domain, DuplicateNode, FederationState, NamedIntent, PeerSupernode, Status, UnfinishedJob, Warning};
 pub use subscriptions::{Changes, SubscribeBody, Subscription, SubscriptionChanged};
+pub use tasks::{OutputTail, TaskDetails, TaskStatus};
 pub use tokens::{NewToken, Revoked, Scope, Token, TokenBody};
 pub use usage::{Capacity, Lending, NodePoint, ReplicaUsage, Usage, UsagePoint};
 pub use users::User;

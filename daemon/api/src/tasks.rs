@@ -1,0 +1,124 @@
+//! The tasks of a job by their current state: a page of them, or a single one with its output.
+
+use std::fmt::Display;
+
+use agent::Managers;
+use daemon_http::{
+    body::{Path, UrlQuery, parsed},
+    problem::Problem,
+};
+use daemon_jobs::{Entry, Tail};
+use kernel::IntentId;
+use orchestrator::view::TasksView;
+use rear_proto::{Code, Refusal};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::{
+    State,
+    answer::Answer,
+    jobs::{jobs, result},
+    resolve,
+    schema::{OutputTail, TaskDetails, TaskStatus},
+};
+
+/// The most tasks in a response. Each costs a read from the disk.
+const MAX_PAGE: u32 = 100;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TasksQuery {
+    /// How many tasks to skip.
+    #[serde(default)]
+    offset: u32,
+    /// How many tasks to return; at most 100, which is the default.
+    limit: Option<u32>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Failed,
+    Running,
+    Succeeded,
+    Pending,
+}
+
+/// A job's tasks at one moment.
+struct Snapshot {
+    view: TasksView,
+    /// The progress of each task, starting with task 1.
+    progress: Vec<Progress>,
+}
+
+pub(crate) async fn list(
+    state: State,
+    Path(id): Path<String>,
+    UrlQuery(TasksQuery { offset, limit }): UrlQuery<TasksQuery>,
+) -> Answer<Vec<TaskStatus>> {
+    let id = resolve::intent(&state, &id).await?;
+    let snapshot = Snapshot::take(&state, id).await?;
+    let limit = limit.unwrap_or(MAX_PAGE).min(MAX_PAGE);
+    let page: Vec<_> = snapshot.by_urgency().skip(offset as usize).take(limit as usize).collect();
+    let numbers = page.iter().map(|(task, _)| *task).collect();
+    let entries = jobs(&state)?.latest(id, numbers).await.map_err(unreadable)?;
+    let rows = page.into_iter().zip(entries).map(|((task, progress), entry)| snapshot.status(task, progress, entry));
+    Ok(axum::Json(rows.collect()))
+}
+
+pub(crate) async fn show(state: State, Path((id, task)): Path<(String, String)>) -> Answer<TaskDetails> {
+    let id = resolve::intent(&state, &id).await?;
+    let task = parsed::<u32>(&task)?;
+    let snapshot = Snapshot::take(&state, id).await?;
+    let Some(&progress) = task.checked_sub(1).and_then(|at| snapshot.progress.get(at as usize)) else {
+        let count = snapshot.view.count;
+        return Err(Problem::not_found(format!("this job has no task {task}: use a number from 1 to {count}")));
+    };
+    let (entry, tails) = jobs(&state)?.latest_output(id, task).await.map_err(unreadable)?.unzip();
+    let text = |Tail { bytes, skipped }| OutputTail { text: String::from_utf8_lossy(&bytes).into_owned(), skipped };
+    let [stdout, stderr] = tails.unwrap_or_default().map(text);
+    Ok(axum::Json(TaskDetails { status: snapshot.status(task, progress, entry), stdout, stderr }))
+}
+
+fn unreadable(error: impl Display) -> Refusal {
+    Refusal::new(Code::Storage, format!("cannot read the results: {error}"))
+}
+
+impl Snapshot {
+    async fn take(state: &State, id: IntentId) -> Result<Self, Problem> {
+        let read = move |managers: &Managers, _| {
+            managers.orchestrator.tasks(&id).map(|view| (view, managers.orchestrator.ended_tasks(&id)))
+        };
+        let absent = || Problem::not_found(format!("intent {id} has no tasks, or is deleted"));
+        let (view, ended) = state.0.agent.read(read).await?.ok_or_else(absent)?;
+        let running = view.running.iter().map(|it| (it.task, Progress::Running));
+        let ended =
+            ended.into_iter().map(|(task, failed)| (task, failed.map_or(Progress::Succeeded, |_| Progress::Failed)));
+        let mut progress = vec![Progress::Pending; view.count as usize];
+        for (task, known) in running.chain(ended) {
+            if let Some(slot) = task.checked_sub(1).and_then(|at| progress.get_mut(at as usize)) {
+                *slot = known;
+            }
+        }
+        Ok(Self { view, progress })
+    }
+
+    fn by_urgency(&self) -> impl Iterator<Item = (u32, Progress)> {
+        let order = [Progress::Failed, Progress::Running, Progress::Succeeded, Progress::Pending];
+        order
+            .into_iter()
+            .flat_map(|wanted| (1..).zip(self.progress.iter().copied()).filter(move |(_, it)| *it == wanted))
+    }
+
+    fn status(&self, task: u32, progress: Progress, entry: Option<Entry>) -> TaskStatus {
+        let state = match progress {
+            Progress::Failed => "failed",
+            Progress::Running => "running",
+            Progress::Succeeded => "succeeded",
+            Progress::Pending => "pending",
+        };
+        let running = self.view.running.iter().find(|it| it.task == task);
+        let node = running.map(|it| it.node).or_else(|| entry.as_ref()?.node);
+        let needs_reset = self.view.resets_folder && self.view.count > 1;
+        TaskStatus { task, state: state.into(), node, result: entry.map(|entry| result(entry, needs_reset)) }
+    }
+}
