@@ -200,7 +200,10 @@ impl Endpoints {
                     return true;
                 }
                 let now = run.endpoints.iter().find(|endpoint| endpoint.name == *name);
-                let LocalPort::Chosen(chosen) = self.local_port(set, index, name) else { return false };
+                let LocalPort::Chosen(chosen) = self.local_port(set, index, name) else {
+                    // The daemon may still be waiting for the number that was chosen before.
+                    return now.is_none() && replica.has_port_trouble();
+                };
                 now.and_then(|endpoint| port_of(&endpoint.url)) != Some(chosen)
             };
             let names = replica.workload().ports.iter().map(|port| port.name.clone());

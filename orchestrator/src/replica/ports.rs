@@ -11,6 +11,10 @@ use super::{
 use crate::{context::Context, messages::Effect, view::Endpoint};
 
 impl Replica {
+    pub(crate) const fn has_port_trouble(&self) -> bool {
+        matches!(self.course.trouble, Some(Trouble::Port(..)))
+    }
+
     /// Asks for other local ports in place of these.
     pub(crate) fn reopen_ports(&mut self, cx: &mut Context<'_>, ports: Vec<String>) {
         if let State::Deployed { request, run, .. } = &mut self.state

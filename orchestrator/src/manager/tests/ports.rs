@@ -249,3 +249,18 @@ fn old_replica_keeps_its_local_port_until_a_replacement_with_open_ports_is_ready
     assert_eq!(requests_in(&harness.handle(running(new))), ["expose 2 http", "undeploy 1 web contract 1"]);
     assert!(harness.manager.replaces(new, old));
 }
+
+#[test]
+fn replica_stops_waiting_for_a_port_that_is_no_longer_chosen() {
+    let mut intent = intent(&[("web", 1)]);
+    intent.workloads[0].workload.ports = vec![Port::tcp("http", 80)];
+    intent.workloads[0].local.insert("http".to_owned(), 8080);
+    let mut harness = Harness::new();
+    let request = harness.submit_intent(intent.clone())[0];
+    harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: Some(AllocationId([1; 16])) }));
+    harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));
+    harness.handle(Input::NotExposed { request, port: "http".to_owned(), why: "it is in use".to_owned() });
+    intent.workloads[0].local.clear();
+    let out = harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent });
+    assert!(requests_in(&out).contains(&format!("expose {} http", request.0)));
+}
