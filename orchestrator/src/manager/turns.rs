@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{IntentId, Resources, Span, Time};
+use kernel::{IntentId, RequestId, Resources, Span, Time};
 use manager_messages::Site;
 
 use super::Manager;
@@ -94,7 +94,15 @@ impl Manager {
 
     fn end_turn(&mut self, cx: &mut kernel::Context<'_, Effect>, was_in_vain: bool) {
         let Some(turn) = self.line.turn.take() else { return };
-        turn.donors.iter().for_each(|donor| self.with(cx, *donor, |state, _| keep_slots(&mut state.set)));
+        for donor in &turn.donors {
+            self.with(cx, *donor, |state, _| {
+                keep_slots(&mut state.set);
+                // Its long wait for more slots must not entitle it to take these back at once.
+                if state.intent().user != turn.rank.user {
+                    state.placer.queue.reset_search_time();
+                }
+            });
+        }
         if was_in_vain {
             let is_between_users =
                 turn.donors.iter().filter_map(|id| self.intents.get(id)).any(|it| it.intent().user != turn.rank.user);
@@ -139,6 +147,16 @@ impl Manager {
         self.line.turn = Some(Turn { rank, placed, donors: named, site, until, misses: 0 });
         for (donor, slots) in donors {
             self.retire(cx, donor, &slots);
+        }
+    }
+
+    /// Closes a slot on this node after its task, for another member of the domain.
+    pub(super) fn give_way(&mut self, cx: &mut kernel::Context<'_, Effect>, request: RequestId) {
+        let Some(owner) = self.requests.owner(request) else { return };
+        let Some(job) = self.intents.get(&owner.intent) else { return };
+        if job.set.is_current(owner.replica, request) && working_slots(&job.set).any(|(slot, _)| slot == owner.replica)
+        {
+            self.retire(cx, owner.intent, &[owner.replica]);
         }
     }
 

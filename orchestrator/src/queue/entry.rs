@@ -173,6 +173,10 @@ impl QueueEntry {
         self.in_line.as_ref().and_then(|in_line| in_line.since).map_or(Span::ZERO, |since| now.since(since))
     }
 
+    pub(crate) fn reset_search_time(&mut self) {
+        self.in_line.iter_mut().for_each(|in_line| in_line.since = None);
+    }
+
     pub(crate) fn refusals(&self) -> u32 {
         self.refusals
     }

@@ -1,4 +1,4 @@
-//! Checks the line of each node: no intent gets its first place before one with the same need that waited when it arrived.
+//! Checks the line of each node: no intent gets its first place before one with the same user and need that waited when it arrived.
 //!
 //! Intents that search at the same time, as all do after a restart, may find their places in any order.
 
@@ -36,10 +36,11 @@ fn need(intent: &Intent) -> Option<(Discriminant<Image>, Key)> {
     let [component] = &intent.workloads[..] else { return None };
     let is_single = component.replicas == 1 || component.tasks.is_some();
     let is_plain = intent.within.is_none() && intent.uses.is_empty() && intent.wait != Some(Span::ZERO);
-    let Intent { place, ceiling, gpu_ceiling, term, .. } = intent;
+    let Intent { user, place, ceiling, gpu_ceiling, term, .. } = intent;
     let workload = &component.workload;
     let has_worker = component.tasks.as_ref().is_some_and(|tasks| tasks.worker.is_some());
-    let terms = || serde_json::json!([has_worker, workload.resources, place, ceiling, gpu_ceiling, term]).to_string();
+    let terms =
+        || serde_json::json!([user, has_worker, workload.resources, place, ceiling, gpu_ceiling, term]).to_string();
     (is_single && is_plain).then(|| (discriminant(&workload.image), Key::derive("need", &[terms().as_bytes()])))
 }
 
