@@ -78,7 +78,8 @@ impl Client {
             return Self::of_system(shared);
         }
         let data = global.data_dir();
-        let base = match global.api() {
+        let fallback = global.fallback_api();
+        let base = match global.api().or(fallback.as_deref()) {
             Some(api) if api.contains("://") => api.trim_end_matches('/').to_owned(),
             Some(api) => format!("http://{api}"),
             None => data.read_api_address()?.ok_or_else(|| {
@@ -103,6 +104,10 @@ impl Client {
             None => data.token()?.to_string(),
         };
         Self::new(base, token, false)
+    }
+
+    pub(super) fn address(&self) -> &str {
+        self.base.as_str().trim_end_matches('/')
     }
 
     fn new(base: Url, token: String, is_shared: bool) -> anyhow::Result<Self> {

@@ -29,7 +29,7 @@ pub struct Global {
     data_dir: Option<PathBuf>,
     /// The local daemon's API, such as http://127.0.0.1:7410 [default: found through the data directory];
     /// for `run`, the address to serve it on
-    #[arg(long, global = true, help_heading = HEADING, value_name = "ADDR", env = "TOMBOLO_API")]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "ADDR")]
     api: Option<String>,
     /// Print JSON for programs
     #[arg(long, global = true, help_heading = HEADING)]
@@ -62,7 +62,7 @@ impl Global {
     /// Returns the folder in which members of its group find the system's node, unless this user has chosen another one.
     pub(crate) fn shared_node(&self) -> Option<&'static Path> {
         let shared = Path::new(system::SHARED);
-        let is_free = self.data_dir.is_none() && self.api.is_none() && !self.data_dir().has_node().unwrap_or(true);
+        let is_free = self.has_no_node() && self.fallback_api().is_none();
         // Others than members of the group can't look into it; they learn how to join.
         Some(shared).filter(|_| is_free && shared.join(system::ADDRESS).try_exists().unwrap_or(true))
     }
@@ -71,6 +71,15 @@ impl Global {
     pub(crate) fn means_system(&self) -> bool {
         let has_own = || self.own_data_dir().has_node().unwrap_or(true);
         self.has_default_dir() && self.api.is_none() && !has_own() && Path::new(system::DATA).exists()
+    }
+
+    /// Returns `TOMBOLO_API`, unless this user has a node or has named one.
+    pub(crate) fn fallback_api(&self) -> Option<String> {
+        std::env::var("TOMBOLO_API").ok().filter(|api| !api.is_empty() && self.has_no_node())
+    }
+
+    fn has_no_node(&self) -> bool {
+        self.data_dir.is_none() && self.api.is_none() && !self.data_dir().has_node().unwrap_or(true)
     }
 
     pub(crate) const fn has_default_dir(&self) -> bool {

@@ -39,12 +39,19 @@ pub(crate) async fn token(global: &Global, command: TokenCommand) -> anyhow::Res
     match command {
         TokenCommand::Create { name, user, scope, ttl } => {
             let body = TokenBody { name, user, scope, ttl: Some(ttl) };
-            let created = Client::find(global)?.post("/v1/tokens", &body).await?;
+            let client = Client::find(global)?;
+            let created = client.post("/v1/tokens", &body).await?;
             if global.json() {
                 return Ok(terminal::print_line(&created.to_string())?);
             }
             let NewToken { token, .. } = response::read(&created)?;
             terminal::eprint_line("use it as TOMBOLO_TOKEN, or in a header: Authorization: Bearer TOKEN");
+            if let Some(user) = user {
+                terminal::eprint_line(&format!(
+                    "{user} also needs the node's address: TOMBOLO_API={}",
+                    client.address()
+                ));
+            }
             Ok(terminal::print_line(&token)?)
         }
         TokenCommand::List(table) => tables::show(global, &tables::TOKENS, &table).await,
