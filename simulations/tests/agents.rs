@@ -16,6 +16,7 @@ mod line;
 mod malicious_member;
 mod malicious_partner;
 mod many_nodes;
+mod members;
 mod moves;
 mod networks;
 mod path_crashes;

@@ -21,11 +21,11 @@ use crate::agents::world::{
 };
 
 const PROVIDER: NodeNo = 0;
-const CUSTOMER: NodeNo = 1;
-const TERM: Span = Span::secs(3600);
+pub(super) const CUSTOMER: NodeNo = 1;
+pub(super) const TERM: Span = Span::secs(3600);
 
 /// Creates a provider with these processors, and a customer without offers.
-fn world(cpu: &str) -> World {
+pub(super) fn world(cpu: &str) -> World {
     World::new(1, Faults::default(), vec![vec![offer_for_workers(cpu)], Vec::new()], &fast_with_workers(TERM))
 }
 
@@ -46,34 +46,34 @@ impl Observer for Starts {
     }
 }
 
-fn watch_starts(world: &mut World) -> Rc<RefCell<Vec<u64>>> {
+pub(super) fn watch_starts(world: &mut World) -> Rc<RefCell<Vec<u64>>> {
     let starts = Rc::default();
     world.engine().add_observer(Box::new(Starts(Rc::clone(&starts))));
     starts
 }
 
 /// Returns a job without tasks that ends after a moment.
-fn single(number: u64) -> Intent {
+pub(super) fn single(number: u64) -> Intent {
     with_restart(intent(&format!("single-{number}"), 1, TERM), Restart::OnFailure)
 }
 
-fn batch(at_once: u16, priority: Priority) -> Intent {
+pub(super) fn batch(at_once: u16, priority: Priority) -> Intent {
     let duration = Range { least: Span::secs(4), most: Span::secs(8) };
     with_tasks("batch", &TaskLoad { count: 100_000, duration, at_once, priority, ..TaskLoad::default() })
 }
 
-fn phase(world: &World, number: u64) -> Phase {
+pub(super) fn phase(world: &World, number: u64) -> Phase {
     world.managers_of(CUSTOMER).orchestrator.phase(&id(number)).unwrap()
 }
 
-fn slots(world: &World, number: u64) -> usize {
+pub(super) fn slots(world: &World, number: u64) -> usize {
     let workloads = world.managers_of(CUSTOMER).orchestrator.workloads(&id(number));
     workloads.iter().filter(|workload| workload.status == "Running").count()
 }
 
 /// Runs the world until all these intents have succeeded.
 #[track_caller]
-fn run_to_success(world: &mut World, numbers: std::ops::Range<u64>, within: Span) {
+pub(super) fn run_to_success(world: &mut World, numbers: std::ops::Range<u64>, within: Span) {
     let until = world.now() + within;
     while let Some(number) = numbers.clone().find(|number| phase(world, *number) != Phase::Succeeded) {
         if world.now() >= until {

@@ -1,0 +1,143 @@
+//! Users who share a node have their own names, and no access to each other's workloads.
+
+use reqwest::{Client, Method, StatusCode};
+use serde_json::{Value, json};
+use tombolo::sandbox::{Node, Sandbox};
+
+use crate::support::{self, offer, page, rows, running, text};
+
+struct User<'a> {
+    node: &'a Node,
+    token: String,
+}
+
+impl<'a> User<'a> {
+    async fn new(node: &'a Node, name: &str) -> Self {
+        let token = node.expect(&["token", "create", name, "--user", name, "--scope", "operate"]).await.unwrap();
+        Self { node, token: token.trim().to_owned() }
+    }
+
+    async fn run(&self, args: &[&str]) -> Result<String, String> {
+        let done = self.node.program().env("TOMBOLO_TOKEN", &self.token).args(args).output().await.unwrap();
+        let text = |bytes| String::from_utf8_lossy(bytes).trim().to_owned();
+        if done.status.success() { Ok(text(&done.stdout)) } else { Err(text(&done.stderr)) }
+    }
+
+    async fn submit(&self, sandbox: &Sandbox) -> Result<String, String> {
+        self.run(&["submit", "--replace", page(sandbox, "app").to_str().unwrap()]).await
+    }
+
+    async fn call(&self, method: &str, path: &str, body: Value) -> (StatusCode, Value) {
+        let method: Method = method.to_uppercase().parse().unwrap();
+        let request = Client::new().request(method, format!("{}{path}", self.node.api().unwrap()));
+        let response = request.bearer_auth(&self.token).json(&body).send().await.unwrap();
+        (response.status(), response.json().await.unwrap_or_default())
+    }
+}
+
+async fn node(sandbox: &Sandbox) -> Node {
+    sandbox.create_domain("node", "test", &offer("4", "4Gi", 8)).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn users_have_their_own_names_and_the_owner_can_name_all() {
+    let sandbox = support::sandbox();
+    let node = node(&sandbox).await;
+    let ana = User::new(&node, "ana").await;
+    let ben = User::new(&node, "ben").await;
+    let hers = ana.submit(&sandbox).await.unwrap();
+    assert_ne!(ben.submit(&sandbox).await.unwrap(), hers);
+    assert_eq!(ana.submit(&sandbox).await.unwrap(), hers);
+    assert!(text(&running(&node, &hers).await["addresses"][0], "page").contains(".app.ana.localhost:"));
+    assert_eq!(rows(&ben.call("get", "/v1/intents", json!({})).await.1).len(), 1);
+
+    for list in ["volume", "job", "user"] {
+        ben.run(&[list, "list"]).await.unwrap();
+    }
+    assert!(node.expect(&["delete", "app"]).await.unwrap_err().to_string().contains("app@ana or app@ben"));
+    let revoked = node.json(&["token", "revoke", "ben"]).await.unwrap();
+    assert_eq!(revoked["intents"], json!(["app@ben"]));
+    node.expect(&["delete", "app@ben"]).await.unwrap();
+    assert_eq!(running(&node, &hers).await["user"], "ana");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_call_reaches_the_application_of_another_user() {
+    let sandbox = support::sandbox();
+    let node = node(&sandbox).await;
+    let id = User::new(&node, "ana").await.submit(&sandbox).await.unwrap();
+    let ben = User::new(&node, "ben").await;
+    let (_, link) = ben.call("post", "/v1/sessions", json!({})).await;
+    let (_, session) =
+        ben.call("post", "/v1/sessions/exchange", json!({ "code": link["code"], "remember": true })).await;
+    let browser = User { node: &node, token: text(&session, "token").to_owned() };
+
+    let mut refused = Vec::from(["/v1/drain", "/v1/release", "/v1/loans/pause"].map(|path| ("post", path.to_owned())));
+    let description = node.get("/openapi.json").await.unwrap();
+    for (path, calls) in description["paths"].as_object().unwrap() {
+        for (prefix, name) in [
+            ("/v1/intents/{id}", &*id),
+            ("/v1/intents/{id}", &id[..8]),
+            ("/v1/intents/{id}", "app%40ana"),
+            ("/v1/backups/{name}", "app@ana"),
+        ] {
+            let methods = calls.as_object().unwrap().keys().filter(|_| path.starts_with(prefix));
+            refused.extend(methods.map(|method| (&**method, path.replace("{id}", name).replace("{name}", name))));
+        }
+    }
+    assert!(refused.len() > 80);
+    for (method, path) in refused {
+        for user in [&ben, &browser] {
+            assert_eq!(user.call(method, &path, json!({})).await.0, StatusCode::FORBIDDEN, "{method} {path}");
+        }
+    }
+
+    let plain =
+        json!({ "name": "x", "workloads": [], "where": { "domains": [], "notDomains": [], "tags": [] }, "term": "1h" });
+    for (field, value) in [("within", json!(id)), ("run", json!({ "of": id, "schedule": "a", "at": 0 }))] {
+        let mut intent = plain.clone();
+        intent[field] = value;
+        let (status, problem) = ben.call("post", "/v1/intents", json!({ "intent": intent })).await;
+        assert_eq!(status, StatusCode::FORBIDDEN, "{problem}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_limit_refuses_what_cannot_fit() {
+    let sandbox = support::sandbox();
+    let node = node(&sandbox).await;
+    let ana = User::new(&node, "ana").await;
+    node.expect(&["user", "limit", "ana", "--cpu", "100m", "--memory", "1Gi"]).await.unwrap();
+    assert!(ana.submit(&sandbox).await.unwrap_err().contains("ana's limit"));
+    assert!(ana.run(&["user", "limit", "ana", "--cpu", "1"]).await.is_err());
+    let changed = node.json(&["user", "limit", "ana", "--cpu", "1"]).await.unwrap();
+    assert_eq!(changed["limit"], json!({ "cpu": "1", "memory": "1Gi" }));
+    running(&node, &ana.submit(&sandbox).await.unwrap()).await;
+    assert!(ana.run(&["scale", "app", "web=5"]).await.unwrap_err().contains("ana's limit"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_invited_member_has_its_users_name_and_limit() {
+    let sandbox = support::sandbox();
+    let mut lab = node(&sandbox).await;
+    assert!(lab.expect(&["domain", "invite", "--user", "ana", "--role", "supernode"]).await.is_err());
+    let token = lab.expect(&["domain", "invite", "--user", "ana"]).await.unwrap();
+    lab.expect(&["user", "limit", "ana", "--cpu", "1"]).await.unwrap();
+    let mut laptop = sandbox.node("laptop");
+    laptop.expect(&["init", "--join", token.trim(), "--no-offer", "--runtime", "wasm"]).await.unwrap();
+    laptop.use_loopback().unwrap();
+    laptop.start().await.unwrap();
+    laptop.wait_for_peer(&lab).await.unwrap();
+    let id = support::submit(&laptop, &page(&sandbox, "app")).await;
+    assert_eq!(running(&laptop, &id).await["user"], "ana");
+    assert_eq!(lab.json(&["domain", "members"]).await.unwrap()[1]["user"], "ana");
+    assert_eq!(lab.json(&["ps"]).await.unwrap()[0]["user"], "ana");
+
+    lab.stop().await.unwrap();
+    laptop.stop().await.unwrap();
+    laptop.start().await.unwrap();
+    let large = support::pages(&sandbox, "large", 5);
+    assert!(laptop.expect(&["submit", large.to_str().unwrap()]).await.unwrap_err().to_string().contains("ana's limit"));
+    let refused = laptop.expect(&["token", "create", "ben", "--user", "ben", "--scope", "operate"]).await;
+    assert!(refused.unwrap_err().to_string().contains("belong to ana"));
+}
