@@ -11,6 +11,8 @@
 
 mod admission;
 mod allocations;
+mod budgets;
+mod colleagues;
 mod devices;
 mod engine;
 mod guests;
@@ -26,7 +28,7 @@ use kernel::{
     AllocationId, DomainKey, FlavourId, Key, NodeId, Quantity, Resources,
     planted::{self, Bug},
 };
-use manager_messages::Customer;
+use manager_messages::{Customer, Holder};
 use rear_proto::{Epoch, flavour::Domain, gpu::Device, price::Rate, unused::UnusedSales};
 
 pub(crate) use self::{allocations::report_step, own_flavour::OwnFlavour};
@@ -42,7 +44,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Capacity {
     me: NodeId,
-    domain: Domain,
+    pub(crate) domain: Domain,
     addresses: Vec<String>,
     /// Boxed, since a map allocates room for eleven entries at once, and most nodes have one flavour.
     own: BTreeMap<FlavourId, Box<OwnFlavour>>,
@@ -53,7 +55,9 @@ pub(crate) struct Capacity {
     unused: UnusedSales<FlavourId>,
     /// The allocations that may write beyond their storage; the Virtual Fabric names them again after a restart.
     writers: BTreeMap<AllocationId, storage::Writer>,
-    /// Whether the room of writers may have changed since they were told.
+    /// The allocations in use whose partners have a storage limit.
+    occupants: BTreeMap<AllocationId, budgets::Occupant>,
+    /// Whether the room of writers or the budgets of occupants may have changed since they were told.
     is_room_stale: bool,
     /// The part of an offer's storage that kept data may take, in per cent.
     kept_storage: u64,
@@ -65,6 +69,7 @@ pub(crate) struct Capacity {
     engine: engine::Engine,
     pub(crate) guests: guests::Guests,
     standbys: standby::Standbys,
+    turns: Vec<colleagues::Turn>,
     /// Recently freed allocations, oldest first; only for display.
     released: VecDeque<Allocation>,
     released_shown: usize,
@@ -80,10 +85,14 @@ pub(crate) enum Consumer<'a> {
         buyer: NodeId,
         ceiling: Rate,
         is_probe: bool,
+        workload: Option<Key>,
         name: AllocationId,
         customer: &'a Customer,
         domain: DomainKey,
         standby: Option<Key>,
+        holder: Option<Holder>,
+        /// The amounts by which the order exceeds its domain's quota.
+        excess: Option<&'a Resources>,
     },
     /// This node: any amount that fits, without a price.
     Local { origin: Key },
@@ -136,6 +145,7 @@ impl Capacity {
             parts: BTreeSet::new(),
             unused: UnusedSales::default(),
             writers: BTreeMap::new(),
+            occupants: BTreeMap::new(),
             is_room_stale: false,
             promise: Promise::of(config),
             kept_storage: config.kept_storage.min(100),
@@ -143,6 +153,7 @@ impl Capacity {
             draining: config.drained,
             guests: guests::Guests::new(config.lending.clone()),
             standbys: standby::Standbys::default(),
+            turns: Vec::new(),
             engine: engine::Engine { state: config.engine.clone(), is_full: false },
             released: VecDeque::new(),
             released_shown: config.released_shown,
@@ -161,7 +172,12 @@ impl Capacity {
                 taken: self.taken(id),
                 for_data: self.for_data(id),
                 available,
-                kept_room: sum(self.standbys.of(*id).map(|it| it.part)).min(&available),
+                kept_room: sum(self
+                    .standbys
+                    .of(*id)
+                    .chain(self.turns().filter(|it| it.flavour == *id))
+                    .map(|it| it.part))
+                .min(&available),
             }
         })
     }

@@ -305,7 +305,7 @@ impl Manager {
                 }
                 let preempts = options.stands_by && !matches!(found, Ok(Some(_)));
                 match preempts.then(|| self.preempt_here(cx, &selector, data, options, origin)).flatten() {
-                    Some(retry_after) => Self::report_preemption(cx, request, retry_after),
+                    Some((outlook, retry_after)) => Self::report_preemption(cx, request, outlook, retry_after),
                     None => Self::report_look_up(cx, request, found),
                 }
             }

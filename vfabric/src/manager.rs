@@ -9,6 +9,7 @@
 mod data;
 mod dormant;
 mod ended;
+mod evictions;
 mod hosting;
 mod logs;
 mod peering;
@@ -76,6 +77,8 @@ pub struct Manager {
     pub(crate) restart_notices: BTreeMap<ContractId, RestartNotice>,
     /// At the provider: the allocations whose guests have to leave.
     notices: BTreeMap<AllocationId, Notice>,
+    /// At the provider: the allocations that evictions concern.
+    bars: BTreeMap<AllocationId, evictions::Bars>,
     /// The instances that stop once their dependents have ended.
     queued_stops: BTreeMap<Instance, QueuedStop>,
     /// Stored workloads that this node does not run.
@@ -102,6 +105,7 @@ impl Manager {
             allocations: BTreeMap::new(),
             restart_notices: BTreeMap::new(),
             notices: BTreeMap::new(),
+            bars: BTreeMap::new(),
             queued_stops: BTreeMap::new(),
             dormant: BTreeMap::new(),
             volume_streams: BTreeMap::new(),
@@ -187,7 +191,10 @@ impl Manager {
                 self.activated(cx, allocation, DataTerms { kept_for, becomes_overdue, is_there: false });
             }
             ToVfabric::Room { allocation, bytes } => self.room_changed(cx, allocation, bytes),
+            ToVfabric::Budget { allocation, budget } => self.budget_changed(cx, allocation, budget),
             ToVfabric::Yield { allocation, on } => self.yield_turn(cx, allocation, on),
+            ToVfabric::Evicted { allocation, refusal } => self.announce_eviction(cx, allocation, refusal),
+            ToVfabric::Barred { allocation, workloads } => self.bars.entry(allocation).or_default().some = workloads,
             ToVfabric::Clear { allocation, keep } => self.stop_and_report(cx, allocation, keep),
             ToVfabric::LookedUp { inquiry, found, trace: _ } => self.looked_up(cx, inquiry, found),
             ToVfabric::Restored { contract, customer } => self.schedule_notice(cx.now, contract, customer),

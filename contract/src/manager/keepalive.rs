@@ -30,7 +30,8 @@ impl Manager {
         }
         let (to, every) = (self.contracts.party(node), self.config.keepalive_every());
         for contracts in named.chunks(MAX_KEEPALIVE) {
-            let keepalive = Keepalive { contracts: contracts.to_vec(), extensions: Extensions::new() };
+            let mut keepalive = Keepalive { contracts: contracts.to_vec(), extensions: Extensions::new() };
+            self.add_shares(&mut keepalive);
             let purpose = Purpose::Keepalive { sent: cx.now, contracts: contracts.to_vec() };
             let deadline = every.min(self.config.answer_within);
             self.send_request(cx, purpose, to.clone(), Request::Keepalive(keepalive), deadline, Trace::None);

@@ -313,9 +313,16 @@ fn user(managers: &Managers, partner: &DomainKey, link: &PartnerLink, zone: &Zon
         state: link.registration(Role::Provider, zone).name().into(),
         limit: limits(&quota.limit),
         guaranteed: limits(&quota.guaranteed),
-        used: Amounts(managers.federation.taken(partner, zone)),
+        used: Amounts(used(managers, partner, zone)),
         request: link.request(Role::Provider, Some(zone)).map(|request| request.to_string()),
     }
+}
+
+/// Returns what a partner has reserved in a zone, or the storage that it really occupies on this machine if that is more.
+pub(crate) fn used(managers: &Managers, partner: &DomainKey, zone: &ZoneId) -> Resources {
+    let reserved = managers.federation.taken(partner, zone);
+    let whole_mebibytes = managers.rear.occupied_by(*partner, zone).to_units() >> 20 << 20;
+    Resources { storage: kernel::Quantity::bytes(whole_mebibytes).max(reserved.storage), ..reserved }
 }
 
 /// Returns a zone with the fields that all zones have.

@@ -9,7 +9,7 @@ use std::{
 };
 
 use kernel::{Digest, NodeId, Quantity};
-use rear_proto::{Code, Refusal};
+use rear_proto::{Code, Refusal, data::StorageBudget};
 use vfabric::messages::Instance;
 
 /// The limits for the files of customers.
@@ -33,11 +33,12 @@ pub(super) struct Claimant {
     pub(super) program: Digest,
     /// The storage of its contract, in bytes.
     pub(super) storage: u64,
+    pub(super) budget: Option<StorageBudget>,
 }
 
-/// The blobs that the workloads of customers use, or are copying, each with its customer and its program.
+/// The blobs that the workloads of customers use, or are copying, each with its claimant.
 #[derive(Debug, Default)]
-pub(super) struct Claims(BTreeMap<Instance, (NodeId, Digest, Blobs)>);
+pub(super) struct Claims(BTreeMap<Instance, (Claimant, Blobs)>);
 
 impl Claims {
     /// Forgets the workloads that are gone.
@@ -47,17 +48,17 @@ impl Claims {
 
     /// Forgets the former version of a workload that was changed in its place.
     pub(super) fn forget_former(&mut self, by: &Claimant) {
-        self.0.retain(|instance, (_, program, _)| *instance != by.instance || *program == by.program);
+        self.0.retain(|instance, (known, _)| *instance != by.instance || known.program == by.program);
     }
 
     /// Adds blobs to those of a workload, also beyond the limits.
     pub(super) fn note(&mut self, by: &Claimant, wanted: &Blobs) {
-        self.0.entry(by.instance.clone()).or_insert_with(|| (by.customer, by.program, Blobs::new())).2.extend(wanted);
+        self.0.entry(by.instance.clone()).or_insert_with(|| (by.clone(), Blobs::new())).1.extend(wanted);
     }
 
     /// Returns the blobs of all workloads, with `wanted`.
     pub(super) fn all(&self, wanted: &Blobs) -> Blobs {
-        self.with(wanted, |_, _| true)
+        self.with(wanted, |_| true)
     }
 
     /// Adds blobs to those of a workload, if they fit into `room`, which includes the space that all of them take already.
@@ -67,10 +68,20 @@ impl Claims {
     pub(super) fn add(&mut self, by: &Claimant, wanted: &Blobs, room: u64, limits: FileLimits) -> Result<(), Refusal> {
         let all = bytes(&self.all(wanted));
         if all > bytes(&self.all(&Blobs::new())) {
+            if let Some(budget) = by.budget {
+                let needed = bytes(&self.with(wanted, |it| it.budget.is_some_and(|other| other.id == budget.id)));
+                if needed > budget.limit {
+                    let limit = size(budget.limit);
+                    return Err(refusal(format!(
+                        "your files need {}, but your storage limit is {limit}",
+                        size(needed)
+                    )));
+                }
+            }
             let part = room / 100 * u64::from(limits.kept_share.min(50));
             let (for_all, for_one) = (room - part, room - 2 * part);
-            let of_contract = bytes(&self.with(wanted, |instance, _| instance.allocation == by.instance.allocation));
-            let of_customer = bytes(&self.with(wanted, |_, customer| *customer == by.customer));
+            let of_contract = bytes(&self.with(wanted, |it| it.instance.allocation == by.instance.allocation));
+            let of_customer = bytes(&self.with(wanted, |it| it.customer == by.customer));
             let allowance = by.storage.max(limits.least_allowance);
             if of_customer > for_one {
                 let (most, wanted) = (size(for_one), size(of_customer));
@@ -90,9 +101,9 @@ impl Claims {
         Ok(())
     }
 
-    fn with(&self, wanted: &Blobs, is_meant: impl Fn(&Instance, &NodeId) -> bool) -> Blobs {
-        let meant = self.0.iter().filter(|(instance, (customer, _, _))| is_meant(instance, customer));
-        meant.flat_map(|(_, (_, _, blobs))| blobs).chain(wanted).copied().collect()
+    fn with(&self, wanted: &Blobs, is_meant: impl Fn(&Claimant) -> bool) -> Blobs {
+        let meant = self.0.values().filter(|(claimant, _)| is_meant(claimant));
+        meant.flat_map(|(_, blobs)| blobs).chain(wanted).copied().collect()
     }
 }
 
@@ -121,7 +132,13 @@ mod tests {
     /// Claims one file for a workload; returns the sentence of a refusal.
     fn claim(claims: &mut Claims, customer: u8, contract: u8, storage: u64, file: &str, size: u64) -> Option<String> {
         let instance = Instance { allocation: AllocationId([contract; 16]), workload: file.to_owned() };
-        let by = Claimant { instance, customer: NodeId([customer; 32]), program: Digest::of(b"first"), storage };
+        let by = Claimant {
+            instance,
+            customer: NodeId([customer; 32]),
+            program: Digest::of(b"first"),
+            budget: None,
+            storage,
+        };
         let (wanted, limits) =
             ([(Digest::of(file.as_bytes()), size)], FileLimits { least_allowance: 20, kept_share: 10 });
         claims.add(&by, &wanted.into(), ROOM, limits).err().map(|refusal| refusal.text())
@@ -144,7 +161,8 @@ mod tests {
         let mut claims = Claims::default();
         assert_eq!(claim(&mut claims, 1, 1, 0, "model", 800), None);
         let instance = Instance { allocation: AllocationId([1; 16]), workload: "model".to_owned() };
-        let mut by = Claimant { instance, customer: NodeId([1; 32]), program: Digest::of(b"first"), storage: 0 };
+        let mut by =
+            Claimant { instance, customer: NodeId([1; 32]), program: Digest::of(b"first"), budget: None, storage: 0 };
         claims.forget_former(&by);
         assert_eq!(bytes(&claims.all(&Blobs::new())), 800);
         by.program = Digest::of(b"second");
@@ -170,5 +188,18 @@ mod tests {
         assert_eq!(claim(&mut claims, 3, 3, 0, "first", 450), None, "a file that is here takes no more room");
         claims.retain(&BTreeSet::new());
         assert_eq!(claim(&mut claims, 3, 3, 0, "third", 800), None);
+    }
+
+    #[test]
+    fn files_of_all_contracts_with_one_budget_must_fit_its_limit() {
+        let mut claims = Claims::default();
+        let fits = [(1, 1), (2, 1), (3, 2)].map(|(contract, budget)| {
+            let instance = Instance { allocation: AllocationId([contract; 16]), workload: "web".to_owned() };
+            let budget = Some(StorageBudget::new(kernel::Key([budget; 16]), 100, 0));
+            let by = Claimant { instance, customer: NodeId([1; 32]), program: Digest::of(b""), storage: 0, budget };
+            let limits = FileLimits { least_allowance: 20, kept_share: 10 };
+            claims.add(&by, &[(Digest::of(&[contract]), 60)].into(), ROOM, limits).is_ok()
+        });
+        assert_eq!(fits, [true, false, true]);
     }
 }

@@ -145,7 +145,8 @@ impl Parts {
             let (contract, (customer, partition)) =
                 managers.vfabric.contract_of(&instance).zip(managers.vfabric.customer_of(&instance))?;
             let program = Digest::of(&serde_json::to_vec(&managers.vfabric.image_of(&instance)).unwrap_or_default());
-            Some((contract, Claimant { instance, customer, program, storage: partition.storage.to_units() }))
+            let budget = managers.vfabric.budget_of(&instance);
+            Some((contract, Claimant { instance, customer, program, budget, storage: partition.storage.to_units() }))
         });
         let sold = sold.await.map_err(|_| Refusal::from(Code::Unavailable))?;
         Ok(sold.map(|(contract, claimant)| Customer { customers: &*self.customers, contract, claimant }))
@@ -160,9 +161,12 @@ impl Parts {
             reference.manifest().ok_or_else(|| Refusal::new(Code::Malformed, "the reference has no digest"))?;
         let item = &reference.item;
         let instance = Instance::parse(id).ok_or(Code::Malformed)?;
-        let customer = self.customer(instance).await?;
+        let customer = self.customer(instance.clone()).await?;
 
         let manifest = self.manifest(customer.as_ref(), item, digest).await?;
+        if let (Some(customer), Kind::Image | Kind::Index) = (&customer, &manifest.kind) {
+            self.library.learn_tag(customer, instance, digest).await;
+        }
         let (digest, manifest) = if manifest.kind == Kind::Index {
             let own = daemon_files::measure::architecture();
             let fitting = platforms::choose(&manifest, own);

@@ -1,7 +1,7 @@
 //! The terms of partners that a provider needs for their data: the limit of storage, and whether a zone is a loan.
 
 use kernel::{ContractId, Digest, DomainKey, NodeId};
-use manager_messages::{Customer, Share, ToRear};
+use manager_messages::{Customer, Share, ToContract, ToRear};
 use rear_proto::operator::{Nodes, ZoneId};
 
 use super::Manager;
@@ -32,7 +32,7 @@ impl Manager {
         Some(Share { partner, zone: zone.clone(), storage: link.quota(zone).limit.storage.to_units(), is_loan })
     }
 
-    /// Sends REAR the terms of all partners, if a share or its limit has changed.
+    /// Sends REAR and Contract the terms of all partners, if a share or its limit has changed.
     pub(super) fn update_shares(&mut self, cx: &mut Context<'_>) {
         let shared =
             || self.interconnect().links().flat_map(|(key, link)| link.shared().map(move |zone| (*key, zone, link)));
@@ -42,5 +42,6 @@ impl Manager {
         }
         self.links.shares = shared().filter_map(|(partner, zone, _)| self.share_of(partner, zone)).collect();
         cx.emit(Effect::Rear(ToRear::Shares(self.links.shares.clone())));
+        cx.emit(Effect::Contract(ToContract::Shares(self.links.shares.clone())));
     }
 }

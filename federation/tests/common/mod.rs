@@ -301,7 +301,7 @@ impl Net {
                 Effect::Partners(partners) => self.nodes.get_mut(&n).unwrap().partners = partners.to_vec(),
                 Effect::Discovery(ToDiscovery::Secret(secret)) => self.nodes.get_mut(&n).unwrap().secret = Some(secret),
                 Effect::Discovery(ToDiscovery::Zones(zones)) => self.nodes.get_mut(&n).unwrap().zones = zones.to_vec(),
-                Effect::Rear(_) => {}
+                Effect::Rear(_) | Effect::Contract(ToContract::Shares(_)) => {}
                 Effect::Contract(ToContract::Resolved { allocation: order, route, .. }) => {
                     self.quota_results.push((n, order, route.map(|_| ())))
                 }

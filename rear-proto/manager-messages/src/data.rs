@@ -64,3 +64,14 @@ pub struct DataTerms {
     /// Whether data that its owner has not deleted becomes overdue after that time, instead of expiring.
     pub becomes_overdue: bool,
 }
+
+/// The measured bytes of an allocation that has a storage budget.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct DiskUse {
+    /// The files of the workloads that the runtime is measuring.
+    pub running: u64,
+    /// The data of its other workloads.
+    pub stopped: u64,
+    /// The images and library files of all allocations with that budget.
+    pub shared: u64,
+}

@@ -1,8 +1,8 @@
 //! Messages to the Virtual Fabric Manager from the other managers of its node.
 
-use kernel::{AllocationId, ContractId, NodeId, RequestId, Span, Ticket};
+use kernel::{AllocationId, ContractId, Key, NodeId, RequestId, Span, Ticket};
 use rear_proto::{
-    data::DataOptions,
+    data::{DataOptions, StorageBudget},
     fabric::{FabricRequestMessage, FabricResponseMessage},
     local::Placement,
     refusal::Refusal,
@@ -54,12 +54,33 @@ pub enum ToVfabric {
         /// The most bytes that its workloads may have beyond its storage, including those that they have written already.
         bytes: u64,
     },
+    /// The storage budget of an allocation's workloads is new or has changed.
+    Budget {
+        /// The allocation.
+        allocation: AllocationId,
+        /// The budget; `None` if the limit has been removed.
+        budget: Option<StorageBudget>,
+    },
     /// Tell the worker on an allocation to start no new task, or to carry on.
     Yield {
         /// The allocation.
         allocation: AllocationId,
         /// Whether it should start no new task.
         on: bool,
+    },
+    /// Tell the customer that the workloads on an allocation are evicted. The allocation is vacated next.
+    Evicted {
+        /// The allocation.
+        allocation: AllocationId,
+        /// The explanation for the customer.
+        refusal: Refusal,
+    },
+    /// Replace the list of workloads that must not start on an allocation.
+    Barred {
+        /// The allocation.
+        allocation: AllocationId,
+        /// Their fingerprints, each with the response to a Deploy.
+        workloads: Vec<(Key, Refusal)>,
     },
     /// Stop all workloads on an allocation, then send REAR `Cleared`.
     Clear {

@@ -80,11 +80,12 @@ impl Capacity {
         }
         let own = kept.map_or(Quantity::ZERO, |kept| kept.resources.storage);
         if let Some(share) = share.filter(|_| !wanted.is_zero()) {
-            let (limit, used) = (Quantity::bytes(share.storage), self.used_by(share).saturating_sub(own));
+            let limit = Quantity::bytes(share.storage);
+            let used = self.used_by(share).max(self.occupied_by(share.partner, &share.zone)).saturating_sub(own);
             if wanted > limit.saturating_sub(used) {
                 let (zone, used) = (&share.zone, used.to_units().div_ceil(1 << 20));
                 let text = format!(
-                    "quota exceeded in zone {zone}: the limit is storage {limit}, and {used}Mi is in use, including kept data"
+                    "quota exceeded in zone {zone}: the limit is storage {limit}, and {used}Mi is in use, including kept data and images"
                 );
                 return Err(Refusal::new(Code::QuotaExceeded, text));
             }
@@ -191,6 +192,7 @@ impl Capacity {
         };
         for (id, share) in self.allocations.values().filter_map(changed).collect::<Vec<_>>() {
             self.update(cx, &id, |it| it.custody.customer = Some(Customer::Partner(share.clone())));
+            self.open_budget(id);
             self.is_room_stale = true;
         }
     }
@@ -211,7 +213,9 @@ impl Capacity {
     }
 
     pub(crate) fn storage_limit(&self, allocation: &Allocation) -> u64 {
-        allocation.resources.storage.to_units().saturating_add(self.free_for(allocation, &mut Sums::default()))
+        let reserved = allocation.resources.storage.to_units();
+        let most = reserved.saturating_add(self.free_for(allocation, &mut Sums::default()));
+        most.min(self.left_for(allocation)).max(reserved)
     }
 
     /// Returns the bytes that its offer and its share leave for an allocation, beyond its storage.
@@ -234,6 +238,7 @@ impl Capacity {
         if !std::mem::take(&mut self.is_room_stale) {
             return;
         }
+        self.report_budgets(cx);
         let mut sums = Sums::default();
         for id in self.writers.keys().copied().collect::<Vec<_>>() {
             let Some(allocation) = self.allocations.get(&id) else { continue };

@@ -53,10 +53,11 @@ impl Manager {
         trace: Trace,
     ) {
         if let Consumer::Remote { customer: Customer::Partner(share), .. } = consumer {
-            // Behind a supernode, only orders bring news of a changed limit.
+            // Behind a supernode, an order may be the first news of a changed limit.
             self.capacity.apply_shares(cx, std::slice::from_ref(share));
         }
-        match self.capacity.take(cx, allocation, flavour, partition, consumer, trace) {
+        let admitted = self.check_evictions(cx.now, allocation, &partition, consumer);
+        match admitted.and_then(|()| self.capacity.take(cx, allocation, flavour, partition, consumer, trace)) {
             Ok(grant) => {
                 if !grant.repeated {
                     report_step(cx, trace, Action::ReservedAtSeller);
@@ -167,6 +168,9 @@ impl Manager {
             Some(Status::Active) => {}
             Some(Status::Released | Status::Kept) | None => return,
         }
+        self.send_bars(cx, id);
+        self.capacity.open_budget(id);
+        self.capacity.report_budgets(cx);
         let (kept_for, becomes_overdue) = self.terms(&id);
         cx.emit(Effect::Vfabric(ToVfabric::Activated { allocation: id, kept_for, becomes_overdue, trace }));
         self.send_notice(cx, id);

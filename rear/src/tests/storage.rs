@@ -1,6 +1,6 @@
 //! The accounts of storage, and orders that return to data.
 
-use manager_messages::{OfferQuery, RemoteData};
+use manager_messages::{DiskUse, OfferQuery, RemoteData};
 
 use super::{
     custody::{GIB, leave_data, loan, order, part, provider, sell},
@@ -150,4 +150,42 @@ fn a_deletion_that_finds_no_room_orders_an_empty_partition() {
     let refusal = rear_proto::Code::QuotaExceeded.into();
     let out = n.handle(Input::Manager(ToRear::Refused { request: request(1), key: first.key, refusal }));
     assert!(placed_order(&out).partition.is_zero());
+}
+
+/// Returns the budgets that a message changes, each with its limit and its stopped data in GiB.
+fn budgets(n: &mut Node, message: ToRear) -> Vec<(u8, Option<(u64, u64)>)> {
+    let budget = |effect| match effect {
+        Effect::Vfabric(ToVfabric::Budget { allocation, budget }) => {
+            Some((allocation.0[0], budget.map(|it| (it.limit / GIB, it.stopped / GIB))))
+        }
+        _ => None,
+    };
+    n.handle(Input::Manager(message)).into_iter().filter_map(budget).collect()
+}
+
+#[test]
+fn budget_follows_the_limit_and_the_data_of_stopped_workloads() {
+    let mut n = provider();
+    leave_data(&mut n, allocation(1), &borrower(8), "2Gi", GIB);
+    sell(&mut n, allocation(2), &borrower(8), "0");
+    sell(&mut n, allocation(3), &borrower(7), "0");
+    let limit = |bytes| ToRear::SharesUpdated(vec![loan(8, bytes)]);
+    assert_eq!(budgets(&mut n, limit(5 * GIB)), [(2, Some((5, 1)))]);
+    assert_eq!(budgets(&mut n, limit(5 * GIB)), []);
+    let used = DiskUse { running: GIB, stopped: 2 * GIB, shared: GIB };
+    assert_eq!(budgets(&mut n, ToRear::Occupied { allocation: allocation(2), used }), [(2, Some((5, 3)))]);
+    assert_eq!(budgets(&mut n, limit(u64::MAX)), [(2, None)]);
+}
+
+#[test]
+fn small_files_and_images_leave_less_to_reserve() {
+    let mut n = provider();
+    let mira = Customer::Partner(loan(8, 2 * GIB));
+    for number in [1, 2] {
+        sell(&mut n, allocation(number), &mira, "0");
+        let used = DiskUse { running: 1 << 20, stopped: 0, shared: GIB };
+        budgets(&mut n, ToRear::Occupied { allocation: allocation(number), used });
+    }
+    assert!(refusal_text(&order(&mut n, allocation(3), &mira, part("1Gi"))).contains("1026Mi is in use"));
+    assert_eq!(n.manager.storage_limit(&allocation(1)), 1023 << 20);
 }

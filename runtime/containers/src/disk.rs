@@ -5,11 +5,14 @@
 //! | `facts.rs` | the engine's folder, its free space, and whether it has quotas |
 //! | `floor.rs` | the space that must stay free, and the stages of a shortage |
 //! | `accounts.rs` | decides which pod must stop |
+//! | `budgets.rs`, `charging.rs` | decides on a partner's storage limit across its contracts; applies that to a pod |
 //! | `overrun.rs` | how long a job's worker may be over its limit |
 //! | `meter.rs`, `stopped.rs` | measures a running pod; a stopped one |
 //! | `volume_use.rs` | the bytes in each volume |
 
 mod accounts;
+mod budgets;
+mod charging;
 mod facts;
 mod floor;
 mod meter;
@@ -26,6 +29,8 @@ use tokio::sync::watch;
 
 use self::accounts::Accounts;
 pub(crate) use self::accounts::{Excess, contract_of};
+use self::budgets::Budgets;
+pub(crate) use self::charging::Arrival;
 pub use self::facts::{DiskSpace, EngineFacts, describe_engine};
 pub use self::floor::DiskFloor;
 use self::floor::Level;
@@ -38,6 +43,7 @@ pub(crate) struct Disk {
     facts: Mutex<EngineFacts>,
     floor: Mutex<DiskFloor>,
     accounts: Mutex<Accounts>,
+    budgets: Mutex<Budgets>,
     readings: watch::Sender<Reading>,
     /// Whether there is no shortage.
     pub(crate) has_room: watch::Sender<bool>,
@@ -57,7 +63,15 @@ impl Disk {
     pub(crate) fn new(facts: EngineFacts) -> Self {
         let (floor, has_room) = (Mutex::new(DiskFloor::Fixed(0)), watch::Sender::new(true));
         let facts = Mutex::new(facts);
-        Self { facts, floor, accounts: Mutex::default(), readings: watch::Sender::default(), has_room, since: now() }
+        Self {
+            facts,
+            floor,
+            accounts: Mutex::default(),
+            budgets: Mutex::default(),
+            readings: watch::Sender::default(),
+            has_room,
+            since: now(),
+        }
     }
 
     pub(crate) fn facts(&self) -> EngineFacts {
@@ -82,6 +96,16 @@ impl Disk {
 
     pub(crate) fn accounts(&self) -> MutexGuard<'_, Accounts> {
         self.accounts.lock()
+    }
+
+    pub(crate) fn budgets(&self) -> MutexGuard<'_, Budgets> {
+        self.budgets.lock()
+    }
+
+    /// Returns the bytes that a pod may still write; `None` before its start.
+    pub(crate) fn headroom(&self, id: &str) -> Option<u64> {
+        let own = self.accounts().headroom(id)?;
+        Some(own.min(self.budgets().headroom(id).unwrap_or(u64::MAX)))
     }
 
     fn age(&self) -> Duration {
@@ -114,9 +138,10 @@ impl Disk {
         // The stop of another pod may have made room since the last look.
         let is_short = || self.facts().space().is_some_and(|space| space.free < self.floor().bytes(space));
         let is_pressing = self.readings.borrow().level == Level::Pressing && is_short();
+        let overuse = self.budgets().judge(id);
         let mut accounts = self.accounts();
         accounts.measured(id, bytes, self.age());
-        accounts.verdict(id, is_pressing)
+        overuse.map(Excess::Budget).or_else(|| accounts.verdict(id, is_pressing))
     }
 
     /// Reads the free space, and returns whether there is no shortage.

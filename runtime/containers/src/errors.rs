@@ -10,6 +10,8 @@ use super::registry::registry_of;
 
 /// The message for an image over the limit of this node.
 pub(super) const TOO_LARGE: &str = "the image is too large for this node";
+/// The message for an image over the storage limit of its customer.
+pub(super) const OVER_BUDGET: &str = "the image is larger than your storage limit at the provider";
 /// The message for an image that would take the engine's disk below its floor.
 pub(super) const NO_ROOM: &str = "the provider's disk has too little free space for the image";
 /// The message for a container that the engine has created without its GPUs.
@@ -53,6 +55,8 @@ pub(super) enum PullFailure {
     RateLimit,
     /// The image exceeds the limit of this node.
     TooLarge,
+    /// The image exceeds the storage limit of its customer.
+    OverBudget,
     /// The engine's disk has no room for the image now.
     NoRoom,
     /// The registry can't be reached.
@@ -64,8 +68,9 @@ pub(super) enum PullFailure {
 impl PullFailure {
     /// Returns the kind of an error.
     pub(super) fn of(error: &Error) -> Self {
-        const WORDS: [(&str, PullFailure); 24] = [
+        const WORDS: [(&str, PullFailure); 25] = [
             (TOO_LARGE, PullFailure::TooLarge),
+            (OVER_BUDGET, PullFailure::OverBudget),
             (NO_ROOM, PullFailure::NoRoom),
             ("no space left on device", PullFailure::NoRoom),
             ("no matching manifest", PullFailure::OtherPlatform),
@@ -98,7 +103,10 @@ impl PullFailure {
 
     /// Returns whether another attempt is of no use.
     pub(super) const fn is_final(self) -> bool {
-        matches!(self, Self::Missing | Self::Removed | Self::Login | Self::OtherPlatform | Self::TooLarge)
+        matches!(
+            self,
+            Self::Missing | Self::Removed | Self::Login | Self::OtherPlatform | Self::TooLarge | Self::OverBudget
+        )
     }
 
     pub(super) const fn may_depend_on_login(self) -> bool {
@@ -136,6 +144,7 @@ impl PullFailure {
                 )
             }
             Self::TooLarge => format!("{TOO_LARGE}, whose operator sets the limit in `runtime.max-image-gib`"),
+            Self::OverBudget => format!("{OVER_BUDGET}: use a smaller one, or ask for a higher limit"),
             Self::NoRoom => NO_ROOM.to_owned(),
             Self::Unreachable => format!("the provider can't reach the registry {registry}"),
             Self::Other => "the provider's container engine refused it".to_owned(),

@@ -158,7 +158,7 @@ impl Workload {
     async fn upload(&self, name: &str, to: Destination, stream: &mut DuplexStream) -> Result<(), String> {
         let disk = &self.engine.disk;
         let room = self.disk_limit().saturating_sub(self.engine.disk_use(name).await.unwrap_or_default());
-        let room = room.min(disk.accounts().headroom(&self.spec.id).unwrap_or(u64::MAX));
+        let room = room.min(disk.headroom(&self.spec.id).unwrap_or(u64::MAX));
         let room = room.min(disk.spare_at(self.temporary_folder()));
         let (mut file, mount) = (self.temporary_file()?, to.mount().to_string_lossy().into_owned());
         let (mut feed, fed) = duplex(PIECE);

@@ -1,5 +1,7 @@
 //! Images: gets them from registries, and removes those that this node has pulled a while after their last use.
 
+mod charges;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -23,7 +25,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use super::copying::without_digest;
 use super::credentials::credentials;
 use super::disk::{Disk, LOOK_INTERVAL};
-use super::errors::{NO_ROOM, PullFailure, TOO_LARGE, is_missing};
+use super::errors::{NO_ROOM, OVER_BUDGET, PullFailure, TOO_LARGE, is_missing};
 use super::finding::{client, find_engine};
 use super::image_check;
 use super::library_images::{self, name_in_engine};
@@ -59,6 +61,8 @@ pub(super) struct Images {
 pub(super) struct Image {
     /// Its id, which stays the same when its tag moves.
     pub(super) id: String,
+    /// Its unpacked size. For an image that has just come from a library, the copy in this node's library is included.
+    pub(super) bytes: u64,
     pub(super) architecture: String,
     /// Whether its programs run as root.
     pub(super) is_root: bool,
@@ -88,6 +92,7 @@ impl Images {
     pub(super) fn open(docker: Docker, disk: Arc<Disk>, folder: &Path) -> Self {
         let file = SmallFile::new(folder.join(FILE));
         let stored = file.read(pulled::parse).ok().flatten().unwrap_or_default();
+        disk.budgets().charges = pulled::charges(&stored);
         let pulled = Mutex::new(stored.into_iter().map(|(image, known)| (listed_name(&image), known)).collect());
         let (limit, is_unsaved) = (AtomicU64::new(DEFAULT_LIMIT), AtomicBool::new(false));
         Self { docker, disk, limit, pulled, file, is_unsaved, turns: Mutex::default(), recent: Mutex::default() }
@@ -231,6 +236,11 @@ impl Images {
         }
     }
 
+    /// Returns each reference that this node has pulled, with the ids that it has meant.
+    pub(super) async fn pulled_ids(&self) -> Vec<(String, BTreeSet<String>)> {
+        self.pulled.lock().await.iter().map(|(name, known)| (name.clone(), known.ids.clone())).collect()
+    }
+
     /// Returns whether an image is being pulled, loaded or removed.
     pub(super) async fn is_busy(&self) -> bool {
         self.turns.lock().await.values().any(|turn| Arc::strong_count(turn) > 1)
@@ -248,6 +258,7 @@ impl Images {
     }
 
     fn save(&self, pulled: &List) {
+        self.disk.budgets().charges = pulled::charges(pulled);
         let saved = self.file.update(pulled::write(pulled).as_bytes());
         let has_warned = self.is_unsaved.swap(saved.is_err(), Ordering::Relaxed);
         if let (Err(error), false) = (saved, has_warned) {
@@ -283,7 +294,8 @@ impl Images {
         // The engine stores the archive before it unpacks it.
         self.make_room(bytes.saturating_mul(2)).await?;
         library_images::load(&self.docker, &name, stored).await?;
-        self.accept(&name, true, None).await
+        let image = self.accept(&name, true, None).await?;
+        Ok(Image { bytes: image.bytes.saturating_add(bytes), ..image })
     }
 
     /// Returns an image that a customer may use without asking its registry; `None` stands for every customer.
@@ -299,12 +311,13 @@ impl Images {
         Ok((!is_arriving && !is_stale && pulled::permits(&pulled, &found.id, customer)).then_some(found))
     }
 
-    /// Makes sure that an image is there, and that the customer may use it.
+    /// Makes sure that an image is there, and that the customer may use it. It downloads no more than `budget` bytes.
     pub(super) async fn prepare(
         &self,
         image: &str,
         pull: Pull,
         access: &RegistryAccess,
+        budget: u64,
         logs: &Logs,
     ) -> Result<Image, PullFailure> {
         let customer = access.customer.map_or_else(|| "self".to_owned(), |node| node.to_string());
@@ -329,7 +342,7 @@ impl Images {
         let attempts: Vec<_> = logins.chain([anonymous]).collect();
         let mut result = Err(PullFailure::Login);
         for (login, owner) in attempts {
-            let pulled = self.pull(image, login, owner, logs).await.map_err(|error| failure(image, &error));
+            let pulled = self.pull(image, login, owner, budget, logs).await.map_err(|error| failure(image, &error));
             // Any other failure says more than a refused login.
             if pulled.is_ok() || matches!(result, Err(PullFailure::Login)) {
                 result = pulled;
@@ -347,6 +360,7 @@ impl Images {
         image: &str,
         credentials: Option<DockerCredentials>,
         owner: Option<&str>,
+        budget: u64,
         logs: &Logs,
     ) -> Result<Image, Error> {
         // Asking the registry about an image that is there takes no room.
@@ -365,13 +379,19 @@ impl Images {
             }
         };
         tokio::select! {
-            downloaded = self.download(image, credentials, logs) => downloaded?,
+            downloaded = self.download(image, credentials, budget, logs) => downloaded?,
             refusal = shortage, if is_watched => return refusal,
         }
         self.accept(image, is_new, owner).await
     }
 
-    async fn download(&self, image: &str, credentials: Option<DockerCredentials>, logs: &Logs) -> Result<(), Error> {
+    async fn download(
+        &self,
+        image: &str,
+        credentials: Option<DockerCredentials>,
+        budget: u64,
+        logs: &Logs,
+    ) -> Result<(), Error> {
         let options = CreateImageOptionsBuilder::default().from_image(&with_tag(image)).build();
         let mut layers = BTreeMap::new();
         let docker = self.docker.clone().with_timeout(RESPONSE_TIMEOUT);
@@ -386,6 +406,9 @@ impl Images {
             let (current, total) = (sum(|layer| layer.0), sum(|layer| layer.1));
             if total.unsigned_abs() > self.limit.load(Ordering::Relaxed) {
                 return Err(refused(TOO_LARGE));
+            }
+            if total.unsigned_abs() > budget {
+                return Err(refused(OVER_BUDGET));
             }
             self.make_room(u64::try_from(total.saturating_sub(current)).unwrap_or_default()).await?;
             // Each quarter, so that a large image fills no log.
@@ -415,6 +438,7 @@ impl From<ImageInspect> for Image {
         let is_root = matches!(user.split(':').next(), None | Some("" | "0" | "root"));
         Self {
             id: found.id.unwrap_or_default(),
+            bytes: found.size.and_then(|size| size.try_into().ok()).unwrap_or_default(),
             architecture: found.architecture.unwrap_or_default(),
             is_root,
             user,

@@ -273,7 +273,7 @@ fn reap() {
 }
 
 /// Returns the bytes on the disk below these folders, without following links. A folder that can't be read counts as full.
-fn measure(mut folders: Vec<PathBuf>) -> u64 {
+pub(super) fn measure(mut folders: Vec<PathBuf>) -> u64 {
     let (mut bytes, mut seen, mut linked) = (0_u64, 0, std::collections::BTreeSet::new());
     while let Some(folder) = folders.pop() {
         let entries = match fs::read_dir(folder) {

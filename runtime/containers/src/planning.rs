@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use super::copying::{Noting, without_digest};
 use super::devices::{self, Claim};
+use super::disk::Arrival;
 use super::engine::{label, time};
 use super::errors::{PullFailure, lost, other_architecture, public_message};
 use super::images::Image;
@@ -89,6 +90,12 @@ impl Planner<'_> {
         let earlier = if is_new || is_outdated { Earlier::Absent } else { self.earlier(&parts).await.map_err(lost)? };
         let is_adopted = matches!(earlier, Earlier::Running(_));
         let keeps_images = self.workload.keeps_files() && !data.options().renews_images;
+        let arrival = match (is_adopted, parts.has_data()) {
+            (true, _) => Arrival::Running,
+            (false, true) => Arrival::WithData,
+            (false, false) => Arrival::New,
+        };
+        self.workload.enter_budget(arrival).await?;
         let folders = library::folders(&spec.id, library::references(&spec.pod), &self.noting_library()).await?;
         for (number, container) in spec.pod.all_containers().enumerate() {
             let name = self.workload.name_of(container);
@@ -129,6 +136,8 @@ impl Planner<'_> {
                 mounts,
             }));
         }
+        let images = members.iter().map(|it| (it.image.id.clone(), it.image.bytes)).collect();
+        self.workload.charge_inputs(images, folders, arrival).await?;
         volumes.separate(engine, &spec.id, &parts).map_err(Ended::Final)?;
         let _ = self.workload.volumes.set(volumes);
         let containers = members.split_off(spec.pod.init_containers.len());
@@ -208,7 +217,8 @@ impl Planner<'_> {
         }
         let mut access = self.library.registry_access(&spec.id).await;
         access.logins = [secrets, &access.logins].concat();
-        engine.images.prepare(reference, pull, &access, logs).await.map_err(|failure| {
+        let budget = self.workload.data.options().budget.map_or(u64::MAX, |budget| budget.limit);
+        engine.images.prepare(reference, pull, &access, budget, logs).await.map_err(|failure| {
             if failure == PullFailure::OtherPlatform {
                 self.mismatch(failure.reason(reference))
             } else if access.is_incomplete && failure.may_depend_on_login() {

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kernel::Key;
+
 /// How long an image stays after its last workload, in milliseconds: as long as the library keeps its files.
 const KEEP_MS: u64 = 3_600_000;
 /// The most images that stay without a workload. No contract pays for their space.
@@ -10,6 +12,8 @@ const MAX_UNUSED: usize = 8;
 const UNUSED: &str = "unused-since=";
 /// The start of each word with an owner.
 const OWNER: &str = "owner=";
+/// The start of each word with a budget, the id of an image, and its size.
+const CHARGE: &str = "charge=";
 
 /// A reference that this node has pulled.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -24,6 +28,14 @@ pub(super) struct Pulled {
     pub(super) is_stale: bool,
     /// The customers that have pulled it with a login; empty if it is public. Others have to ask the registry.
     pub(super) owners: BTreeSet<String>,
+    /// The storage budgets for which its images count, each with an id and a size.
+    pub(super) charges: BTreeMap<(Key, String), u64>,
+}
+
+impl Pulled {
+    fn present_charges(&self) -> impl Iterator<Item = ((Key, String), u64)> {
+        self.charges.clone().into_iter().filter(|((_, id), _)| self.ids.contains(id))
+    }
 }
 
 /// The pulled images by reference.
@@ -50,11 +62,23 @@ fn read(text: &str) -> List {
         let image = words.next()?.to_owned();
         let unused_since = words.clone().find_map(|word| word.strip_prefix(UNUSED)?.parse().ok());
         let owners = words.clone().filter_map(|word| word.strip_prefix(OWNER)).map(str::to_owned).collect();
-        let ids =
-            words.filter(|word| !word.starts_with(UNUSED) && !word.starts_with(OWNER)).map(str::to_owned).collect();
-        Some((image, Pulled { users: 0, ids, unused_since, is_stale: unused_since.is_some(), owners }))
+        let charges = words.clone().filter_map(read_charge).collect();
+        let ids = words
+            .filter(|word| ![UNUSED, OWNER, CHARGE].iter().any(|start| word.starts_with(start)))
+            .map(str::to_owned)
+            .collect();
+        Some((image, Pulled { users: 0, ids, unused_since, is_stale: unused_since.is_some(), owners, charges }))
     };
     text.lines().filter_map(line).collect()
+}
+
+fn read_charge(word: &str) -> Option<((Key, String), u64)> {
+    let mut parts = word.strip_prefix(CHARGE)?.split(',');
+    Some(((parts.next()?.parse().ok()?, parts.next()?.to_owned()), parts.next()?.parse().ok()?))
+}
+
+pub(super) fn charges(list: &List) -> BTreeMap<(Key, String), u64> {
+    list.values().flat_map(Pulled::present_charges).collect()
 }
 
 /// Returns one line for each image.
@@ -63,7 +87,9 @@ pub(super) fn write(list: &List) -> String {
         let ids: String = known.ids.iter().map(|id| format!(" {id}")).collect();
         let since = known.unused_since.map(|time| format!(" {UNUSED}{time}")).unwrap_or_default();
         let owners: String = known.owners.iter().map(|owner| format!(" {OWNER}{owner}")).collect();
-        format!("{image}{ids}{owners}{since}\n")
+        let charges: String =
+            known.present_charges().map(|((budget, id), bytes)| format!(" {CHARGE}{budget},{id},{bytes}")).collect();
+        format!("{image}{ids}{owners}{charges}{since}\n")
     };
     list.iter().map(line).collect()
 }
@@ -150,5 +176,13 @@ mod tests {
         let list = parse(write(&read("private sha256:1 owner=ann\npublic sha256:2\n")).as_bytes()).unwrap();
         assert_eq!([Some("ann"), Some("bob"), None].map(|it| permits(&list, "sha256:1", it)), [true, false, false]);
         assert!(permits(&list, "sha256:2", None) && permits(&list, "sha256:3", None));
+    }
+
+    #[test]
+    fn charges_of_present_images_survive_a_restart() {
+        let budget = Key([1; 16]);
+        let list = read(&format!("web sha256:1 charge={budget},sha256:1,70 charge={budget},sha256:2,9\n"));
+        let list = parse(write(&list).as_bytes()).unwrap();
+        assert_eq!(charges(&list), [((budget, "sha256:1".to_owned()), 70)].into());
     }
 }

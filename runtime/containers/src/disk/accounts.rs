@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use driver::pod::{LEAST_DISK, PodSpec};
 
+use super::budgets::Overuse;
+
 /// Growth that is more than that of logs and process files.
 pub(super) const NOTABLE: u64 = 16 << 20;
 /// Growth counts for one to two times this long: a pod that has filled the disk can't grow any more.
@@ -24,6 +26,8 @@ pub(crate) enum Excess {
     Own(u64),
     /// The storage of its contract, together with the other pods there.
     Contract(u64),
+    /// The storage limit of its owner's domain.
+    Budget(Overuse),
     /// The floor of the engine's disk.
     Floor,
 }

@@ -38,6 +38,7 @@ impl Excess {
                     format!("the pods of its contract exceeded their storage of {storage}: request more storage"),
                 )
             }
+            Self::Budget(overuse) => return overuse.reason(Cause::DiskLimit),
             Self::Floor => (
                 Cause::Lost,
                 "the provider stopped the workload, because the provider's disk is nearly full".to_owned(),
@@ -51,10 +52,15 @@ impl Workload {
     /// Opens the pod's account before its containers run, and decides whether they may write to its kept volumes.
     ///
     /// # Errors
-    /// If they may not, and keep their files: only new containers can get read-only mounts.
+    /// If they may not, and keep their files: only new containers can get read-only mounts. Also while the pod waits for room
+    /// in its budget.
     pub(crate) async fn open_account(&self, is_adopted: bool) -> Result<(), Ended> {
         let (disk, id) = (&self.engine.disk, &self.spec.id);
         let kept = if is_adopted { None } else { Some(self.measure_data().await) };
+        self.update_budget().await;
+        if !is_adopted {
+            disk.budgets().start(id).map_err(|overuse| Ended::Failure(overuse.reason(Cause::DiskLimit)))?;
+        }
         let is_writable = disk.accounts().start(&self.spec, self.data.options().allowance, kept, disk.age());
         if !is_writable && self.keeps_files() {
             let mut accounts = disk.accounts();
@@ -124,6 +130,7 @@ impl Workload {
     fn report_size(&self, bytes: u64) {
         if bytes < UNMEASURABLE {
             self.data.measured(bytes);
+            self.engine.disk.budgets().holds(&self.spec.id, bytes);
         }
     }
 
@@ -143,7 +150,7 @@ impl Workload {
         let mut overrun = None;
         loop {
             tokio::time::sleep(pause).await;
-            let headroom = disk.accounts().headroom(id).unwrap_or_default();
+            let headroom = disk.headroom(id).unwrap_or_default();
             let headroom = if before.level == Level::Room { headroom } else { headroom.min(NOTABLE) };
             let due = readings.wait_for(|now| now.level != before.level || now.taken - before.taken > headroom);
             let longest = if overrun.is_some() { Duration::ZERO } else { MEASURE_INTERVAL.saturating_sub(pause) };
@@ -158,13 +165,21 @@ impl Workload {
             let bytes =
                 layers.iter().copied().chain([in_volumes, self.unmounted_bytes()]).fold(fixed, u64::saturating_add);
             self.report_size(bytes);
+            self.update_budget().await;
             let Some(excess) = disk.judge(id, bytes) else {
                 overrun = None;
                 continue;
             };
             let is_tolerated = overrun.get_or_insert_with(|| Overrun::new(disk.age())).tolerates(bytes, disk.age());
             if !(is_tolerated && before.level == Level::Room && self.end_task().await) {
+                if matches!(excess, Excess::Budget(_)) {
+                    disk.budgets().block(id);
+                }
                 return excess;
+            }
+            if let Excess::Budget(overuse) = excess {
+                // The worker can't tell this limit from the task's own.
+                self.data.note_kill(format!("a task was stopped: {}", overuse.reason(Cause::DiskLimit)));
             }
         }
     }

@@ -77,7 +77,7 @@ async fn watch_disk(Workload { engine, spec, .. }: &Workload, name: &str) -> Str
     loop {
         sleep(DISK_INTERVAL).await;
         let has_room = *engine.disk.has_room.borrow();
-        let room = engine.disk.accounts().headroom(&spec.id).filter(|_| has_room).unwrap_or_default().max(LEAST_DISK);
+        let room = engine.disk.headroom(&spec.id).filter(|_| has_room).unwrap_or_default().max(LEAST_DISK);
         if engine.disk_use(name).await.is_ok_and(|bytes| bytes > room) {
             let remedy = if has_room { "raise `disk` in `x-tombolo`" } else { "the provider's disk is nearly full" };
             return format!(
