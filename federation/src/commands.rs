@@ -18,6 +18,8 @@ use crate::interconnect::{HttpPartner, Obstacle, PartnerContact};
 pub enum OperatorCommand {
     /// Replace a user's limit. This doesn't need a supernode.
     LimitUser(UserName, Resources),
+    /// Make a token, valid for this long, for a user's new node. This needs an issuer instead of a supernode.
+    InviteUser(UserName, Span),
     /// Set this domain's description; partners receive it.
     Describe(Federator),
     /// Create a secret with which domains that are planned here can connect to this one. It replaces the previous

@@ -5,7 +5,7 @@ use federation::{
     commands::{CommandResult, OperatorCommand},
     interconnect::{Phase, Role},
 };
-use kernel::Span;
+use kernel::{Resource, Span};
 use rear_proto::{Code, Refusal, membership, partner::PartnerToken};
 
 use crate::{
@@ -16,7 +16,8 @@ use crate::{
 /// Lets beta lend its zone 1.
 fn lend(net: &mut Net, to: Option<&str>, cpu: Option<u64>) -> Result<Option<PartnerToken>, Refusal> {
     let OperatorCommand::CreateZone(zone) = zone(1) else { unreachable!() };
-    let (to, limit) = (to.map(str::to_owned), cpu.map(|cpu| quota(cpu, 0).limit));
+    let to = to.map(str::to_owned);
+    let limit = Vec::from_iter(cpu.map(|cpu| (Resource::Cpu, quota(cpu, 0).limit.cpu)));
     net.lend(BETA, OperatorCommand::Lend { zone, to, limit, ttl: DAY })
 }
 
@@ -133,7 +134,7 @@ fn the_loan_of_a_second_machine_does_not_replace_the_invitation_to_the_first() {
     let mut net = Net::two();
     let token = lend(&mut net, Some("mira"), Some(4)).unwrap().unwrap();
     let OperatorCommand::CreateZone(zone) = zone(2) else { unreachable!() };
-    let second = OperatorCommand::Lend { zone, to: Some("mira".to_owned()), limit: None, ttl: DAY };
+    let second = OperatorCommand::Lend { zone, to: Some("mira".to_owned()), limit: Vec::new(), ttl: DAY };
     assert_eq!(net.refused(BETA, second.clone()).code(), Code::Closed);
     join(&mut net, ALPHA, &token).unwrap();
     assert_eq!((granted(&net, ALPHA), net.lend(BETA, second).unwrap().is_none()), (Some(4), true));

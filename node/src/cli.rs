@@ -45,6 +45,7 @@ mod partner;
 mod patient;
 mod port;
 mod port_address;
+mod presence;
 #[cfg(test)]
 mod reference;
 mod removal;
@@ -122,7 +123,7 @@ enum Command {
     /// Creates and starts a node if necessary, and enables containers if Docker or Podman is available. Repeat the
     /// command to change the borrower's resource limit, or to replace a lost invitation. If the output is piped, only
     /// the invitation is printed.
-    Lend(lend::LendArgs),
+    Lend(Box<lend::LendArgs>),
     /// List loans and open invitations, with their usage and limits
     ///
     /// Shows what this domain lends and what it borrows. Each amount is written as USED/LIMIT, where `all` means that
@@ -482,7 +483,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
     }
     match command {
         Command::Demo(args) => crate::demo::run(&args, global.json(), global.is_verbose()).await,
-        Command::Lend(args) => lend::lend(&global, args).await,
+        Command::Lend(args) => lend::lend(&global, *args).await,
         Command::Loans(args) => tables::show(&global, &tables::LOANS, &args).await,
         Command::Evict(args) => evict::evict(&global, args).await,
         Command::Join(args) => join::join(&global, args).await,

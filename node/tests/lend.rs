@@ -96,6 +96,10 @@ async fn two_labs_get_from_nothing_to_a_container_at_the_other_one() {
     let submit =
         "submit --name web --image library.internal/lent:1 --port 80 --memory 64Mi -- busybox httpd -f -h /www";
     mira.serves(&submit.split(' ').collect::<Vec<_>>(), "web", "page of a borrower").await;
+    for machine in [&ben, &mira] {
+        let listed = machine.run(&["ps"]).await;
+        assert!(listed.contains("library.internal/lent:1@sha256:"), "{listed}");
+    }
 
     let large = "job run --detach --name large --image library.internal/lent:1 --cpu 100m --memory 512Mi --disk 64Mi";
     mira.run(&large.split(' ').collect::<Vec<_>>()).await;
@@ -342,6 +346,7 @@ async fn loans_are_listed_in_both_directions_with_open_invitations() {
     ben.run(&["lend", "--pause", "3h"]).await;
     let left = ben.run(&["loans"]).await;
     assert!(left.contains("to mira is paused until") && !left.contains("carla"), "{left}");
+    mira.0.until("/v1/loans", |all| all[0]["state"] == "paused").await.unwrap();
 }
 
 /// Returns a lender, and a borrower that runs the application `page` there.

@@ -2,7 +2,7 @@
 
 use agent::{Command, CommandResponse, Managers};
 use daemon_http::{
-    body::{Json, parsed},
+    body::{Json, UrlQuery, parsed},
     problem::Problem,
 };
 use federation::{
@@ -10,18 +10,20 @@ use federation::{
     interconnect::Obstacle,
 };
 use futures::future::join_all;
-use kernel::{NodeId, Time};
+use kernel::{NodeId, Resource, Time};
 use rear_proto::{
     Code, Extensions, limits,
     operator::{Nodes, Quota, Zone, ZoneId, ZoneInfo},
     partner::PartnerToken,
 };
+use schemars::JsonSchema;
+use serde::Deserialize;
 
 use super::{
     State,
     answer::{Answer, operate, unexpected, unexpected_result},
     invitations, partners, resolve,
-    schema::{BorrowBody, EndLoanBody, Flavour, Lent, Loan, LoanBody, LoanEnded, Partner},
+    schema::{BorrowBody, EndLoanBody, Flavour, Lent, Loan, LoanBody, LoanEnded, LoanLimit, Partner},
     zones,
 };
 
@@ -34,7 +36,9 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
     let (geo, city, region, locality, country) = (None, None, None, None, None);
     let extensions = Extensions::new();
     let info = ZoneInfo { id: id.clone(), geo, city, state: region, locality, country, nodes: 1, extensions };
-    let limit = body.limit.map(|limit| limit.or(Quota::UNLIMITED));
+    let whole = body.limit.map(|limit| limit.or(Quota::UNLIMITED));
+    let replaced = whole.into_iter().flat_map(|limit| Resource::ALL.map(|resource| (resource, limit.of(resource))));
+    let limit = replaced.chain(body.change.unwrap_or_default().given()).collect();
     let command = OperatorCommand::Lend { zone: Zone { info, nodes }, to: body.to.clone(), limit, ttl: body.ttl() };
     let mut token = match state.0.agent.command(Command::Operate(command)).await? {
         CommandResponse::PartnerInvited(token) => Some(*token),
@@ -63,6 +67,21 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
         offers,
         others,
     }))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct LimitQuery {
+    /// The member whose machine is lent; by default this node.
+    node: Option<String>,
+    /// Your name for the borrower; by default the machine's only borrower.
+    to: Option<String>,
+}
+
+pub(crate) async fn limit(state: State, UrlQuery(LimitQuery { node, to }): UrlQuery<LimitQuery>) -> Answer<LoanLimit> {
+    let (_, zone) = machine(&state, node.as_deref()).await?;
+    let limit = state.0.agent.read(move |managers, _| managers.federation.loan_limit(&zone, to.as_deref())).await??;
+    Ok(axum::Json(LoanLimit { limit: zones::limits(&limit) }))
 }
 
 /// Ends a loan, and the borrower's contracts on the machine.

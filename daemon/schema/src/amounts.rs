@@ -75,6 +75,19 @@ pub struct AmountsBody {
 }
 
 impl AmountsBody {
+    /// Returns the amounts that are given.
+    pub fn given(mut self) -> impl Iterator<Item = (Resource, Quantity)> {
+        Resource::ALL.into_iter().filter_map(move |resource| Some((resource, (*self.of_mut(resource))?)))
+    }
+
+    /// Returns `others` with the given amounts replaced.
+    pub fn over(&self, mut others: Resources) -> Resources {
+        for (resource, amount) in self.given() {
+            *others.of_mut(resource) = amount;
+        }
+        others
+    }
+
     /// Returns the amount of one resource, for setting it.
     pub const fn of_mut(&mut self, resource: Resource) -> &mut Option<Quantity> {
         match resource {

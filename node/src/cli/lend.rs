@@ -1,6 +1,7 @@
 //! `tombolo lend`: lends this machine to another domain by one invitation.
 
 mod availability;
+mod limit;
 mod terms;
 
 use std::{
@@ -20,14 +21,16 @@ use kernel::Span;
 use rear_proto::{Kind, limits, price::Rate};
 
 use super::{
-    Global, background,
+    Global,
+    amounts::{self, LimitArgs},
+    background,
     cells::{Cell as _, count},
     client::Client,
     complete,
     exit::WrongUsage,
     response,
     setup::{self, NewNode, ReadyNode, Settings},
-    terminal, zone,
+    terminal,
 };
 
 /// The port of an address without one.
@@ -39,10 +42,15 @@ pub(crate) struct LendArgs {
     /// the borrower uses for itself]
     #[arg(long, value_name = "NAME", add = complete::partners(), value_parser = partner_name)]
     to: Option<String>,
-    /// The maximum resources that the borrower may use, such as cpu=4,memory=8Gi,gpu=1, or none [default: the previous
-    /// limit, or none]
+    #[command(flatten)]
+    amounts: LimitArgs,
+    /// Replace the borrower's whole limit, such as cpu=4,memory=8Gi,pods=10, or none; resources that you leave out become
+    /// unlimited
     #[arg(long, value_name = "AMOUNTS")]
     limit: Option<String>,
+    /// Don't ask before --limit lifts a limit
+    #[arg(short, long)]
+    yes: bool,
     /// The lifetime of the invitation; the loan lasts until you end it
     #[arg(long, default_value = "1d", value_name = "SPAN")]
     ttl: Span,
@@ -50,7 +58,7 @@ pub(crate) struct LendArgs {
     #[arg(long, value_name = "NODE", add = complete::members(), conflicts_with_all = ["price", "reach", "registry"])]
     node: Option<String>,
     /// End the loan: withdraw its invitation, and stop the borrower's workloads
-    #[arg(long, conflicts_with_all = ["limit", "ttl", "price", "reach", "registry", "address", "domain", "listen"])]
+    #[arg(long, conflicts_with_all = ["limit", "cpu", "memory", "gpu", "storage", "ttl", "price", "reach", "registry", "address", "domain", "listen"])]
     stop: bool,
     #[command(flatten)]
     availability: availability::AvailabilityArgs,
@@ -124,7 +132,7 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     if args.availability.resume {
         return availability::resume(global).await;
     }
-    let limit = args.limit.as_deref().map(zone::amounts).transpose()?;
+    let limit = args.limit.as_deref().map(amounts::list).transpose()?;
     let is_this_machine = args.node.is_none();
     let mut node = ReadyNode::provide(global, &args.new, args.new.own_domain(), is_this_machine).await?;
     let is_lent = node.status.lending.as_ref().is_some_and(|lending| lending.lent);
@@ -144,6 +152,9 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
             print_availability(&node).await
         };
     }
+    let change = (!args.amounts.is_empty()).then(|| args.amounts.body());
+    let body = LoanBody { node: args.node.clone(), to: args.to.clone(), limit, change, ttl: Some(args.ttl) };
+    limit::check(&node.client()?, &body, args.yes).await?;
     let mut settings = node.settings()?;
     match (&mut settings, &node.data) {
         (Some(settings), Some(data)) => {
@@ -181,7 +192,6 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
             terminal::eprint_line(&format!("note: {}: {}", warning.text.cell(), warning.remedy.cell()));
         }
     }
-    let body = LoanBody { node: args.node.clone(), to: args.to.clone(), limit, ttl: Some(args.ttl) };
     let response = node.client()?.post("/v1/loans", &body).await?;
     if global.json() {
         return terminal::print_json(&response);
@@ -286,15 +296,19 @@ impl MachineArgs {
 
 impl LendArgs {
     /// Returns whether the command concerns no borrower in particular, and so leaves all invitations alone.
-    const fn only_changes_availability(&self) -> bool {
-        self.availability.has_terms() && self.to.is_none() && self.limit.is_none() && self.machine.is_empty()
+    fn only_changes_availability(&self) -> bool {
+        self.availability.has_terms()
+            && self.to.is_none()
+            && self.limit.is_none()
+            && self.amounts.is_empty()
+            && self.machine.is_empty()
     }
 
     /// Returns the command with which a supernode makes this loan of a member's machine.
     fn for_member(&self, id: &str) -> String {
         let node = self.node.as_deref().or(Some(id));
         let options = [("--node", node), ("--to", self.to.as_deref()), ("--limit", self.limit.as_deref())];
-        format!("tombolo lend{}", options.map(|(name, value)| option(name, value)).concat())
+        format!("tombolo lend{}{}", options.map(|(name, value)| option(name, value)).concat(), self.amounts.options())
     }
 }
 

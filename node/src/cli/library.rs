@@ -16,7 +16,7 @@ use orchestrator::local_images::{Source, library_name};
 use rear_proto::library::{ItemName, MAX_BLOBS, REGISTRY, RevisionName};
 
 use super::{
-    Global, TableArgs,
+    Global, TableArgs, amounts,
     api_path::ApiPath,
     cells::{count, size},
     client::Client,
@@ -156,7 +156,7 @@ pub(crate) struct SubscribeArgs {
     #[arg(long, value_name = "PATTERN")]
     with_file: Option<String>,
     /// Only include revisions of at most this size, such as 2Gi
-    #[arg(long, value_name = "SIZE")]
+    #[arg(long, value_name = "SIZE", value_parser = amounts::few_bytes)]
     max_size: Option<Quantity>,
     /// How often to check the partner's library for new revisions
     #[arg(long, value_name = "SPAN", default_value = "1h")]

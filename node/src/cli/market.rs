@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
 use daemon::{
-    api::schema::{AmountsBody, DiscoverBody, Discovered, ExcludedOffer, Rate, ReleaseBody, ReserveBody},
+    api::schema::{AmountsBody, Deal, DiscoverBody, Discovered, ExcludedOffer, Rate, ReleaseBody, ReserveBody},
     data_dir::home,
     text,
 };
@@ -18,7 +18,7 @@ use rear::offer::{Access, AccountSource, Offer};
 use serde_json::Value;
 
 use super::{
-    Global, TableArgs,
+    Global, TableArgs, amounts,
     api_path::ApiPath,
     cells::Cell,
     client::Client,
@@ -75,16 +75,16 @@ pub(crate) struct ReserveArgs {
     #[arg(long, value_name = "NODE")]
     provider: Option<String>,
     /// CPU cores, such as 500m
-    #[arg(long)]
+    #[arg(long, value_parser = amounts::cores)]
     cpu: Option<Quantity>,
     /// Memory, such as 64Mi
-    #[arg(long)]
+    #[arg(long, value_parser = amounts::few_bytes)]
     memory: Option<Quantity>,
     /// Maximum number of workloads
-    #[arg(long)]
+    #[arg(long, value_parser = amounts::pods)]
     pods: Option<Quantity>,
     /// Storage, such as 1Gi
-    #[arg(long)]
+    #[arg(long, value_parser = amounts::few_bytes)]
     storage: Option<Quantity>,
     /// Number of accelerators
     #[arg(long)]
@@ -170,9 +170,12 @@ pub(crate) async fn renew(global: &Global, contract: &str) -> anyhow::Result<()>
 }
 
 /// Ends a reservation, a contract or an allocation.
-pub(crate) async fn release(global: &Global, id: String, delete_data: bool) -> anyhow::Result<()> {
-    let response = Client::find(global)?.post("/v1/release", &ReleaseBody { id: id.clone(), delete_data }).await?;
-    print_response(global, &response, |_: Value| format!("released {}", terminal::escape_controls(&id)))
+pub(crate) async fn release(global: &Global, body: ReleaseBody) -> anyhow::Result<()> {
+    let response = Client::find(global)?.post("/v1/release", &body).await?;
+    if let Ok(Deal::Released { evicted, .. }) = super::response::read(&response) {
+        evicted.iter().for_each(|it| terminal::eprint_line(&format!("note: {}", super::evict::outcome(global, it))));
+    }
+    print_response(global, &response, |_: Value| format!("released {}", terminal::escape_controls(&body.id)))
 }
 
 /// Offers the flavour that a file describes.

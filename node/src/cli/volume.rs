@@ -17,7 +17,7 @@ use daemon::api::schema::{HostedVolume, ResizeBody, Volume};
 use kernel::Quantity;
 use serde_json::json;
 
-use super::{Global, TableArgs, client::Client, complete, exit::WrongUsage, tables, terminal};
+use super::{Global, TableArgs, amounts, client::Client, complete, exit::WrongUsage, tables, terminal};
 use crate::cells::{self, Cell as _};
 use meter::{report, waiting};
 use remote::Patience;
@@ -137,10 +137,10 @@ async fn list(global: &Global, ListArgs { hosted, table }: &ListArgs) -> anyhow:
     Ok(())
 }
 
-/// Refuses tiny sizes, which are mistakes: `20` means bytes, and `20m` thousandths of one.
-fn parse_size(text: &str) -> Result<Quantity, &'static str> {
-    let size = text.parse().ok().filter(|size| *size >= Quantity::bytes(1 << 20));
-    size.ok_or("give at least 1Mi, with a unit, such as 500Mi or 20Gi")
+fn parse_size(text: &str) -> anyhow::Result<Quantity> {
+    let size = amounts::bytes(text)?;
+    anyhow::ensure!(size >= Quantity::bytes(1 << 20), "give at least 1Mi, such as 500Mi or 20Gi");
+    Ok(size)
 }
 
 async fn resize(global: &Global, name: &str, size: Quantity) -> anyhow::Result<()> {
@@ -178,8 +178,5 @@ async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result<()> {
 
 fn is_confirmed(volumes: &[Volume]) -> io::Result<bool> {
     let names: Vec<_> = volumes.iter().map(|volume| volume.name.cell()).collect();
-    anstream::eprint!("Delete all data in {}? This can't be undone. [y/N] ", names.join(", "));
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
-    Ok(matches!(&*answer.trim().to_lowercase(), "y" | "yes"))
+    terminal::confirm(&format!("Delete all data in {}? This can't be undone.", names.join(", ")))
 }

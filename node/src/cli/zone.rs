@@ -3,12 +3,12 @@
 
 use clap::{Args, Subcommand};
 use daemon::api::schema::{
-    AmountsBody, ApiError, FederationShareBody, FederatorBody, PartnerBody, Secret, ShareBody, Zone, ZoneBody,
+    ApiError, FederationShareBody, FederatorBody, PartnerBody, Secret, ShareBody, Zone, ZoneBody,
 };
 use federation::interconnect::Phase;
 
 use super::{
-    Global, TableArgs,
+    Global, TableArgs, amounts,
     api_path::ApiPath,
     cells::Cell as _,
     client::Client,
@@ -190,7 +190,7 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
             print_confirmation(global, &response, &format!("took over the zones and partners of {node}"))
         }
         ZoneCommand::Share { zone: Some(zone), federation: Some(federation), limit, .. } => {
-            let body = FederationShareBody { limit: limit.as_deref().map(amounts).transpose()? };
+            let body = FederationShareBody { limit: limit.as_deref().map(amounts::list).transpose()? };
             let response = Client::find(global)?.put(federation_path(&zone, &federation)?, &body).await?;
             print_confirmation(global, &response, &format!("shared zone {zone} with federation {federation}"))
         }
@@ -203,8 +203,8 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
         }
         ZoneCommand::Share { zone, partner: Some(partner), limit, guaranteed, .. } => {
             let what = format!("shared {} with {partner}", name_or_all(zone.as_deref()));
-            let limit = limit.as_deref().map(amounts).transpose()?;
-            let guaranteed = guaranteed.as_deref().map(amounts).transpose()?;
+            let limit = limit.as_deref().map(amounts::list).transpose()?;
+            let guaranteed = guaranteed.as_deref().map(amounts::list).transpose()?;
             let body = ShareBody { partner, limit, guaranteed };
             let response = Client::find(global)?.post(path_or_all(zone.as_deref())?.push("share"), &body).await?;
             print_confirmation(global, &response, &what)
@@ -256,39 +256,4 @@ async fn post_for_zone(
     let what = format!("{done} zone {zone} of {partner}");
     let response = Client::find(global)?.post(path(&zone)?.push(action), &PartnerBody { partner }).await?;
     print_confirmation(global, &response, &what)
-}
-
-/// Parses amounts, such as `cpu=8,memory=16Gi`, or `none`.
-pub(super) fn amounts(text: &str) -> Result<AmountsBody, WrongUsage> {
-    let mut amounts = AmountsBody::default();
-    if text == "none" {
-        return Ok(amounts);
-    }
-    for part in text.split(',') {
-        let read = part.split_once('=').and_then(|(name, amount)| {
-            let resource = kernel::Resource::ALL.into_iter().find(|resource| resource.name() == name.trim())?;
-            Some((resource, amount.trim().parse().ok()?))
-        });
-        let (resource, amount) = read.ok_or_else(|| {
-            WrongUsage(format!("invalid amounts '{text}': write them like cpu=8,memory=16Gi,pods=10"))
-        })?;
-        *amounts.of_mut(resource) = Some(amount);
-    }
-    Ok(amounts)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn amounts_are_named_one_by_one() {
-        let read = amounts("cpu=8, memory=16Gi").map_err(|error| error.to_string());
-        let expected = AmountsBody { cpu: "8".parse().ok(), memory: "16Gi".parse().ok(), ..AmountsBody::default() };
-        assert_eq!(read, Ok(expected));
-        assert_eq!(amounts("none").map_err(|error| error.to_string()), Ok(AmountsBody::default()));
-        for bad in ["", "8", "cpu", "cpu=", "cpu=lots", "cores=8", "cpu=8,,"] {
-            assert!(amounts(bad).is_err(), "{bad}");
-        }
-    }
 }

@@ -1,31 +1,14 @@
 //! Reads sizes and durations as users of Docker and Slurm type them.
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use jiff::SpanRelativeTo;
 use kernel::{Quantity, Span};
 
-/// A smaller number without a unit is too little for any program, and probably means megabytes, as in Slurm.
-const LEAST_BYTES: u64 = 1_000_000;
+pub(super) use crate::cli::amounts::{cores, gpus};
 
-/// Reads `2Gi`, `2GiB`, `300M`, `300MB`, or Docker's `512m` and `2g`.
+/// Reads a size. For jobs, `512m` means mebibytes, as it does for Docker and Slurm.
 pub(super) fn bytes(text: &str) -> anyhow::Result<Quantity> {
-    let number = text.trim_end_matches(char::is_alphabetic);
-    let (number, unit) = (number.trim(), &text[number.len()..]);
-    let upper = unit.to_uppercase();
-    let suffix = match upper.split_at_checked(1) {
-        Some((prefix, "I" | "IB")) => format!("{prefix}i"),
-        Some((prefix, _)) if matches!(unit, "m" | "g" | "t") => format!("{prefix}i"),
-        Some(("K", "" | "B")) => "k".to_owned(),
-        Some(("B", "")) => String::new(),
-        Some((prefix, "B")) => prefix.to_owned(),
-        _ => unit.to_owned(),
-    };
-    let size: Quantity = format!("{number}{suffix}").parse().ok().context("use a size such as 512Mi, 4Gi or 300MB")?;
-    ensure!(
-        !unit.is_empty() || size.is_zero() || size.to_units() >= LEAST_BYTES,
-        "a number without a unit means bytes: write {number}Mi or {number}Gi"
-    );
-    Ok(size)
+    crate::cli::amounts::bytes(&text.strip_suffix('m').map_or_else(|| text.to_owned(), |number| format!("{number}Mi")))
 }
 
 /// Reads `1h30m`, `90min`, `1.5h`, or Slurm's `01:30:00` and `2-12:00:00`.

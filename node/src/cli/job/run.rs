@@ -40,13 +40,13 @@ pub(crate) struct RunArgs {
     #[arg(long)]
     use_entrypoint: bool,
     /// CPU cores for each task
-    #[arg(long, default_value_t = TASK_CPU, value_name = "CORES")]
+    #[arg(long, default_value_t = TASK_CPU, value_name = "CORES", value_parser = amounts::cores)]
     cpu: Quantity,
     /// Memory for each task
     #[arg(long, default_value_t = TASK_MEMORY, value_name = "BYTES", value_parser = amounts::bytes)]
     memory: Quantity,
     /// Number of GPUs for each task
-    #[arg(long, default_value = "0", value_name = "NUMBER")]
+    #[arg(long, default_value = "0", value_name = "NUMBER", value_parser = amounts::gpus)]
     gpu: u16,
     /// The disk space for the working folder and for results that haven't been collected yet [default: the size of --in
     /// plus 2Gi]

@@ -30,8 +30,10 @@ const REMOVAL_TIMEOUT: Span = Span::secs(60);
 const OLD_DAEMON: &str = "the running daemon is too old for notices, lending hours and pauses: restart it";
 const NOT_FREED: &str = "borrowers' containers may still be running";
 /// The options that can't be combined with a pause or its end.
-const OTHERS: [&str; 12] =
-    ["to", "limit", "ttl", "stop", "notice", "hours", "price", "reach", "registry", "address", "domain", "listen"];
+const OTHERS: [&str; 16] = [
+    "to", "limit", "cpu", "memory", "gpu", "storage", "ttl", "stop", "notice", "hours", "price", "reach", "registry",
+    "address", "domain", "listen",
+];
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Getting this machine back (applies to all borrowers)")]

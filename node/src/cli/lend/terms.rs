@@ -4,7 +4,7 @@ use daemon::{
     api::schema::{Flavour, LendingStatus, Lent, Limits, Loan, Status},
     config::{Config, RUNTIME, Runtime},
 };
-use kernel::{Resource, Resources};
+use kernel::{Quantity, Resource, Resources};
 use rear_proto::{Money, library};
 
 use crate::cli::{
@@ -26,13 +26,12 @@ pub(super) fn describe(
     let runtime = config.map(|config| &config.runtime);
     let offers: Vec<&Flavour> = offers.iter().filter(|offer| offer.characteristics.runtimes.is_some()).collect();
     let all = offers.iter().fold(Resources::default(), |sum, offer| sum.saturating_add(&offer.characteristics.base.0));
-    let amounts = match (offers.is_empty(), loan.limit.is_empty()) {
+    let amounts = match offers[..] {
         _ if status.is_some_and(Status::is_drained) => "nothing while the node is drained".to_owned(),
-        (true, _) => {
+        [] => {
             "nothing yet, since the machine has no offer: run `tombolo lend` on that machine to create one".to_owned()
         }
-        (false, true) => format!("{}\n{}; --limit lends less", capacity(&all, &offers), prices(&offers)),
-        (false, false) => format!("{}\n{}", capacity(&within(all, &loan.limit), &offers), prices(&offers)),
+        _ => format!("{}\n{}", resources(&all.min(&ceiling(&loan.limit)), &offers), prices(&offers)),
     };
     let name = loan.to.cell();
     let borrower = match (loan.joined, is_named) {
@@ -43,7 +42,8 @@ pub(super) fn describe(
         (false, true) => format!("the first domain that uses the invitation, as {name}"),
         (false, false) => "the first domain that uses the invitation".to_owned(),
     };
-    let mut facts = vec![("lends", amounts), ("to", borrower)];
+    let mut facts =
+        vec![("lends", amounts), ("limit", limit(&loan.limit, (!offers.is_empty()).then_some(&all))), ("to", borrower)];
     if !other_zones.is_empty() {
         facts.push(("and more", format!("beyond this limit, through {}", zones(other_zones))));
     }
@@ -110,11 +110,45 @@ fn hosts(runtime: Option<&Runtime>) -> String {
     format!("{}, and no other host", hosts.collect::<Vec<_>>().join(", ").cell())
 }
 
-/// Returns amounts within their limits.
-fn within(all: Resources, limits: &Limits) -> Resources {
-    let of =
-        |resource: Resource| limits.get(resource.name()).map_or(all.of(resource), |most| all.of(resource).min(*most));
-    Resources { cpu: of(Resource::Cpu), memory: of(Resource::Memory), gpu: of(Resource::Gpu), ..all }
+fn ceiling(limits: &Limits) -> Resources {
+    let mut most = Resources::default();
+    for resource in Resource::ALL {
+        *most.of_mut(resource) = limits.get(resource.name()).copied().unwrap_or(Quantity::MAX);
+    }
+    most
+}
+
+/// Describes every resource, also those of which there is none.
+fn resources(amounts: &Resources, offers: &[&Flavour]) -> String {
+    let gpus = if amounts.gpu.is_zero() { ", gpu 0" } else { "" };
+    format!(
+        "{}{gpus}, {}, {}",
+        capacity(amounts, offers),
+        amount(Resource::Storage, amounts),
+        amount(Resource::Pods, amounts)
+    )
+}
+
+fn amount(resource: Resource, amounts: &Resources) -> String {
+    let amount = amounts.of(resource);
+    match resource {
+        Resource::Memory | Resource::Storage => format!("{} {}", resource.name(), cells::size(amount.to_units())),
+        Resource::Cpu | Resource::Gpu | Resource::Pods => format!("{} {amount}", resource.name()),
+    }
+}
+
+/// Describes a limit, and says where the machine offers less.
+fn limit(limits: &Limits, offered: Option<&Resources>) -> String {
+    if limits.is_empty() {
+        return "none; --cpu, --memory, --gpu and --storage lend less".to_owned();
+    }
+    let short = Resource::ALL.into_iter().filter_map(|resource| {
+        (offered?.of(resource) < *limits.get(resource.name())?).then_some(amount(resource, offered?))
+    });
+    match short.collect::<Vec<_>>().join(", ") {
+        short if short.is_empty() => cells::limits(limits),
+        short => format!("{}\nbut the machine offers only {short}", cells::limits(limits)),
+    }
 }
 
 fn other(Loan { to, limit, partner, .. }: &Loan) -> String {

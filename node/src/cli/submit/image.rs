@@ -15,7 +15,10 @@ use rear_proto::{Money, Rate, Selector, price::Currency};
 use serde::Serialize;
 
 use crate::{
-    cli::options::{Variables, constraints, option_of},
+    cli::{
+        amounts,
+        options::{Variables, constraints, option_of},
+    },
     terminal,
 };
 
@@ -34,19 +37,19 @@ pub(super) struct ImageArgs {
     #[arg(short, long, value_name = "[LOCAL:]PORT")]
     port: Vec<PortOption>,
     /// CPU cores for each replica
-    #[arg(long, default_value_t = IMAGE_CPU, value_name = "CORES")]
+    #[arg(long, default_value_t = IMAGE_CPU, value_name = "CORES", value_parser = amounts::cores)]
     cpu: Quantity,
     /// Memory for each replica
-    #[arg(long, default_value_t = IMAGE_MEMORY, value_name = "BYTES")]
+    #[arg(long, default_value_t = IMAGE_MEMORY, value_name = "BYTES", value_parser = amounts::bytes)]
     memory: Quantity,
     /// Limit on the disk space that each replica may use; the space isn't reserved
-    #[arg(long, default_value_t = DataRules::DOCKER.disk, value_name = "BYTES")]
+    #[arg(long, default_value_t = DataRules::DOCKER.disk, value_name = "BYTES", value_parser = amounts::bytes)]
     disk: Quantity,
     /// Reset the container's files and volumes at each start, so that it can move to another provider
     #[arg(long)]
     ephemeral: bool,
     /// Number of GPUs for each replica
-    #[arg(long, value_name = "NUMBER")]
+    #[arg(long, value_name = "NUMBER", value_parser = amounts::gpus)]
     gpu: Option<u16>,
     /// The number of replicas
     #[arg(long, default_value = "1", value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(..=i64::from(MAX_REPLICAS)))]

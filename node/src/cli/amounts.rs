@@ -1,0 +1,187 @@
+//! Reads amounts of resources for all commands, and refuses those that can't have been meant.
+
+use anyhow::{Context as _, bail, ensure};
+use clap::Args;
+use daemon::api::schema::AmountsBody;
+use kernel::{Quantity, Resource};
+use rear_proto::{gpu::is_whole, operator::Quota};
+
+use crate::exit::WrongUsage;
+
+/// A smaller number without a unit is too little for any program, and probably means megabytes, as in Slurm.
+const LEAST_BYTES: u64 = 1_000_000;
+const UNLIMITED: &str = "unlimited";
+
+/// Options that each change one amount of a limit.
+#[derive(Debug, Args)]
+pub(crate) struct LimitArgs {
+    /// Change the limit on CPU cores, such as 4, 500m or unlimited
+    #[arg(long, value_name = "CORES", value_parser = |text: &str| limit(Resource::Cpu, text))]
+    cpu: Option<Quantity>,
+    /// Change the limit on memory, such as 8Gi or unlimited
+    #[arg(long, value_name = "BYTES", value_parser = |text: &str| limit(Resource::Memory, text))]
+    memory: Option<Quantity>,
+    /// Change the limit on GPUs, such as 0, 1 or unlimited
+    #[arg(long, value_name = "NUMBER", value_parser = |text: &str| limit(Resource::Gpu, text))]
+    gpu: Option<Quantity>,
+    /// Change the limit on disk space, such as 100Gi or unlimited
+    #[arg(long, value_name = "BYTES", value_parser = |text: &str| limit(Resource::Storage, text))]
+    storage: Option<Quantity>,
+}
+
+impl LimitArgs {
+    /// Returns the amounts that change.
+    pub(super) const fn body(&self) -> AmountsBody {
+        AmountsBody { cpu: self.cpu, memory: self.memory, pods: None, storage: self.storage, gpu: self.gpu }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.body() == AmountsBody::default()
+    }
+
+    /// Returns the options for another command line, each after a space.
+    pub(super) fn options(&self) -> String {
+        let shown =
+            |amount: Quantity| if amount == Quota::UNLIMITED { UNLIMITED.to_owned() } else { amount.to_string() };
+        self.body().given().map(|(resource, amount)| format!(" --{} {}", resource.name(), shown(amount))).collect()
+    }
+}
+
+/// Reads a list such as `cpu=8,memory=16Gi`, or `none`.
+pub(super) fn list(text: &str) -> Result<AmountsBody, WrongUsage> {
+    let mut amounts = AmountsBody::default();
+    for part in text.split(',').filter(|_| text != "none") {
+        let named = part.split_once('=').and_then(|(name, amount)| {
+            Some((Resource::ALL.into_iter().find(|resource| resource.name() == name.trim())?, amount.trim()))
+        });
+        let (resource, amount) = named.ok_or_else(|| {
+            WrongUsage(format!("invalid amounts '{text}': write them like cpu=8,memory=16Gi,pods=10"))
+        })?;
+        let amount = limit(resource, amount).map_err(|why| WrongUsage(format!("invalid amount '{part}': {why}")))?;
+        *amounts.of_mut(resource) = Some(amount);
+    }
+    Ok(amounts)
+}
+
+/// Reads `2`, `0.5` or `500m`.
+pub(super) fn cores(text: &str) -> anyhow::Result<Quantity> {
+    let (number, unit) = split(text);
+    let cores: Quantity = text.parse().ok().context("use a number of cores such as 2, 0.5 or 500m")?;
+    ensure!(
+        cores.is_zero() || !unit.starts_with(char::is_uppercase),
+        "{unit} is a unit for bytes: write {number} for whole cores, or {number}m for thousandths of a core"
+    );
+    ensure!(cores.is_zero() || unit != "m" || cores.to_millis() > 0, "m means thousandths of a core: write {number}");
+    Ok(cores)
+}
+
+/// Reads `2Gi`, `2GiB`, `300M`, `300MB`, or Docker's `2g`.
+pub(super) fn bytes(text: &str) -> anyhow::Result<Quantity> {
+    size(text, LEAST_BYTES)
+}
+
+/// Reads a size for which a few thousand bytes make sense, as for a file or a component's scratch space.
+pub(super) fn few_bytes(text: &str) -> anyhow::Result<Quantity> {
+    size(text, 1000)
+}
+
+/// Reads the GPUs of a workload.
+pub(super) fn gpus(text: &str) -> anyhow::Result<u16> {
+    count(text, "GPUs")?.to_units().try_into().ok().context("no machine has that many GPUs")
+}
+
+pub(super) fn pods(text: &str) -> anyhow::Result<Quantity> {
+    count(text, "workloads")
+}
+
+fn limit(resource: Resource, text: &str) -> anyhow::Result<Quantity> {
+    match resource {
+        _ if text == UNLIMITED => Ok(Quota::UNLIMITED),
+        _ if text == "none" => bail!("write 0 to allow none, or {UNLIMITED} for no limit"),
+        Resource::Cpu => cores(text),
+        Resource::Memory | Resource::Storage => bytes(text),
+        Resource::Gpu => count(text, "GPUs"),
+        Resource::Pods => pods(text),
+    }
+}
+
+fn count(text: &str, things: &str) -> anyhow::Result<Quantity> {
+    let count = text.parse::<Quantity>().ok().filter(|_| !split(text).1.starts_with(char::is_uppercase));
+    let count = count.with_context(|| format!("give the number of {things}, such as 1"))?;
+    let below = count.to_units();
+    ensure!(is_whole(count), "{things} can't be divided: write {below} or {}", below + 1);
+    Ok(count)
+}
+
+/// Reads a size, which needs a unit if it is less than `least`.
+fn size(text: &str, least: u64) -> anyhow::Result<Quantity> {
+    let (number, unit) = split(text);
+    let upper = unit.to_uppercase();
+    let suffix = match upper.split_at_checked(1) {
+        Some((prefix, "I" | "IB")) => format!("{prefix}i"),
+        Some((prefix, _)) if matches!(unit, "g" | "t") => format!("{prefix}i"),
+        Some(("K", "" | "B")) => "k".to_owned(),
+        Some(("B", "")) => String::new(),
+        Some((prefix, "B")) => prefix.to_owned(),
+        _ => unit.to_owned(),
+    };
+    let size: Quantity = format!("{number}{suffix}").parse().ok().context("use a size such as 512Mi, 4Gi or 300MB")?;
+    match unit {
+        // Kubernetes prints 1.2Gi as 1288490188800m.
+        _ if size.is_zero() || size.to_units() >= least => Ok(size),
+        "" => bail!("a number without a unit means bytes: write {number}Mi or {number}Gi"),
+        "m" | "u" | "n" => bail!("{unit} means a fraction of a byte: write {number}Mi"),
+        _ => Ok(size),
+    }
+}
+
+/// Returns the number and the unit.
+fn split(text: &str) -> (&str, &str) {
+    let number = text.trim_end_matches(char::is_alphabetic);
+    (number.trim(), &text[number.len()..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn amounts_are_named_one_by_one() {
+        let expected = AmountsBody { cpu: "8".parse().ok(), memory: "16Gi".parse().ok(), ..AmountsBody::default() };
+        assert_eq!(list("cpu=8, memory=16Gi").unwrap(), expected);
+        assert_eq!(list("none").unwrap(), AmountsBody::default());
+        for bad in ["", "8", "cpu", "cpu=", "cpu=lots", "cores=8", "cpu=8,,", "memory=4ü", "gpu=-1"] {
+            assert!(list(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn mistakes_are_refused_with_a_suggestion() {
+        for (typed, suggestion) in [
+            ("memory=8", "8Gi"),
+            ("memory=512m", "512Mi"),
+            ("storage=64000", "64000Mi"),
+            ("cpu=4Gi", "write 4 "),
+            ("cpu=500M", "500m"),
+            ("cpu=0.5m", "write 0.5"),
+            ("gpu=0.5", "0 or 1"),
+            ("gpu=24Gi", "number of GPUs"),
+            ("gpu=none", "write 0"),
+        ] {
+            assert!(list(typed).unwrap_err().to_string().contains(suggestion), "{typed}");
+        }
+    }
+
+    #[test]
+    fn usable_quantities_keep_their_meaning() {
+        for (resource, all) in [
+            (Resource::Cpu, "0 1m .5 +2 1500m 512 1k 1e3 1E3"),
+            (Resource::Memory, "0 64Ki 500k 1.1Gi 4G 1E 1Ei 1e9 67108864 1288490188800m"),
+            (Resource::Gpu, "0 1.0 2000m"),
+        ] {
+            for typed in all.split(' ') {
+                assert_eq!(limit(resource, typed).unwrap(), typed.parse().unwrap(), "{typed}");
+            }
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Keeps `lend --limit` from lifting a limit unnoticed.
+
+use std::io::{self, IsTerminal as _};
+
+use anyhow::ensure;
+use daemon::api::schema::{ApiError, LoanBody, LoanLimit};
+
+use crate::cli::{api_path::ApiPath, cells, client::Client, terminal};
+
+/// Names the limits that a request would lift by leaving them out, and asks on a terminal.
+pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) -> anyhow::Result<()> {
+    ensure!(
+        body.change.is_none() || !client.predates_0_4().await?,
+        "the running daemon is too old for --cpu, --memory, --gpu and --storage: restart it"
+    );
+    let Some(new) = body.limit else { return Ok(()) };
+    let mut path = ApiPath::from("/v1/loans/limit");
+    for (field, value) in [("node", &body.node), ("to", &body.to)] {
+        if let Some(value) = value {
+            path = path.with_query(field, value)?;
+        }
+    }
+    let mut lifted = match client.read::<LoanLimit>(path).await {
+        Ok(before) => before.limit,
+        Err(error) if error.is::<ApiError>() && client.predates_0_4().await? => return Ok(()),
+        Err(error) => return Err(error),
+    };
+    for (resource, _) in new.given().chain(body.change.unwrap_or_default().given()) {
+        lifted.remove(resource.name());
+    }
+    if lifted.is_empty() {
+        return Ok(());
+    }
+    terminal::eprint_line(&format!(
+        "warning: --limit replaces the whole limit, so it lifts {}\n\
+         To change only some amounts, use --cpu, --memory, --gpu or --storage.",
+        cells::limits(&lifted)
+    ));
+    if !is_confirmed && io::stdin().is_terminal() && io::stderr().is_terminal() {
+        ensure!(terminal::confirm("Replace the whole limit?")?, "the loan was not changed");
+    }
+    Ok(())
+}

@@ -1,0 +1,93 @@
+//! The limit of a loan: how it changes, and what its storage covers.
+
+use serde_json::json;
+
+use super::Machine;
+use crate::{
+    containers::{create_image, docker, import, leftovers},
+    engine_disk::ask_until,
+    support::{self, refused, text},
+};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_option_changes_one_amount_and_a_whole_limit_names_what_it_lifts() {
+    let sandbox = support::sandbox();
+    let [ben, mira] = ["ben", "mira"].map(|name| Machine::new(&sandbox, name));
+    let (_, terms) = ben.first(&["lend", "--to", "mira", "--cpu", "9000", "--memory", "1Gi"]).await;
+    assert!(["gpu ", "storage ", "pods ", "offers only cpu"].iter().all(|part| terms.contains(part)), "{terms}");
+    mira.first(&["join", &ben.run(&["lend", "--cpu", "1"]).await]).await;
+    let limit =
+        async |args: &[&str]| ben.0.json(&[&["lend", "--to", "mira"], args].concat()).await.unwrap()["limit"].clone();
+    assert_eq!(limit(&["--gpu", "0"]).await, json!({ "cpu": "1", "memory": "1Gi", "gpu": "0" }));
+    ben.run(&["lend", "--stop"]).await;
+    assert_eq!(limit(&["--cpu", "unlimited"]).await, json!({ "memory": "1Gi", "gpu": "0" }));
+    let replaced = ben.0.command(&["lend", "--limit", "gpu=1"]).await.unwrap();
+    assert!(replaced.stderr.contains("lifts memory 1Gi\n"), "{replaced:?}");
+    assert_eq!(limit(&[]).await, json!({ "gpu": "1" }));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_command_refuses_amounts_that_cannot_have_been_meant() {
+    let sandbox = support::sandbox();
+    let node = sandbox.node("none");
+    for (command, suggestion) in [
+        ("lend --memory 8", "8Gi"),
+        ("lend --limit storage=512m", "512Mi"),
+        ("submit --image a --memory 512m", "512Mi"),
+        ("submit --image a --gpu 0.5", "0 or 1"),
+        ("job run --cpu 4Gi true", "whole cores"),
+        ("job retry a --disk 20", "20Gi"),
+        ("reserve a --memory 8", "8Gi"),
+        ("volume resize a 20", "20Gi"),
+    ] {
+        let output = node.command(&command.split(' ').collect::<Vec<_>>()).await.unwrap();
+        assert!(output.code != Some(0) && output.stderr.contains(suggestion), "{command}: {output:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn storage_limit_on_a_member_covers_images_and_files_and_deletes_nothing() {
+    if !create_image() {
+        return;
+    }
+    let sandbox = support::sandbox();
+    let [head, member, mira] = ["head", "member", "mira"].map(|name| Machine::new(&sandbox, name));
+    head.first(&["lend"]).await;
+    member.first(&["join", &head.run(&["domain", "invite"]).await]).await;
+    refused(&member.0.command(&["lend", "--storage", "1Mi"]).await.unwrap(), 1, &["--storage 1Mi`"]);
+    let id = text(&member.status().await, "id").to_owned();
+    let lend = async |storage| head.run(&["lend", "--node", &id, "--to", "mira", "--storage", storage]).await;
+    mira.first(&["join", &lend("10Mi").await]).await;
+
+    let image = "tombolo-limited:1";
+    import(image, &"0".repeat(20 << 20));
+    let archive = sandbox.path().join("limited.tar");
+    let archive = archive.to_str().unwrap();
+    docker(&["save", "--output", archive, image]).unwrap();
+    docker(&["rmi", image]);
+    let script =
+        "[ -e /file ] && echo still there; busybox dd if=/dev/zero of=/file bs=1M count=0 seek=90; busybox sleep 3600";
+    let submit = async |name| {
+        let options = ["submit", "--detach", "--name", name, "--image", archive, "--cpu", "100m", "--memory", "64Mi"];
+        mira.run(&[&options[..], &["--", "/bin/sh", "-c", script]].concat()).await
+    };
+    let says = async |args: &[&str], words: &str| {
+        ask_until(|| async { mira.0.command(args).await.unwrap().stdout.contains(words).then_some(()) }).await;
+    };
+    submit("large").await;
+    says(&["intents", "show", "large"], "your storage limit is 10Mi").await;
+    mira.run(&["delete", "large", "--wait", "--delete-data"]).await;
+
+    lend("100Mi").await;
+    submit("writer").await;
+    says(&["intents", "show", "writer"], "your storage limit is 100Mi").await;
+    lend("200Mi").await;
+    says(&["logs", "writer"], "still there").await;
+    mira.run(&["delete", "writer", "--wait", "--delete-data"]).await;
+    ask_until(|| async { leftovers(&id).is_empty().then_some(()) }).await;
+    // The next run would take the image for the machine's own.
+    let images = docker(&["images", "--format", "{{.Repository}}:{{.Tag}}"]).unwrap();
+    for image in images.lines().filter(|it| it.starts_with("library.internal/") && it.contains("limited")) {
+        docker(&["rmi", image]);
+    }
+}
