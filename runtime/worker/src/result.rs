@@ -42,10 +42,12 @@ pub(crate) fn pack(mut outcome: Outcome, written: &Written, volume: &Path, stora
     let failure = &mut outcome.end.failure;
     *failure = failure.or(is_too_large.then_some(Cause::DiskLimit));
     if *failure == Some(Cause::DiskLimit) && files.len() < MAX_FILES {
-        note(
-            &output,
-            &format!("the task exceeded its disk limit of {}: raise it with --disk", Quantity::bytes(storage)),
-        )?;
+        let limit = Quantity::bytes(storage);
+        note(&output, &format!("the task exceeded its disk limit of {limit}: raise it with --disk"))?;
+        if !is_too_large {
+            // The driver sends the same signal for both limits.
+            note(&output, "on a borrowed machine, the loan's storage limit may have been reached instead")?;
+        }
     }
     outcome.archive =
         parcel.pack(&Vec::from_iter(streams(&output).into_iter().chain(files)), Fidelity::Exact).or_else(|error| {
