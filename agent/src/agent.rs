@@ -138,6 +138,12 @@ impl Agent {
         self.finish_batch(now, Batch::default())
     }
 
+    /// Evicts a workload from this machine, or lets it return. The batch, or a later one, responds to `ticket`.
+    pub fn change_evictions(&mut self, now: Time, ticket: Ticket, command: rear::EvictionCommand) -> Batch {
+        self.queue.push(ManagerInput::Rear(rear::Input::Eviction { ticket, command: Box::new(command) }));
+        self.finish_batch(now, Batch::default())
+    }
+
     /// Returns when the next timer is due, and why.
     pub fn next_wake(&self) -> Option<Wake> {
         debug_assert!(ALL.iter().all(|&manager| self.wakes[manager as usize] == self.managers.next_wake(manager)));

@@ -132,7 +132,9 @@ impl Managers {
     pub(crate) fn restore(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
         match table {
             Table::Starts if contract::is_own_start_row(key) => self.contract.restore(table, key, value),
-            Table::Starts if key == rear::LENDING_KEY => self.rear.restore(table, key, value),
+            Table::Starts if key == rear::LENDING_KEY || key.starts_with(rear::EVICTION_PREFIX) => {
+                self.rear.restore(table, key, value)
+            }
             Table::Starts => Ok(()),
             Table::Intents | Table::Ended | Table::Tasks => self.orchestrator.restore(table, key, value),
             Table::Flavours | Table::Allocations | Table::Ratings => self.rear.restore(table, key, value),

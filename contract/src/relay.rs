@@ -23,7 +23,7 @@ use rear_proto::{
     Code, Endorsement, Order, Purchase, Refusal, RenewalRequest, Signed, Signer, Trace, away,
     extensions::{
         Extended as _,
-        order::{PROBE, RETURNS, SHARE},
+        order::{PROBE, RETURNS, SHARE, WORKLOAD},
     },
     local::Caller,
     membership::{Credentials, Role},
@@ -116,6 +116,9 @@ pub(crate) fn order(front: &Order, me: NodeId, next_hop: &NextHop) -> Order {
     if front.has(PROBE) {
         order.mark(PROBE);
     }
+    if let Some(workload) = front.get(WORKLOAD) {
+        order.set(WORKLOAD, &workload);
+    }
     if front.returns() {
         order.set(RETURNS, &());
     }
@@ -198,6 +201,9 @@ impl NestedTime {
 /// Returns the refusal that a requester gets when the next hop refused: the reason, but nothing that identifies the
 /// next hop. Problems between this node and the next hop become `Unavailable`.
 pub(crate) fn anonymised(refusal: &Refusal) -> Refusal {
+    if refusal.is_eviction() {
+        return Refusal::eviction(refusal.text());
+    }
     let code = match refusal.code() {
         Code::Malformed
         | Code::KeyReused

@@ -44,6 +44,7 @@ pub mod containers;
 mod customers;
 mod daemon;
 mod executors;
+pub mod holdings;
 pub mod init;
 mod machine;
 pub mod node;
@@ -55,7 +56,7 @@ pub mod workloads;
 
 pub use daemon_api::{self as api, documents};
 pub use daemon_channels::{bundles, expose, modules, net, services, tunnel};
-pub use daemon_files::{config, data_dir, inventory, last_config, measure, open_files, system, text};
+pub use daemon_files::{config, data_dir, erase, inventory, last_config, measure, open_files, system, text};
 pub use daemon_host::{clock, decode, failpoint, host, recent_log, stored};
 pub use daemon_volumes as volumes;
 

@@ -68,6 +68,8 @@ kinds! {
     Supernodes = "supernodes", stops_work: true;
     /// No supernode of a partner is connected.
     Partners = "partners", stops_work: false;
+    /// A partner has ended a loan or the partnership, or has suspended this domain.
+    Access = "access", stops_work: false;
     /// An intent doesn't run.
     Intents = "intents", stops_work: false;
     /// The latest run of a schedule has failed.

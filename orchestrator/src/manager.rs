@@ -238,6 +238,8 @@ impl Manager {
                     state.placer.looked_up(cx, &mut state.set, index, request, local)
                 });
             }
+            ToOrchestrator::NodeUser(user) => self.line.shares.node_user = user,
+            ToOrchestrator::GiveWay { request } => self.give_way(cx, request),
             ToOrchestrator::UserLimits(limits) => self.apply_limits(cx, limits),
             ToOrchestrator::Held { request } => {
                 self.with_replica(cx, request, |state, cx, index| {

@@ -9,6 +9,7 @@ mod custody;
 pub(crate) mod data;
 pub(crate) mod data_orders;
 mod events;
+mod eviction;
 pub(crate) mod exit;
 pub(crate) mod finished;
 mod idle;

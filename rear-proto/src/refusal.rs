@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 
 /// The most characters that [`Refusal::text`] returns of another node's text.
 const MAX_TEXT: usize = 400;
+/// The number of an [eviction](Refusal::eviction). [`Code`] can't grow, and reads it as `Unavailable`, as earlier versions do.
+const EVICTION: u16 = 22;
 
 /// Declares each code once: its number, its name, and a default sentence.
 macro_rules! codes {
@@ -111,6 +113,16 @@ impl Refusal {
     /// Creates a refusal with a sentence that names the object and the reason.
     pub fn new(code: Code, text: impl Into<String>) -> Self {
         Self { code: code.number(), text: text.into(), retry_after: None }
+    }
+
+    /// Creates the refusal of a workload that the machine's owner has evicted. Relays pass its text on.
+    pub fn eviction(text: impl Into<String>) -> Self {
+        Self { code: EVICTION, text: text.into(), retry_after: None }
+    }
+
+    /// Returns whether it refuses an evicted workload, and so says nothing about the provider's capacity.
+    pub const fn is_eviction(&self) -> bool {
+        self.code == EVICTION
     }
 
     /// Returns the reason's code.

@@ -34,6 +34,7 @@
 //! | giving notice, and ending the contract | `capacity/guests.rs`, `manager/notices.rs` |
 //! | room that is kept for waiting orders | `capacity/standby.rs`, `capacity/admission.rs` |
 //! | the owner's programs outside Tombolo | `outside.rs` |
+//! | workloads that the owner has evicted | `eviction.rs`, `manager/evictions.rs` |
 //! | faulty GPUs | `manager/gpus.rs` |
 //! | a search's attempts, and why it found no capacity | `request.rs` |
 //! | ranking candidates, rating peers | `rank.rs`, `rating.rs` |
@@ -46,6 +47,7 @@ mod allocation;
 mod attempt;
 mod capacity;
 mod config;
+mod eviction;
 pub mod gpus;
 mod hours;
 mod lending;
@@ -65,9 +67,10 @@ mod standby_round;
 #[cfg(test)]
 mod tests;
 
-pub use allocation::{Allocation, Custody, Expiry, Guest, KeptData, Role, Status};
+pub use allocation::{Allocation, Custody, Expiry, Guest, KeptData, Role, Status, Tenure};
 pub use capacity::{Account, Excess, StandbyOrder, configured_offers};
 pub use config::{Config, Weights};
+pub use eviction::{EVICTION_PREFIX, Eviction, EvictionCommand, EvictionOrder};
 pub use hours::{BadHours, Hours};
 pub use lending::{FIRM_PROPERTY, LENDING_KEY, Lending, LendingChange, MAX_NOTICE, Pause};
 pub use manager::Manager;

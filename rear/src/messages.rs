@@ -6,7 +6,7 @@ use rear_proto::{
     Mode, Refusal, Row, Trace, flavour::Domain, gpu::Device, price::Rate, story::Action, unused::UnusedSale,
 };
 
-use crate::{lending::LendingChange, offer::Offer};
+use crate::{eviction::EvictionCommand, lending::LendingChange, offer::Offer};
 
 /// The time of the present input, and its effects so far.
 pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
@@ -50,6 +50,12 @@ pub enum Input {
         /// Ticket for the response.
         ticket: Ticket,
         change: LendingChange,
+    },
+    /// Evict a workload of another node, or let it return.
+    Eviction {
+        /// Ticket for the response.
+        ticket: Ticket,
+        command: Box<EvictionCommand>,
     },
     /// Reserve a flavour, by order of the operator.
     OperatorReserve {

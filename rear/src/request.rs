@@ -339,6 +339,7 @@ impl Search {
         // A known offer may be outdated, above all at a relay, whose other side changes. If a discovery reports it
         // again, it is worth another attempt.
         let is_outdated = match refusal.code() {
+            _ if refusal.is_eviction() => false,
             Code::NotFound => true,
             Code::Unavailable | Code::Closed | Code::Expired => self.rounds == 0 && !attempt.direct,
             _ => false,
@@ -377,6 +378,9 @@ impl Search {
                 (Code::Unavailable, "the provider is being drained, or has withdrawn its offer")
             };
             return Refusal::new(code, format!("{problem}; `tombolo volume export` fetches the data that it keeps"));
+        }
+        if let Some((_, eviction)) = self.refusals.iter().find(|(_, refusal)| refusal.is_eviction()) {
+            return eviction.clone();
         }
         let silent = match self.silent {
             0 => String::new(),
@@ -422,7 +426,7 @@ fn explained(refusal: Refusal, need: &Resources, ordered: &Resources) -> Refusal
         let amount = ordered.of(*resource);
         amount > need.of(*resource) && text.contains(&format!("{resource}: {amount} wanted"))
     });
-    let Some(resource) = rounded else { return refusal };
+    let Some(resource) = rounded.filter(|_| !refusal.is_eviction()) else { return refusal };
     let (needed, amount) = (need.of(resource), ordered.of(resource));
     let text =
         format!("{text} ({resource} {needed} is needed, and {amount} is the smallest part on offer that covers it)");

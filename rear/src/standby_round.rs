@@ -25,6 +25,8 @@ pub(crate) enum Scope {
 #[derive(Debug, Clone)]
 pub(crate) enum Machine {
     This,
+    /// An offer of this node on which other members run jobs.
+    Shared(FlavourId),
     Other(Box<Attempt>),
 }
 
@@ -36,6 +38,8 @@ pub(crate) struct Target {
     /// The name of its domain; `None` for the own domain.
     lender: Option<String>,
     notice: Option<Span>,
+    /// Whether other users of this domain have to make room.
+    pub(crate) needs_colleagues: bool,
     /// Whether it has accepted the latest order.
     is_confirmed: bool,
     /// When its latest guest arrived.
@@ -70,14 +74,19 @@ impl Target {
             lender: (!is_own).then(|| offer.domain.name.clone()),
             notice,
             is_confirmed: false,
+            needs_colleagues: false,
             youngest,
             packing: PackingCost::default(),
         }
     }
 
+    const fn preempts(&self) -> bool {
+        self.lender.is_none() && !self.needs_colleagues
+    }
+
     pub(crate) const fn site(&self) -> Site {
         match self.machine {
-            Machine::This => Site::Local,
+            Machine::This | Machine::Shared(_) => Site::Local,
             Machine::Other(_) => Site::Remote(self.origin),
         }
     }
@@ -87,8 +96,7 @@ impl StandbyRound {
     /// Returns the next machine to ask, unless enough have accepted.
     pub(crate) fn next(&mut self) -> Option<Machine> {
         while let Some(target) = self.queue.pop_front() {
-            let has_enough =
-                self.preemption().is_some() || target.lender.is_some() && self.accepted.len() >= MAX_LENDERS;
+            let has_enough = self.preemption().is_some() || !target.preempts() && self.accepted.len() >= MAX_LENDERS;
             if !has_enough && !self.is_accepted(target.origin) {
                 return Some(self.asked.insert(target).machine.clone());
             }
@@ -145,14 +153,16 @@ impl StandbyRound {
         } else if self.accepted.is_empty() {
             (
                 Outlook::Closed { left: self.reopens_in },
-                self.closure.clone().filter(|_| ordinary.code() == Code::Unavailable)?,
+                self.closure.clone().filter(|_| ordinary.code() == Code::Unavailable && !ordinary.is_eviction())?,
             )
         } else {
-            let lenders: BTreeSet<_> = self.accepted.iter().filter_map(|it| it.lender.as_deref()).collect();
+            let lenders: BTreeSet<_> =
+                self.accepted.iter().map(|it| it.lender.as_deref().unwrap_or("this domain's machines")).collect();
+            let other = if self.accepted.iter().any(|it| it.needs_colleagues) { "user" } else { "borrower" };
             let lenders = Vec::from_iter(lenders).join(", ");
             (
                 Outlook::NextInLine,
-                format!("it is next in line at {lenders}, and starts when another borrower's task ends"),
+                format!("it is next in line at {lenders}, and starts when another {other}'s task ends"),
             )
         };
         let mut refusal = Refusal::new(Code::Unavailable, text);
@@ -165,6 +175,6 @@ impl StandbyRound {
     }
 
     fn preemption(&self) -> Option<&Target> {
-        self.accepted.iter().find(|it| it.lender.is_none())
+        self.accepted.iter().find(|it| it.preempts())
     }
 }

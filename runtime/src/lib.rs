@@ -14,10 +14,10 @@
 mod drivers;
 
 pub use containers::{
-    COPIED, Containers, ContainersConfig, DiskFloor, DiskSpace, EngineError, EngineFacts, EngineProblem, Isolation,
-    OutsideMeter, OutsideReading, TRIAL_ARGS, TrialFailure, TrialStep, Verdict, check_engine, command_client,
-    create_image, describe_engine, find_engine, find_gpus, image_ids, judge_engine, native_hosts, open_engine,
-    registry_of, remove_containers, remove_image, serve_sockets, serve_trial, start_remedy, try_engine,
+    COPIED, Containers, ContainersConfig, DiskFloor, DiskSpace, EngineError, EngineFacts, EngineProblem, Footprint,
+    Isolation, OutsideMeter, OutsideReading, TRIAL_ARGS, TrialFailure, TrialStep, Verdict, check_engine,
+    command_client, create_image, describe_engine, find_engine, find_gpus, image_ids, judge_engine, native_hosts,
+    open_engine, registry_of, remove_containers, remove_image, serve_sockets, serve_trial, start_remedy, try_engine,
 };
 pub use driver::data::{
     BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, Lifetimes, PodOptions, VolumeAccess,

@@ -3,6 +3,7 @@
 use kernel::{Key, Quantity, Resources, Span};
 use manager_messages::{COLLECTOR_CPU, FoundContract, Keep, Notice, ToRear, ToVfabric};
 use rear_proto::{
+    Refusal,
     fabric::{FabricRequest, FabricResponse},
     lending::NoticeCause,
     pod::{Container, Pod, Value, Variable},
@@ -210,4 +211,26 @@ fn preempted_job_without_data_leaves_nothing_behind() {
     test.effects_of(gone("web"));
     test.effects_of(Input::Manager(ToVfabric::Clear { allocation: ALLOCATION, keep: Keep::All }));
     assert!(test.effects.iter().any(|it| matches!(it, Effect::Rear(ToRear::Cleared { left: None, .. }))));
+}
+
+#[test]
+fn customer_hears_of_an_eviction_before_the_contract_ends() {
+    for (restart, report) in [(Restart::Always, "Running"), (Restart::Never, "Failed: too loud")] {
+        let mut test = hosting(Workload { restart, ..workload("web") });
+        let evicted = ToVfabric::Evicted { allocation: ALLOCATION, refusal: Refusal::eviction("too loud") };
+        assert_eq!(test.effects_of(Input::Manager(evicted))[0], format!("send Status web {report}"));
+        test.on(Input::Vacate { allocation: ALLOCATION, notice: None }, &[]);
+        assert_eq!(test.advance(Span::secs(2)), ["vacated"]);
+        test.on(clear(), &["stop web in 10s"]);
+    }
+}
+
+#[test]
+fn evicted_workload_is_recognised_under_another_contract() {
+    let fingerprint = hosting(workload("web")).manager.fingerprints(ALLOCATION)[0];
+    let mut test = ManagerTest::provider_of(config(), signed());
+    let workloads = vec![(fingerprint, Refusal::eviction("too loud"))];
+    test.on(Input::Manager(ToVfabric::Barred { allocation: ALLOCATION, workloads }), &[]);
+    let is_barred = |name| test.effects_of_request(FabricRequest::Deploy(workload(name)))[0].contains("too loud");
+    assert_eq!(["web", "other"].map(is_barred), [true, false]);
 }

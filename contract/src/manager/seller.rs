@@ -9,7 +9,7 @@ use rear_proto::{
     Code, Contract, Endorsement, Mode, Order, Party, Refusal, Reserved, Response, Signed, Trace, away,
     extensions::{
         Extended as _, contract, hold,
-        order::{PROBE, STANDBY},
+        order::{EXCESS, PROBE, STANDBY, WORKLOAD},
         reserve::AGE,
     },
     local::{Caller, Side},
@@ -65,6 +65,7 @@ impl Manager {
         // A relay counts the lapses of each of its members, so that one of them earns no pause for all.
         let is_for_others = orders_for_others(&caller) && !order.is_for_itself();
         self.within_limits(now, &caller, order)?;
+        self.check_user(&caller, order)?;
         if !is_for_others {
             self.lapses.check(now, from, order.flavour)?;
         }
@@ -84,6 +85,7 @@ impl Manager {
             until: now + deadline,
             since: self.promises_count_from(now, reserve.get(AGE)),
             resolving,
+            excess: order.get(EXCESS).filter(|_| matches!(caller, Caller::Member(Role::Supernode))).map(Box::new),
             early_release: None,
         };
         let order = reserve.order.digest();
@@ -109,6 +111,9 @@ impl Manager {
         let Some(order) = pending.order.claimed() else { return };
         let away = Some(self.away_for(order)).filter(|away| *away > Span::ZERO);
         let (partition, ceiling) = (order.partition, order.ceiling);
+        let workload = order.get(WORKLOAD);
+        let holder = self.holder_of(pending);
+        let excess = pending.excess.clone();
         let is_probe = order.mode == Mode::Hold && order.has(PROBE);
         let (allocation, data) = (self.data_names.allocation(order, away), data_name(order));
         let customer = Box::new(match share.or_else(|| relay::share_of(order, &pending.caller)) {
@@ -133,10 +138,13 @@ impl Manager {
             partition,
             ceiling,
             is_probe,
+            workload,
             name: data,
             customer,
             domain,
             standby,
+            holder,
+            excess,
             trace,
         }));
     }

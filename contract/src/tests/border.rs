@@ -313,6 +313,12 @@ fn refusal_hides_nodes_behind_border() {
 }
 
 #[test]
+fn reason_for_an_eviction_crosses_the_border() {
+    let refusal = Refusal::eviction("too loud");
+    assert_eq!(relay::anonymised(&refusal), refusal);
+}
+
+#[test]
 fn version_1_records_are_readable() {
     use rear_proto::{Table, record::decode, wire::codec};
     let mut world = World::new(Config::default());

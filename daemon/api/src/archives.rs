@@ -13,5 +13,5 @@ pub(crate) async fn add(state: State, Json(body): Json<ArchiveBody>) -> Answer<D
     let malformed = |_| Refusal::new(Code::Malformed, "the manifest must consist of hexadecimal digits");
     let manifest = hex::decode(body.manifest).map_err(malformed)?;
     state.0.agent.call(move |agent, now, ticket| agent.remove_archived(now, ticket, &manifest)).await?;
-    Ok(axum::Json(Deal::Released { released: true }))
+    Ok(axum::Json(Deal::Released { released: true, evicted: Vec::new() }))
 }

@@ -462,7 +462,17 @@ fn deal(response: CommandResponse) -> Answer<Deal> {
 // -- the domain -----------------------------------------------------------------------------------------------
 
 pub(crate) async fn invite(state: State, Json(body): Json<InviteBody>) -> Answer<Invited> {
-    let command = Command::Invite { role: body.role.unwrap_or(Role::Node), ttl: body.ttl() };
+    let command = match (body.role.unwrap_or(Role::Node), body.user) {
+        (role, None) => Command::Invite { role, ttl: body.ttl() },
+        (Role::Node, Some(user)) => {
+            Command::Operate(federation::commands::OperatorCommand::InviteUser(user, body.ttl()))
+        }
+        (Role::Supernode | Role::Catalogue, Some(_)) => {
+            return Err(Problem::malformed(
+                "supernodes and catalogues serve all users: leave out either the user or the role",
+            ));
+        }
+    };
     match state.0.agent.command(command).await? {
         CommandResponse::Invited(token) => Ok(axum::Json(Invited {
             command: Some(invitations::join_command(&token)),

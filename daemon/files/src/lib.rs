@@ -9,6 +9,7 @@
 
 pub mod config;
 pub mod data_dir;
+pub mod erase;
 pub mod inventory;
 pub mod last_config;
 pub mod measure;

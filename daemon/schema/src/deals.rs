@@ -53,6 +53,9 @@ pub enum Deal {
     Released {
         /// Always `true`.
         released: bool,
+        /// The borrower's workloads that may not return; left out if there are none.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        evicted: Vec<super::Eviction>,
     },
 }
 
@@ -86,6 +89,10 @@ pub struct ReleaseBody {
     /// node's own intents, this needs the scope `admin`.
     #[serde(default)]
     pub delete_data: bool,
+    /// Whether a borrower's workload may get a new contract on this machine. By default, releasing the contract of a
+    /// loan also evicts its workload.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_return: bool,
 }
 
 impl From<&CommandResponse> for Deal {
@@ -104,7 +111,9 @@ impl From<&CommandResponse> for Deal {
                 Self::Signed { contract: *contract, price: Rate::from(price) }
             }
             // The calls that change the lending terms respond with a `LendingStatus` instead.
-            CommandResponse::Released | CommandResponse::LendingChanged => Self::Released { released: true },
+            CommandResponse::Released | CommandResponse::LendingChanged => {
+                Self::Released { released: true, evicted: Vec::new() }
+            }
         }
     }
 }

@@ -11,6 +11,7 @@ use super::{Amounts, EnumValue};
 #[serde(rename_all = "camelCase")]
 pub struct RunningWorkload {
     /// `APPLICATION/WORKLOAD`, or only the workload's name if the application has the same name or is unknown.
+    /// It can be empty in the state `unknown`.
     pub name: String,
     /// The name of the application or job; `null` if its owner runs version 0.3.
     pub application: Option<String>,

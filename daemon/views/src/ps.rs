@@ -1,6 +1,6 @@
 //! The workloads on this machine and those that this node runs elsewhere, without their measured usage.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use agent::Managers;
 use daemon_schema::{Amounts, RunningWorkload};
@@ -23,6 +23,8 @@ pub fn all(managers: &Managers, now: Time) -> Vec<RunningWorkload> {
     let names = Names::new(managers, now);
     let me = managers.federation.display_name();
     let mut rows = here(managers, now);
+    let forgotten = forgotten(managers, &names, &rows);
+    rows.extend(forgotten);
     rows.extend(managers.orchestrator.ids().flat_map(|id| elsewhere(managers, &names, &me, id)));
     // The length puts replica 10 after replica 9.
     rows.sort_by_cached_key(|it| {
@@ -53,6 +55,26 @@ pub fn here(managers: &Managers, now: Time) -> Vec<RunningWorkload> {
             since,
             ..described(application.map(String::from), &workload)
         })
+    });
+    rows.collect()
+}
+
+/// Returns a row without a name for each contract whose customer hasn't been back since this node restarted. It may have containers
+/// of which nothing was stored.
+fn forgotten(managers: &Managers, names: &Names<'_>, known: &[RunningWorkload]) -> Vec<RunningWorkload> {
+    let peered = managers.vfabric.peerings().map(|peering| peering.allocation);
+    let known: BTreeSet<_> = known.iter().filter_map(|row| row.allocation).chain(peered).collect();
+    let sold = managers
+        .rear
+        .living()
+        .filter(|it| matches!(it.role, rear::Role::Node { .. }) && it.status == rear::Status::Active);
+    let rows = sold.filter(|it| !known.contains(&it.id) && !it.resources.cpu.is_zero()).map(|it| RunningWorkload {
+        owner: owner(managers, names, it.id).unwrap_or_default(),
+        allocation: Some(it.id),
+        contract: it.contract,
+        state: ProgramState::Unknown.name().into(),
+        reserved: Amounts(it.resources),
+        ..RunningWorkload::default()
     });
     rows.collect()
 }

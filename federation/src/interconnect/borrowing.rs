@@ -6,7 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::DomainKey;
 use rear_proto::{
-    extensions::{Extended as _, statement::FOLLOWS},
+    extensions::{
+        Extended as _,
+        statement::{FOLLOWS, LOAN_ENDED},
+    },
     limits::MAX_ZONES,
     operator::{ZoneId, ZoneRequestNumber},
 };
@@ -37,6 +40,11 @@ impl PartnerLink {
         self.partner_statement().is_some_and(|theirs| theirs.has(FOLLOWS))
     }
 
+    /// Returns whether the partner has taken back everything that it had lent to this domain.
+    pub fn has_ended_loan(&self) -> bool {
+        self.ours.has(LOAN_ENDED)
+    }
+
     /// Registers the partner's newly shared zones and gives up its withdrawn ones, if this domain follows them. A zone that the
     /// operator has deregistered stays so.
     pub(crate) fn follow_zones(&mut self, new_request: impl FnMut() -> ZoneRequestNumber) {
@@ -44,9 +52,12 @@ impl PartnerLink {
             return;
         }
         let mut followed = self.ours.get(FOLLOWS).unwrap_or_default();
+        let has_borrowed = !followed.is_empty() || self.has_ended_loan();
         let wants = self.register_once(&mut followed, |_| true, MAX_FOLLOWED, new_request);
         self.update_statement(|ours| ours.wants = wants);
         self.set_followed(&followed);
+        let has_ended = has_borrowed && followed.is_empty();
+        self.update_statement(|ours| if has_ended { ours.mark(LOAN_ENDED) } else { ours.unset(LOAN_ENDED) });
     }
 
     /// Returns this domain's requests without the `followed` zones that the partner has withdrawn, and with its new zones that are

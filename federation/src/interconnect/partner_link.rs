@@ -7,7 +7,7 @@ use rear_proto::{
     Epoch, Extensions,
     extensions::{
         Extended as _,
-        statement::{FOLLOWS, FOR_FEDERATIONS, REGISTERED_FOR_FEDERATIONS, SHARES_ALL},
+        statement::{FOLLOWS, FOR_FEDERATIONS, LOAN_ENDED, REGISTERED_FOR_FEDERATIONS, SHARES_ALL},
     },
     flavour::Party,
     operator::{
@@ -114,8 +114,13 @@ pub struct PartnerLink {
 }
 
 /// The extensions of this domain's statement that concern zones. All others are introductions.
-const ABOUT_ZONES: [u16; 4] =
-    [SHARES_ALL.number(), FOR_FEDERATIONS.number(), REGISTERED_FOR_FEDERATIONS.number(), FOLLOWS.number()];
+const ABOUT_ZONES: [u16; 5] = [
+    SHARES_ALL.number(),
+    FOR_FEDERATIONS.number(),
+    REGISTERED_FOR_FEDERATIONS.number(),
+    FOLLOWS.number(),
+    LOAN_ENDED.number(),
+];
 
 impl PartnerLink {
     /// Creates an empty link. `run` must be higher each time another supernode takes over the link.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kernel::{NodeId, Time};
+use manager_messages::ToContract;
 use rear_proto::{
     Row, Signed, Table,
     flavour::Party,
@@ -173,6 +174,8 @@ impl Manager {
         cx.emit(Effect::Keep(record::revoked(&node, Some(until))));
         self.timers.set(Timer::RevocationEnds(node), until);
         if node == self.me {
+            // The members end their contracts with this node, and send it no RELEASE.
+            cx.emit_all(self.members.iter().map(|(node, _)| Effect::Contract(ToContract::MemberGone { node: *node })));
             return;
         }
         self.kept.remove(&node);

@@ -236,6 +236,11 @@ impl Manager {
     /// Handles a partner's report that it has ended the partnership.
     pub(super) fn partner_left(&mut self, cx: &mut Context<'_>, partner: DomainKey) {
         if self.links.interconnect.link_mut(&partner).is_ok_and(PartnerLink::handle_leave) {
+            // It has ended all contracts, and no longer sends RELEASE to this domain.
+            let nodes = self.foreign.iter().filter(|(_, foreign)| foreign.domain == partner);
+            cx.emit_all(
+                nodes.map(|(node, _)| Effect::Contract(manager_messages::ToContract::MemberGone { node: *node })),
+            );
             self.link_changed(cx, partner);
         }
     }

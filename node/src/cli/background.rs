@@ -1,6 +1,7 @@
 //! Starts and stops a node's daemon in the background: as the package's service of this user, or else as a detached process.
 
 use std::{
+    collections::BTreeMap,
     ffi::OsString,
     fs::{self, OpenOptions},
     io,
@@ -10,19 +11,24 @@ use std::{
 };
 
 use anyhow::{Context as _, bail, ensure};
-use daemon::{api::schema::Status, data_dir::DataDir};
+use daemon::{api::schema::RunningWorkload, data_dir::DataDir};
 use ledger::{DirLock, LockError};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{sleep, timeout};
 
-use super::{Global, client::Client, guests, system, terminal};
+use super::{
+    Global,
+    cells::{Cell as _, listed},
+    client::Client,
+    system, terminal,
+};
 
 /// Longest wait for a daemon to start or to end: a large ledger takes many seconds to read.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two looks at it, which people don't notice.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
-/// Longest wait for the status before a stop, which must also work if the daemon hangs.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
+/// Longest wait for the list of workloads before a stop, which must also work if the daemon hangs.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Size from which a log replaces the previous one: weeks of a busy node.
 const MAX_LOG: u64 = 16 << 20;
 /// Time between two checks of that size.
@@ -67,13 +73,38 @@ pub(super) async fn stop_command(global: &Global) -> anyhow::Result<()> {
     let Some(process) = find(&own_node(global, "stop")?)? else {
         return Ok(terminal::print_line("the daemon is not running")?);
     };
-    let status = timeout(STATUS_TIMEOUT, async { Client::find(global)?.read::<Vec<Status>>("/v1/status").await }).await;
-    let lending = status.ok().and_then(|status| status.ok()?.pop()?.lending);
-    stop(&global.own_data_dir(), process).await?;
-    if let Some(warning) = lending.and_then(|it| guests::unattended(&it, &global.command("tombolo node start"))) {
-        terminal::eprint_line(&format!("note: {warning}"));
+    let workloads = timeout(STATUS_TIMEOUT, async { Client::find(global)?.read("/v1/ps").await }).await;
+    let data = global.own_data_dir();
+    stop(&data, process).await?;
+    terminal::print_line("the daemon has stopped")?;
+    let survivors = match workloads {
+        Ok(Ok(workloads)) => survivors(workloads),
+        Ok(Err(_)) | Err(_) => {
+            data.containers().exists().then(|| "any containers of this node keep running".to_owned())
+        }
+    };
+    if let Some(survivors) = survivors {
+        let [start, drain, remove] =
+            ["start", "drain", "remove"].map(|verb| global.command(&format!("tombolo node {verb}")));
+        terminal::eprint_line(&format!("note: {survivors}"));
+        terminal::eprint_line(&format!("to stop them, run `{start}`, and then `{drain}`"));
+        terminal::eprint_line(&format!("to delete them along with the node, run `{remove}`"));
     }
-    Ok(terminal::print_line("the daemon has stopped")?)
+    Ok(())
+}
+
+/// Names the workloads on this machine that outlive the daemon.
+fn survivors(workloads: Vec<RunningWorkload>) -> Option<String> {
+    let mut by_owner = BTreeMap::<_, Vec<_>>::new();
+    for workload in workloads.into_iter().filter(|it| it.allocation.is_some() && it.has_containers) {
+        by_owner
+            .entry(if workload.own { "your own".to_owned() } else { workload.owner })
+            .or_default()
+            .push(workload.name);
+    }
+    let groups: Vec<_> =
+        by_owner.iter().map(|(owner, names)| format!("{} ({})", listed(names), owner.cell())).collect();
+    (!groups.is_empty()).then(|| format!("these containers keep running: {}", groups.join("; ")))
 }
 
 fn own_node(global: &Global, verb: &str) -> anyhow::Result<DataDir> {
@@ -164,7 +195,7 @@ async fn wait_until_ready(global: &Global, data: &DataDir, mut child: Option<Chi
     timeout(CHANGE_TIMEOUT, ready).await.ok().with_context(late)?
 }
 
-async fn stop(data: &DataDir, process: Pid) -> anyhow::Result<()> {
+pub(super) async fn stop(data: &DataDir, process: Pid) -> anyhow::Result<()> {
     kill_process(process, Signal::TERM).context("cannot stop the daemon")?;
     let ended = async {
         while matches!(DirLock::take(data.path()), Err(LockError::InUse { .. })) {
@@ -177,7 +208,7 @@ async fn stop(data: &DataDir, process: Pid) -> anyhow::Result<()> {
 }
 
 /// Returns the daemon that has locked the data directory.
-fn find(data: &DataDir) -> anyhow::Result<Option<Pid>> {
+pub(super) fn find(data: &DataDir) -> anyhow::Result<Option<Pid>> {
     let number = match DirLock::take(data.path()) {
         Ok(_) => return Ok(None),
         Err(LockError::InUse { pid, .. }) => pid,

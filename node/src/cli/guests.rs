@@ -66,15 +66,6 @@ pub(super) fn staying(lending: &LendingStatus) -> Option<String> {
     ))
 }
 
-/// Warns that a stopped daemon can't preempt its guests. `start` is the command that starts it.
-pub(super) fn unattended(lending: &LendingStatus, start: &str) -> Option<String> {
-    let names = named(lending.guests.iter().filter(|guest| guest.notice.is_some()))?;
-    Some(format!(
-        "the machine was hosting {names}. Containers keep running without the daemon, even after their notice ends: to \
-         stop them, run `{start}`, and then `tombolo lend --pause`"
-    ))
-}
-
 /// Returns a phrase such as `2 workloads of mira`, if there are any guests.
 fn named<'a>(guests: impl Iterator<Item = &'a Guest>) -> Option<String> {
     let names: Vec<_> = guests.map(|guest| guest.borrower.as_deref().unwrap_or("a borrower").cell()).collect();

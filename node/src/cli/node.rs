@@ -31,7 +31,8 @@ use runtime::{MachineGpus, TrialStep};
 use serde_json::json;
 
 use super::{
-    Global, RoleArg, background, domain, drain::DrainArgs, exit::WrongUsage, greeting, paths, system, terminal,
+    Global, RoleArg, background, domain, drain::DrainArgs, exit::WrongUsage, greeting, paths, presence,
+    removal::RemoveArgs, system, terminal,
 };
 
 #[derive(Debug, Args)]
@@ -94,10 +95,15 @@ pub(crate) enum NodeCommand {
     /// Start the daemon in the background, as a systemd user service if the package provides one, or otherwise as a
     /// detached process
     Start,
-    /// Stop the daemon
+    /// Stop the daemon, but not its containers
     Stop,
     /// Stop offering capacity, and move or stop everything that runs on this node
     Drain(DrainArgs),
+    /// Permanently remove this node, with its containers, volumes, images, service and files
+    ///
+    /// Lists whose data would be deleted, and asks first. Anything that the node didn't create is left alone. If the
+    /// command is interrupted, run it again.
+    Remove(RemoveArgs),
 }
 
 #[derive(Debug, Subcommand)]
@@ -315,6 +321,7 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
         tracing::warn!("{warning}");
     }
     let daemon = Daemon::start(&data, config, repairs).await?;
+    let _presence = presence::announce(daemon.id);
     own_text.iter().for_each(|text| LastConfig::of(&data).keep(text));
     let flavours: Vec<_> = daemon.agent_handle.read(|managers, _| managers.rear.flavours().collect()).await?;
     if let Some(warning) = measure::oversold(flavours) {

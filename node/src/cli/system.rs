@@ -114,6 +114,33 @@ pub(crate) fn start_user_service(global: &Global) -> bool {
     runs
 }
 
+/// Returns whether one of the package's services would start the node in this directory.
+pub(crate) fn has_service(data: &DataDir) -> bool {
+    let folder = std::path::absolute(data.path()).unwrap_or_default();
+    has_systemd() && (folder == Path::new(DATA) || Path::new(USER_UNIT).exists() && serves(&folder))
+}
+
+/// Stops and disables that service, and removes the setting that `init` gave it.
+pub(crate) fn remove_service(data: &DataDir) -> anyhow::Result<()> {
+    const DISABLE: [&str; 3] = ["disable", "--now", "tombolo"];
+    let setting = if std::path::absolute(data.path())? == Path::new(DATA) {
+        run(Command::new("systemctl").args(DISABLE))?;
+        WITH_DOCKER.into()
+    } else {
+        if user_services(&DISABLE).is_none() {
+            terminal::eprint_line(
+                "note: cannot disable your user service: log in, and run `systemctl --user disable tombolo`",
+            );
+        }
+        std::env::home_dir().unwrap_or_default().join(FOLDER_SETTING)
+    };
+    if setting.exists() {
+        fs::remove_file(&setting).context("cannot change the service")?;
+        let _ = setting.parent().map(fs::remove_dir);
+    }
+    Ok(())
+}
+
 /// Returns the id of that service's process.
 pub(crate) fn user_service_process(global: &Global) -> Option<i32> {
     has_user_service(global)

@@ -91,6 +91,13 @@ impl IntentState {
         }
     }
 
+    pub(crate) fn evicted(&mut self, cx: &mut Context<'_>, index: usize, refusal: &Refusal) {
+        self.set.note_eviction(cx, index, refusal);
+        if let Some(batch) = self.batch.as_mut().filter(|_| self.set[index].is_slot()) {
+            batch.slot_noticed(cx, &mut self.set, index);
+        }
+    }
+
     pub(crate) fn exposed(&mut self, cx: &mut Context<'_>, index: usize, name: String, url: String) {
         if self.set[index].port_opened(cx, &name, url) {
             self.endpoints.settle_address(cx, &mut self.set, index, &name);

@@ -395,7 +395,7 @@ impl Part {
             None => (None, self.beside_source(cx, request)),
         };
         let options = SearchOptions {
-            user: next.user,
+            user: cx.line.shares.node_user.or(next.user),
             prefers_firm: true,
             workload: Some(workload_key(next, &self.heir)),
             stands_by: true,

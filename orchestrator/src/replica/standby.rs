@@ -20,7 +20,9 @@ impl ReplicaSet {
 
     /// Returns the machine and the need of a replica that can only start where its data is, and has no room coming.
     pub(crate) fn stranded(&self) -> Option<(Site, Resources)> {
-        let seeks = |it: &&Replica| it.awaits_data() && it.is_tied() && !it.is_slot() && !it.is_preempting();
+        let seeks = |it: &&Replica| {
+            it.awaits_data() && it.is_tied() && !it.is_slot() && !it.is_preempting() && !it.course.is_barred
+        };
         let replica = self.replicas.iter().find(seeks).filter(|_| self.is_live())?;
         let site = match replica.needed_data().filter(|data| !data.is_gone)?.place {
             DataPlace::Local(_) => Site::Local,
@@ -50,7 +52,8 @@ impl Placer {
         let siblings = set.replicas.iter().filter(starts_with);
         let can_wait = set.has_run || set.intent.wait != Some(Span::ZERO);
         SearchOptions {
-            user: set.intent.user,
+            user: cx.line.shares.node_user.or(set.intent.user),
+            is_slot: set[index].is_slot() && !set[index].is_collector(),
             prefers_firm: set.needs_firm_contract(&set[index]),
             only_collects: set[index].is_collector(),
             workload: (!set[index].is_collector()).then(|| workload_key(&set.intent, &set[index].component)),
@@ -69,6 +72,7 @@ impl Placer {
         refusal: &Refusal,
     ) {
         let request = set[index].request();
+        set[index].course.is_barred = refusal.is_eviction();
         set[index].course.outlook.take_if(|(of, _)| Some(*of) != request);
         let repeat = refusal.retry_after.filter(|_| set[index].stands_by());
         let may_pass = refusal.retry_after.is_some() || matches!(refusal.code(), Code::Timeout | Code::Overloaded);

@@ -243,6 +243,8 @@ pub(crate) struct Course {
     pub(super) notice: Option<(RequestId, NoticeCause)>,
     /// The request whose provider has evicted it, with the explanation.
     pub(super) eviction: Option<(RequestId, String)>,
+    /// Whether its latest search was refused because of an eviction, so that free capacity wouldn't help.
+    pub(super) is_barred: bool,
     /// Whether it has yet to run again after a preemption.
     pub(super) is_preempted: bool,
     /// The price of the free loan that it has lost, until it has another place.

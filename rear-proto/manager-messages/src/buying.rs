@@ -19,6 +19,8 @@ pub struct SearchOptions {
     pub stands_by: bool,
     /// Whether it is for a worker that only hands over results.
     pub only_collects: bool,
+    /// Whether the place is for tasks, between which it can be given up.
+    pub is_slot: bool,
     /// Identifies the workload that will run, with all its replicas.
     pub workload: Option<Key>,
     /// The need of the other replicas that must start together with this one.

@@ -24,6 +24,13 @@ pub enum ToOrchestrator {
     // -- from the Federation Manager -----------------------------------------------------------------
     /// The limits of all users who have one.
     UserLimits(BTreeMap<UserName, Resources>),
+    /// From Federation, before `UserLimits`: the user for whom this node was invited.
+    NodeUser(Option<UserName>),
+    /// From REAR: a slot on this node should close after its task, because it is another member's turn. May be repeated.
+    GiveWay {
+        /// The slot's request.
+        request: RequestId,
+    },
 
     // -- from REAR -----------------------------------------------------------------------------------
     /// REAR looked up this node's resources, and took local room if there was any.

@@ -7,12 +7,16 @@ use serde::Deserialize;
 use super::{Allocation, Expiry, KeptData, Role, Status};
 
 impl Record for Allocation {
-    const VERSION: u16 = 6;
+    const VERSION: u16 = 7;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         if version == 5 {
             let firm = codec::encode(&(false, None::<()>));
-            return codec::decode(&[bytes, &firm].concat()).map_err(|error| error.to_string());
+            return Self::migrate(6, &[bytes, &firm].concat());
+        }
+        if version == 6 {
+            return codec::decode(&[bytes, &codec::encode(&(None::<Key>, None::<()>))].concat())
+                .map_err(|error| error.to_string());
         }
         let with = |lacking: &[u8]| codec::decode::<V4>(&[bytes, lacking].concat()).map_err(|error| error.to_string());
         let V4 { id, role, status, contract, resources, kept, devices, .. } = match version {

@@ -122,17 +122,26 @@ impl Manager {
         data: Option<AllocationId>,
         origin: Key,
     ) -> Option<Span> {
+        let orders = self.local_orders(cx.now, selector, data, origin, self.own_candidates(selector, origin));
+        orders.into_iter().find_map(|order| self.capacity.stand_by(cx, order))
+    }
+
+    /// Returns a standby order for each of these own flavours, or only for the one that has the request's data.
+    pub(super) fn local_orders(
+        &self,
+        now: Time,
+        selector: &Selector,
+        data: Option<AllocationId>,
+        origin: Key,
+        mut flavours: Vec<FlavourId>,
+    ) -> Vec<StandbyOrder> {
         let mut need = selector.need();
-        let flavours = match data {
-            Some(id) => {
-                need.storage = Quantity::ZERO;
-                vec![self.capacity.allocation(&id).filter(|it| it.status == Status::Kept)?.role.flavour()?]
-            }
-            None => self.own_candidates(selector, origin),
-        };
-        flavours
-            .into_iter()
-            .find_map(|it| self.capacity.stand_by(cx, StandbyOrder::new(cx.now, origin, it, need, None)))
+        if let Some(id) = data {
+            need.storage = Quantity::ZERO;
+            let kept = self.capacity.allocation(&id).filter(|it| it.status == Status::Kept);
+            flavours = kept.and_then(|it| it.role.flavour()).into_iter().collect();
+        }
+        flavours.into_iter().map(|it| StandbyOrder::new(now, origin, it, need, None)).collect()
     }
 
     /// Returns the own flavours that would match without their guests, best first.

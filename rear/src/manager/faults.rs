@@ -17,6 +17,9 @@ impl Manager {
         let Some(request) = self.requests.get(&id) else { return };
         let Some(search @ Search { current: Some(attempt), .. }) = &request.search else { return };
         let (source, is_ordering) = (attempt.source, matches!(request.stage, Stage::Reserving(_)));
+        if refusal.is_eviction() {
+            return;
+        }
         // While another path is left, this one may be at fault.
         if search.queue.iter().any(|other| (other.source, other.flavour) == (source, attempt.flavour)) {
             return;

@@ -6,18 +6,21 @@
 //! |---|---|---|
 //! | an owner | before it pays for another offer | one machine: that which [packs](crate::packing) best, or has the youngest guests |
 //! | a borrower | when nothing else is left | several lenders |
+//! | either | when nothing else is left | several machines on which other members run jobs |
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use kernel::{AllocationId, Key, NodeId, RequestId, Resources, Span, Time};
-use manager_messages::{DataPlace, Outlook, SearchOptions, Site, ToContract, ToOrchestrator};
+use manager_messages::{DataPlace, Holder, Outlook, SearchOptions, Site, ToContract, ToOrchestrator};
 use rear_proto::{Code, Flavour, Refusal, Selector, lending::LendingTerms, limits::MAX_LIST, local::Candidate};
 
 use super::Manager;
 use crate::{
     attempt::Attempt,
+    capacity::StandbyOrder,
     messages::{Context, Effect},
     packing::{Packing, PackingCost},
+    preemption::sum,
     request::{Search, Stage},
     standby_round::{Machine, Scope, Target},
 };
@@ -103,6 +106,7 @@ impl Manager {
             let (origin, search) = request.origin.zip(request.search.as_mut())?;
             let machine = search.standby.next()?;
             let selector = search.selector.clone();
+            let holder = Holder::new(self.me, search.options.user);
             // From now on, there may be something to withdraw.
             let none = Accepted {
                 selector: selector.clone(),
@@ -111,13 +115,15 @@ impl Manager {
                 searched: Some(cx.now),
             };
             self.standing_by.entry(origin).or_insert(none);
-            match machine {
+            let retry_after = match machine {
                 Machine::Other(attempt) => return Some(*attempt),
-                Machine::This => {
-                    let retry_after = self.stand_by_locally(cx, &selector, None, origin);
-                    self.requests.get_mut(&id)?.search.as_mut()?.standby.note_response(retry_after);
+                Machine::This => self.stand_by_locally(cx, &selector, None, origin),
+                Machine::Shared(flavour) => {
+                    let order = StandbyOrder::new(cx.now, origin, flavour, selector.need(), None);
+                    self.capacity.stand_by(cx, order).or_else(|| self.capacity.await_turn(cx, order, holder, None))
                 }
-            }
+            };
+            self.requests.get_mut(&id)?.search.as_mut()?.standby.note_response(retry_after);
         }
     }
 
@@ -127,7 +133,9 @@ impl Manager {
         let search = self.requests.get_mut(&id).and_then(|request| request.search.as_mut());
         let Some(search) = search.filter(|search| search.standby.is_asking()) else { return false };
         search.standby.note_refusal(refusal);
-        if let Some(attempt) = search.current.take().filter(|_| !refusal.is_standby()) {
+        if refusal.is_eviction() {
+            search.record_failure(self.me, refusal.clone());
+        } else if let Some(attempt) = search.current.take().filter(|_| !refusal.is_standby()) {
             self.declined.retain(|_, it| now.since(it.at) < LONGEST_DECLINED_PAUSE);
             self.declined.insert(attempt.capacity.1, Declined { at: now, need: search.selector.need() });
         }
@@ -148,6 +156,7 @@ impl Manager {
     /// Chooses the providers that get standby orders.
     pub(super) fn found_full(&mut self, cx: &mut Context<'_>, id: RequestId, candidates: Vec<Candidate>) {
         let Some(search) = self.requests.get(&id).and_then(|request| request.search.as_ref()) else { return };
+        let shared = self.shared_machines(search, &candidates);
         let (own, lent): (Vec<_>, Vec<_>) =
             candidates.into_iter().partition(|it| self.capacity.is_of_domain(&it.flavour));
         let closures = lent.iter().filter_map(|it| Some((terms(&it.flavour).closed?, &it.flavour.domain.name)));
@@ -161,7 +170,7 @@ impl Manager {
         let mut targets = self.own_machines(search, own);
         if search.standby.scope == Scope::All && search.options.siblings.is_zero() {
             let open = lent.into_iter().filter(|it| terms(&it.flavour).closed.is_none()).collect();
-            let mut lenders: Vec<_> = self.targets(search, open).collect();
+            let mut lenders: Vec<_> = self.targets(search, open).chain(shared).collect();
             let pause = DECLINED_RETRY_PAUSE.times(lenders.len() as u64).min(LONGEST_DECLINED_PAUSE);
             let need = search.selector.need();
             let is_current = |it: &Declined| cx.now.since(it.at) < pause && need.holds(&it.need).is_ok();
@@ -182,15 +191,41 @@ impl Manager {
     pub(super) fn packing<'a>(&self, search: &Search, mut offers: impl Iterator<Item = &'a Flavour>) -> Packing {
         let matters =
             search.data.is_none() && offers.any(|it| self.capacity.is_of_domain(it) && terms(it).notice.is_some());
-        let workloads = self.requests.values().take_while(|_| matters).filter_map(|request| {
+        Packing::new(self.me, search.selector.need(), matters.then(|| self.places()).into_iter().flatten())
+    }
+
+    /// Returns the site and the size of each place that this node's intents have.
+    fn places(&self) -> impl Iterator<Item = (Site, Resources)> {
+        self.requests.values().filter_map(|request| {
             let site = match (request.stage, request.place) {
                 (Stage::Local(_), _) => Site::Local,
                 (_, Some(DataPlace::Remote(data))) => Site::Remote(data.origin),
                 (_, Some(DataPlace::Local(_)) | None) => return None,
             };
             Some((site, self.capacity.allocation(&request.allocation()?)?.resources))
-        });
-        Packing::new(self.me, search.selector.need(), workloads)
+        })
+    }
+
+    /// Returns the machines that only suit a search if the jobs of other members make room.
+    fn shared_machines(&self, search: &Search, candidates: &[Candidate]) -> Vec<Target> {
+        let need = search.selector.need();
+        let is_shared = |site: Site, offer: &Flavour| {
+            let slots = terms(offer).slots;
+            let own = || sum(self.places().filter(|(at, _)| *at == site).map(|(_, size)| size));
+            !slots.is_zero() && offer.without_guests().available.holds(&need).is_err() && own().holds(&slots).is_err()
+        };
+        let suits = |it: &Flavour| {
+            search.data.is_none()
+                && is_shared(Site::Local, it)
+                && Self::fits_locally(&search.selector, it.after_turns())
+        };
+        let here = self.capacity.flavours().filter(suits).map(|it| Target::new(&it, true, Machine::Shared(it.id)));
+        let mut others: Vec<_> =
+            candidates.iter().filter(|it| is_shared(Site::Remote(it.flavour.origin), &it.flavour)).cloned().collect();
+        others.iter_mut().for_each(|it| it.flavour = it.flavour.after_turns());
+        let mut machines: Vec<_> = here.chain(self.orders_for(search, others)).collect();
+        machines.iter_mut().for_each(|it| it.needs_colleagues = true);
+        machines
     }
 
     /// Rates the machine on which a search would preempt guests.
@@ -241,10 +276,14 @@ impl Manager {
         // Guests may have filled an offer that still looks free.
         let is_outdated =
             |it: &Flavour| terms(it).notice.is_some() && search.tried.contains(&(it.provider.node, it.id));
-        offers.retain(|it| {
-            (has_guests(&it.flavour) || is_outdated(&it.flavour)) && !self.removed.contains(&it.flavour.provider.node)
-        });
+        offers.retain(|it| has_guests(&it.flavour) || is_outdated(&it.flavour));
         offers.iter_mut().for_each(|it| it.flavour = it.flavour.without_guests());
+        self.orders_for(search, offers)
+    }
+
+    /// Returns an order for each offer that suits a search, best first.
+    fn orders_for(&self, search: &Search, mut offers: Vec<Candidate>) -> impl Iterator<Item = Target> {
+        offers.retain(|it| !self.removed.contains(&it.flavour.provider.node));
         self.ranked(search, offers).into_iter().filter_map(|(candidate, fit)| {
             let is_own = self.capacity.is_of_domain(&candidate.flavour);
             let attempt = Attempt::new(candidate.clone(), is_own, fit.partition, fit.price);
@@ -273,7 +312,7 @@ impl Manager {
         self.fail(cx, id, refusal);
     }
 
-    /// Preempts guests for a replica that can only run on this node. Returns when to look again, if they are leaving.
+    /// Has guests or colleagues make room for a replica that can only run on this node. Returns when to look again, if they do.
     pub(super) fn preempt_here(
         &mut self,
         cx: &mut Context<'_>,
@@ -281,13 +320,16 @@ impl Manager {
         data: Option<AllocationId>,
         options: SearchOptions,
         origin: Key,
-    ) -> Option<Span> {
+    ) -> Option<(Outlook, Span)> {
         let here: Vec<_> = self.capacity.flavours().collect();
         let is_reserved = !here.iter().all(|it| may_preempt(selector, options, Site::Local, it));
         if is_reserved || data.is_none() && !self.has_room_for_all(selector, options, here.iter()) {
             return None;
         }
-        let retry_after = self.stand_by_locally(cx, selector, data, origin)?;
+        let prospect = match self.stand_by_locally(cx, selector, data, origin) {
+            Some(retry_after) => (Outlook::Preempting, retry_after),
+            None => (Outlook::NextInLine, self.await_turn_here(cx, selector, data, options, origin)?),
+        };
         self.standing_by.insert(
             origin,
             Accepted {
@@ -297,14 +339,38 @@ impl Manager {
                 searched: Some(cx.now),
             },
         );
-        Some(retry_after)
+        Some(prospect)
     }
 
-    /// Ends a look-up for which guests of this node are leaving.
-    pub(super) fn report_preemption(cx: &mut Context<'_>, request: RequestId, retry_after: Span) {
-        let refusal =
-            Refusal::new(Code::Unavailable, "borrowers are leaving this node to make room").retry_after(retry_after);
-        cx.emit(Effect::Orchestrator(ToOrchestrator::Outlook { request, outlook: Outlook::Preempting }));
+    /// Queues a single replica for the slots of other members on this node.
+    fn await_turn_here(
+        &mut self,
+        cx: &mut Context<'_>,
+        selector: &Selector,
+        data: Option<AllocationId>,
+        options: SearchOptions,
+        origin: Key,
+    ) -> Option<Span> {
+        if !options.siblings.is_zero() {
+            return None;
+        }
+        let suits = |it: &Flavour| Self::fits_locally(selector, Flavour { available: it.base, ..it.clone() });
+        let flavours = self.capacity.flavours().filter(suits).map(|it| it.id).collect();
+        let holder = Holder::new(self.me, options.user);
+        self.local_orders(cx.now, selector, data, origin, flavours)
+            .into_iter()
+            .find_map(|order| self.capacity.await_turn(cx, order, holder, None))
+    }
+
+    /// Ends a look-up for which this node is making room.
+    pub(super) fn report_preemption(cx: &mut Context<'_>, request: RequestId, outlook: Outlook, retry_after: Span) {
+        let text = if outlook == Outlook::Preempting {
+            "borrowers are leaving this node to make room"
+        } else {
+            "it is next in line on this node, and starts when another user's task ends"
+        };
+        let refusal = Refusal::new(Code::Unavailable, text).retry_after(retry_after);
+        cx.emit(Effect::Orchestrator(ToOrchestrator::Outlook { request, outlook }));
         cx.emit(Effect::Orchestrator(ToOrchestrator::Failed { request, refusal }));
     }
 }

@@ -328,6 +328,6 @@ const fn ending(reason: EndReason) -> &'static str {
         EndReason::Lost => "the contract has ended, because the provider couldn't be reached",
         EndReason::NotActivated => "the contract has ended, because it wasn't activated in time",
         EndReason::Forgotten => "the provider no longer has the contract",
-        EndReason::Removed => "the contract has ended, because the provider was removed",
+        EndReason::Removed => "the contract has ended, because a membership or partnership has ended",
     }
 }

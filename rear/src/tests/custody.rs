@@ -30,9 +30,12 @@ pub(super) fn part(storage: &str) -> Resources {
 
 pub(super) fn order(n: &mut Node, id: AllocationId, customer: &Customer, partition: Resources) -> Vec<Effect> {
     n.handle(Input::Manager(ToRear::Reserve {
+        holder: None,
+        excess: None,
         domain: DomainKey([3; 32]),
         standby: None,
         is_probe: false,
+        workload: None,
         allocation: id,
         buyer: node(7),
         flavour: n.edge(),

@@ -1,6 +1,7 @@
 //! Tests of a machine with four cores that is lent with a notice. The number of an order is also its standby id.
 
 mod closing;
+mod evictions;
 mod outside;
 mod standby;
 
@@ -43,13 +44,20 @@ impl Node {
     }
 
     fn order_as(&mut self, number: u8, domain: u8, partition: Resources) -> String {
+        self.order_for(number, domain, partition, None)
+    }
+
+    fn order_for(&mut self, number: u8, domain: u8, partition: Resources, workload: Option<Key>) -> String {
         self.tell(ToRear::Reserve {
+            holder: (domain == OWNER).then(|| manager_messages::Holder::new(node(OWNER), None)),
+            excess: None,
             allocation: allocation(number),
             buyer: node(domain),
             flavour: self.edge(),
             partition,
             ceiling: rate("9EUR/h"),
             is_probe: false,
+            workload,
             name: allocation(number),
             customer: Box::new(if domain == OWNER { Customer::Domain } else { Customer::Foreign }),
             domain: DomainKey([domain; 32]),

@@ -62,9 +62,12 @@ fn invalid_partitions_and_prices_are_refused() {
         refusal_text(&n.handle(reserve(1, resources("1", "1Gi"), "1USD/h"))).ends_with("is priced in EUR, not in USD")
     );
     let elsewhere = Input::Manager(ToRear::Reserve {
+        holder: None,
+        excess: None,
         domain: DomainKey([3; 32]),
         standby: None,
         is_probe: false,
+        workload: None,
         allocation: allocation(2),
         buyer: node(7),
         flavour: FlavourId([5; 16]),

@@ -3,7 +3,9 @@
 //! The sender is not trusted. Each request is checked and limited, and may arrive twice or in any order.
 
 use kernel::{AllocationId, ContractId, NodeId, Quantity, Resources, Span, Ticket, Time};
-use manager_messages::{COLLECTOR_CPU, COLLECTOR_MEMORY, DataTerms, FoundContract, Keep, ToContract, is_storage_only};
+use manager_messages::{
+    COLLECTOR_CPU, COLLECTOR_MEMORY, DataTerms, FoundContract, Keep, ToContract, ToOrchestrator, is_storage_only,
+};
 use rear_proto::{
     Code, Epoch, Extensions, Refusal, Trace,
     data::{DataOptions, Deletion},
@@ -218,6 +220,7 @@ impl Manager {
         check::well_formed(&workload)?;
         self.check_runtime(&workload)?;
         let (most, grace) = (self.config.workloads_per_contract, self.config.usual_grace());
+        let bar = self.bar(allocation, &workload);
         let kept = self.data_beside(allocation, &workload.name);
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return Ok(()) };
         let AllocationUser::Tenant(tenant) = &hosted_allocation.user else { return Ok(()) };
@@ -260,6 +263,9 @@ impl Manager {
         }
         let instance = Instance { allocation, workload: name.clone() };
         let is_new = !self.dormant.get(&instance).is_some_and(Dormant::may_run);
+        if let Some(refusal) = bar.filter(|_| is_new) {
+            return Err(refusal);
+        }
         if is_new && (self.notices.contains_key(&allocation) || hosted_allocation.is_yielding) {
             let refusal = Refusal::new(Code::Unavailable, "the provider needs this capacity for another workload");
             return Err(refusal.retry_after(grace.divided(10)));
@@ -338,6 +344,9 @@ impl Manager {
         let data = DataStatus::read(fabric_request::VOLUMES, extensions);
         let version = fabric_request::VERSION.read(extensions);
         self.handle_notice(cx, contract, fabric_request::NOTICE.read(extensions));
+        if let Some(text) = fabric_request::EVICTION.read(extensions) {
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Evicted { request, refusal: Refusal::eviction(text) }));
+        }
         self.handle_report(cx, request, status.read_cause(extensions), data, version);
         cx.emit(response(ticket, plain(FabricResponse::Done)));
         Ok(())

@@ -8,7 +8,7 @@ use rear_proto::{
     Code, Trace,
     extensions::{
         Extended as _,
-        fabric_request::{CAUSE, NOTICE, VERSION, VOLUMES},
+        fabric_request::{CAUSE, EVICTION, NOTICE, VERSION, VOLUMES},
     },
     fabric::FabricRequest,
 };
@@ -54,6 +54,9 @@ impl Manager {
         }
         if let Some(notice) = self.notice_for_customer(cx.now, instance.allocation) {
             message.set(NOTICE, &notice);
+        }
+        if let Some(eviction) = self.eviction(instance.allocation) {
+            message.set(EVICTION, &eviction.text());
         }
         data.write(VOLUMES, &mut message.extensions);
         let deadline = self.config.answer_within;

@@ -74,7 +74,7 @@ impl Manager {
         }
     }
 
-    fn workloads_on(&self, allocation: AllocationId) -> impl Iterator<Item = (Instance, &HostedWorkload)> {
+    pub(super) fn workloads_on(&self, allocation: AllocationId) -> impl Iterator<Item = (Instance, &HostedWorkload)> {
         let all = self.hosted_allocations.get(&allocation).into_iter().flat_map(|it| &it.workloads);
         all.map(move |(name, hosted)| (Instance { allocation, workload: name.clone() }, hosted))
     }
@@ -136,7 +136,7 @@ impl Manager {
             return false;
         };
         let mut stopped = dormant::on(&self.dormant, id).into_iter().filter_map(|it| self.dormant.get(&it));
-        self.notices.contains_key(&id) && !allocation.workloads.is_empty()
+        (self.notices.contains_key(&id) || self.eviction(id).is_some()) && !allocation.workloads.is_empty()
             || stopped.any(|it| Workload::from(it.record.workload.clone()).image.has_worker())
     }
 
@@ -179,7 +179,7 @@ impl HostedWorkload {
         self.data.options.stop_order.is_some() && !self.runs_once() && !self.log.is_closed()
     }
 
-    fn fails_if_stopped(&self) -> bool {
+    pub(super) fn fails_if_stopped(&self) -> bool {
         self.runs_once() && !self.workload.image.has_worker()
     }
 

@@ -8,7 +8,8 @@ use rear_proto::{membership::Role, partner::PartnerState};
 /// Returns a remedy for each of them. Only supernodes know the reasons.
 pub(super) fn remedies(managers: &Managers, now: Time) -> Vec<String> {
     let partners = managers.federation.partners(now).filter(|_| managers.federation.role() == Role::Supernode);
-    partners.filter_map(|partner| remedy(&partner)).collect()
+    let lost = managers.federation.removal().into_iter().chain(daemon_views::lost_access::warnings(managers, now));
+    lost.map(|warning| warning.to_string()).chain(partners.filter_map(|partner| remedy(&partner))).collect()
 }
 
 fn remedy(partner: &PartnerView) -> Option<String> {
@@ -18,9 +19,8 @@ fn remedy(partner: &PartnerView) -> Option<String> {
             "change the rules of the federation that forbids contracts with {name} (see `tombolo federation list`)"
         ));
     }
-    if *grants_access == Some(false) {
-        return Some(format!("ask the operator of {name}, which has suspended this domain, to resume it"));
-    }
-    let is_lost = *state == PartnerState::On && supernodes.iter().all(|(_, is_connected)| !is_connected);
+    let is_lost = *state == PartnerState::On
+        && *grants_access != Some(false)
+        && supernodes.iter().all(|(_, is_connected)| !is_connected);
     is_lost.then(|| format!("wait for partner {name}: none of its supernodes is connected"))
 }

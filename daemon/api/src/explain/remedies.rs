@@ -97,7 +97,8 @@ pub(super) fn tied(tie: Tie) -> Vec<String> {
         let node = node.short();
         format!(
             "wait for node {node}, which has its {what}: it must be online and offer you enough capacity. Its operator can end \
-             a pause with `tombolo lend --resume`, or a drain with `tombolo node drain --end`"
+             a pause with `tombolo lend --resume`, an eviction with `tombolo evict --undo`, or a drain with \
+             `tombolo node drain --end`"
         )
     };
     let start_empty =

@@ -51,7 +51,7 @@ pub enum DataDirError {
 }
 
 impl DataDirError {
-    pub(super) fn new(doing: &'static str, path: &Path, source: io::Error) -> Self {
+    pub(crate) fn new(doing: &'static str, path: &Path, source: io::Error) -> Self {
         let path = path.to_owned();
         if source.kind() != io::ErrorKind::PermissionDenied {
             return Self::Io { doing, path, source };

@@ -1,0 +1,32 @@
+//! Partners that have taken away this domain's access to their machines. Only supernodes know them.
+
+use agent::Managers;
+use federation::{Warning, WarningKind};
+use kernel::Time;
+use rear_proto::membership::Role;
+
+/// Returns a warning for each of them.
+pub fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = Warning> {
+    let federation = &managers.federation;
+    let partners =
+        federation.partners(now).filter(|it| federation.role() == Role::Supernode && it.ban_reason.is_none());
+    partners.filter_map(move |partner| {
+        let name = partner.name;
+        let link = federation.interconnect().link(&partner.domain.key);
+        let forget = format!("or run `tombolo partner remove {name}` if you no longer need this partner");
+        let (change, remedy) = if link.is_some_and(|link| link.has_left()) {
+            ("ended the partnership", format!("ask {name} for a new invitation, {forget}"))
+        } else if partner.grants_access == Some(false) {
+            ("suspended your access", format!("ask {name} to run `tombolo partner resume`"))
+        } else if !link?.has_ended_loan() {
+            return None;
+        } else if link?.shared().next().is_none() {
+            ("ended the loan", format!("ask {name} to run `tombolo lend` again, {forget} or your data there"))
+        } else {
+            // The partnership is still in use, so nothing would ever end the warning.
+            managers.orchestrator.waiting(now).next()?;
+            ("ended the loan", format!("ask {name} to run `tombolo lend` again"))
+        };
+        Some(Warning::new(WarningKind::Access, format!("{name} has {change}"), remedy))
+    })
+}

@@ -1,0 +1,48 @@
+//! `tombolo evict`: keeps another node's workload off this machine.
+
+use clap::Args;
+use daemon::api::schema::{EvictBody, Eviction};
+
+use super::{Global, TableArgs, api_path::ApiPath, cells::Cell as _, client::Client, response::print_response, tables};
+
+#[derive(Debug, Args)]
+pub(crate) struct EvictArgs {
+    /// A workload or an application, as `tombolo ps` names it; use OWNER/NAME if several owners have that name
+    #[arg(required_unless_present = "list")]
+    name: Option<String>,
+    /// A message for the workload's owner
+    #[arg(long, value_name = "TEXT", conflicts_with = "undo")]
+    reason: Option<String>,
+    /// Let the workload return
+    #[arg(long)]
+    undo: bool,
+    /// List the evicted workloads
+    #[arg(long, conflicts_with_all = ["name", "reason", "undo"])]
+    list: bool,
+}
+
+pub(super) async fn evict(global: &Global, args: EvictArgs) -> anyhow::Result<()> {
+    let Some(workload) = args.name.filter(|_| !args.list) else {
+        return tables::show(global, &tables::EVICTIONS, &TableArgs::default()).await;
+    };
+    let client = Client::find(global)?;
+    let response = if args.undo {
+        client.delete(ApiPath::from("/v1/evictions").push_name("NAME", &workload)?).await?
+    } else {
+        client.post("/v1/evictions", &EvictBody { workload, reason: args.reason }).await?
+    };
+    let line = |it: &Eviction| {
+        if args.undo {
+            format!("{} of {} may run here again", it.name.cell(), it.owner.cell())
+        } else {
+            outcome(global, it)
+        }
+    };
+    print_response(global, &response, |all: Vec<Eviction>| all.iter().map(line).collect::<Vec<_>>().join("\n"))
+}
+
+/// Says that a workload is evicted, and how to undo that.
+pub(super) fn outcome(global: &Global, Eviction { owner, name, .. }: &Eviction) -> String {
+    let undo = global.command(&format!("tombolo evict --undo {}", shell_words::quote(&format!("{owner}/{name}"))));
+    format!("{} of {} has stopped, and can't return until you run `{}`", name.cell(), owner.cell(), undo.cell())
+}

@@ -1,0 +1,85 @@
+//! Has a running daemon end its business with other nodes, before it is removed.
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+use daemon::api::schema::{Allocation, Deal, DrainBody, Intent, Member, Partner, ReleaseBody};
+use tokio::time::{sleep, timeout};
+
+use crate::cli::{api_path::ApiPath, cells::listed, client::Client, intents, response, terminal};
+
+/// The default of `node drain`.
+const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(300);
+/// Enough for the usual grace periods. A provider that takes longer is probably offline.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(45);
+/// Pause between two checks of the progress.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Time for the last message to reach the partners, who don't confirm it.
+const FAREWELL_GRACE: Duration = Duration::from_secs(1);
+
+/// Deletes the node's applications, optionally clears its machine, and ends the partnerships of a domain that has no other node.
+pub(super) async fn depart(client: &Client, clears_machine: bool) -> anyhow::Result<()> {
+    let steps = async {
+        delete_applications(client).await?;
+        if clears_machine {
+            clear_machine(client).await?;
+        }
+        end_partnerships(client).await
+    };
+    timeout(DEPARTURE_TIMEOUT, steps).await.ok().context("the daemon did not finish in time")?
+}
+
+async fn delete_applications(client: &Client) -> anyhow::Result<()> {
+    let remaining = async || {
+        let mut all: Vec<Intent> = client.read("/v1/intents").await?;
+        // The only problem of a deleted intent is data that has yet to be deleted.
+        all.retain(|it| it.phase != "Deleted" || !it.kept.is_empty() || it.problem.is_some());
+        anyhow::Ok(all)
+    };
+    for intent in remaining().await? {
+        // It may have gone with another one. If it hasn't, it is named below.
+        let _ = client.delete(intents::path(&intent.id.to_string())?.with_query("deleteData", "true")?).await;
+    }
+    let deleted = async {
+        while remaining().await.is_ok_and(|left| !left.is_empty()) {
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    if timeout(DELETION_TIMEOUT, deleted).await.is_err() {
+        let names: Vec<_> = remaining().await?.into_iter().map(|it| it.name).collect();
+        terminal::eprint_line(&format!(
+            "note: other machines may still have data of {}: ask their owners to delete it",
+            listed(&names)
+        ));
+    }
+    Ok(())
+}
+
+/// Only the daemon can delete volumes in a cluster, and accounts at services.
+async fn clear_machine(client: &Client) -> anyhow::Result<()> {
+    let drain = DrainBody { on: true, delete_data: true };
+    while let Deal::Draining { left: 1.., .. } = response::read(&client.post("/v1/drain", &drain).await?)? {
+        sleep(POLL_INTERVAL).await;
+    }
+    for kept in client.read::<Vec<Allocation>>("/v1/allocations").await?.iter().filter(|it| it.kept.is_some()) {
+        client
+            .post("/v1/release", &ReleaseBody { id: kept.id.to_string(), delete_data: true, allow_return: false })
+            .await?;
+    }
+    Ok(())
+}
+
+async fn end_partnerships(client: &Client) -> anyhow::Result<()> {
+    let members: Vec<Member> = client.read("/v1/domain/members").await?;
+    let partners: Vec<Partner> = client.read("/v1/partners").await?;
+    if partners.is_empty() || members.iter().any(|it| !it.is_self && !it.revoked) {
+        return Ok(());
+    }
+    for partner in partners {
+        client
+            .delete(ApiPath::from("/v1/partners").push_name("NAME", &partner.name)?.with_query("force", "local")?)
+            .await?;
+    }
+    sleep(FAREWELL_GRACE).await;
+    Ok(())
+}

@@ -1,0 +1,23 @@
+//! The table of evicted workloads.
+
+use daemon::{api::schema::Eviction, clock};
+
+use super::{NOTHING, Table};
+use crate::{
+    cells::{Cell as _, ago},
+    cli::empty::EmptyTable,
+    terminal::Narrowing::Cut,
+};
+
+pub(crate) const EVICTIONS: Table<Eviction> = Table {
+    path: "/v1/evictions",
+    empty: EmptyTable { text: "no workloads are evicted from this machine", ..NOTHING },
+    columns: &[
+        ("OWNER", |it| it.owner.cell()),
+        ("NAME", |it| it.name.cell()),
+        ("EVICTED", |it| ago(clock::wall().since(it.since).as_secs())),
+        ("REASON", |it| it.reason.cell()),
+    ],
+    narrowings: &[Cut("REASON", 12)],
+    ..Table::PLAIN
+};

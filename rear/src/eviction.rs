@@ -1,0 +1,161 @@
+//! An eviction keeps a workload of another node off this machine, until the machine's owner undoes it.
+
+use kernel::{AllocationId, ContractId, DomainKey, Key, NodeId, Resources, Span, Time};
+use manager_messages::Customer;
+use rear_proto::{Code, Record, Refusal};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    allocation::{Allocation, Status},
+    capacity::Consumer,
+};
+
+/// The start of the keys of evictions in the table `starts`.
+pub const EVICTION_PREFIX: &[u8] = b"eviction/";
+/// The most characters of a reason, which has to fit into the customer's messages.
+const MAX_REASON: usize = 160;
+/// How long orders that may be for an [`Unkeyed`] workload are refused. That is enough for it to find another provider, but less
+/// than the minute for which other workloads of the same size wait.
+const DIVERSION: Span = Span::secs(45);
+
+/// A command of the machine's owner.
+#[derive(Debug, Clone)]
+pub enum EvictionCommand {
+    /// The response follows once the allocation's workloads have stopped.
+    Evict(EvictionOrder),
+    Undo(Key),
+}
+
+/// The workload to evict.
+#[derive(Debug, Clone)]
+pub struct EvictionOrder {
+    pub allocation: AllocationId,
+    pub owner: String,
+    pub name: String,
+    /// The Virtual Fabric's fingerprints of the workloads on the allocation.
+    pub fingerprints: Vec<Key>,
+    pub reason: Option<String>,
+}
+
+/// An evicted workload. Its names are only for display.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Eviction {
+    pub owner: String,
+    pub name: String,
+    pub reason: Option<String>,
+    pub since: Time,
+    partner: Option<DomainKey>,
+    subject: Subject,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+enum Subject {
+    /// The workload whose orders carry this id.
+    Keyed(Key),
+    Unkeyed(Box<Unkeyed>),
+}
+
+/// A workload whose orders don't identify it, such as one from version 0.3. Unless it returns to its data, only its Deploy does.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Unkeyed {
+    buyer: Option<NodeId>,
+    allocation: AllocationId,
+    contract: Option<ContractId>,
+    size: Resources,
+    fingerprints: Vec<Key>,
+}
+
+kernel::rebase!(Eviction: since);
+
+impl Record for Eviction {
+    const VERSION: u16 = 1;
+}
+
+impl Eviction {
+    pub(crate) fn new(now: Time, sale: &Allocation, order: EvictionOrder) -> Result<Self, Refusal> {
+        let EvictionOrder { allocation, owner, name, fingerprints, reason } = order;
+        let reason = reason.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
+        if reason.as_ref().is_some_and(|text| text.chars().count() > MAX_REASON || text.contains(char::is_control)) {
+            let text = format!("the reason must be one line of at most {MAX_REASON} characters");
+            return Err(Refusal::new(Code::Malformed, text));
+        }
+        let unkeyed = Unkeyed {
+            buyer: sale.role.buyer(),
+            allocation,
+            contract: sale.contract,
+            size: sale.resources,
+            fingerprints,
+        };
+        let subject = sale.workload.map_or_else(|| Subject::Unkeyed(Box::new(unkeyed)), Subject::Keyed);
+        Ok(Self { owner, name, reason, since: now, partner: partner_of(sale.custody.customer.as_ref()), subject })
+    }
+
+    /// Returns its id, which is the same for repeated evictions of a workload.
+    pub fn id(&self) -> Key {
+        let subject = match &self.subject {
+            Subject::Keyed(workload) => workload.0,
+            Subject::Unkeyed(unkeyed) => unkeyed.allocation.0,
+        };
+        Key::derive("eviction", &[&subject, &self.partner.map_or([0; 32], |partner| partner.0)])
+    }
+
+    pub(crate) fn row_key(&self) -> Vec<u8> {
+        [EVICTION_PREFIX, &self.id().0].concat()
+    }
+
+    /// Returns what the workload's customer is told. `domain` is the name of this node's domain.
+    pub(crate) fn refusal(&self, domain: &str) -> Refusal {
+        let reason = self.reason.as_ref().map_or_else(String::new, |reason| format!(": \"{reason}\""));
+        Refusal::eviction(format!("stopped by the machine's owner ({domain}){reason}"))
+    }
+
+    /// Returns whether an allocation has to end.
+    pub(crate) fn covers(&self, sale: &Allocation) -> bool {
+        let is_meant = match &self.subject {
+            Subject::Keyed(workload) => sale.workload == Some(*workload),
+            Subject::Unkeyed(unkeyed) => sale.id == unkeyed.allocation && sale.contract == unkeyed.contract,
+        };
+        is_meant
+            && matches!(sale.status, Status::Inactive | Status::Active)
+            && self.is_of(sale.custody.customer.as_ref(), sale.role.buyer())
+    }
+
+    /// Returns whether to refuse an order. `kept` is the allocation with the data to which the order returns.
+    pub(crate) fn refuses(
+        &self,
+        now: Time,
+        consumer: Consumer<'_>,
+        size: &Resources,
+        kept: Option<AllocationId>,
+    ) -> bool {
+        let Consumer::Remote { buyer, customer, workload, .. } = consumer else { return false };
+        let is_meant = match (&self.subject, kept) {
+            (Subject::Keyed(evicted), _) => workload == Some(*evicted),
+            (Subject::Unkeyed(unkeyed), Some(kept)) => unkeyed.size == *size && unkeyed.allocation == kept,
+            (Subject::Unkeyed(unkeyed), None) => unkeyed.size == *size && now.since(self.since) < DIVERSION,
+        };
+        is_meant && self.is_of(Some(customer), Some(buyer))
+    }
+
+    /// Returns the fingerprints of the workloads that must not start on an allocation.
+    pub(crate) fn barred_on(&self, sale: &Allocation) -> &[Key] {
+        match &self.subject {
+            Subject::Unkeyed(unkeyed) if self.is_of(sale.custody.customer.as_ref(), sale.role.buyer()) => {
+                &unkeyed.fingerprints
+            }
+            Subject::Unkeyed(_) | Subject::Keyed(_) => &[],
+        }
+    }
+
+    fn is_of(&self, customer: Option<&Customer>, buyer: Option<NodeId>) -> bool {
+        let has_other_buyer = matches!(&self.subject, Subject::Unkeyed(unkeyed) if unkeyed.buyer != buyer);
+        self.partner == partner_of(customer) && (self.partner.is_some() || !has_other_buyer)
+    }
+}
+
+fn partner_of(customer: Option<&Customer>) -> Option<DomainKey> {
+    match customer? {
+        Customer::Partner(share) => Some(share.partner),
+        Customer::Domain | Customer::Foreign => None,
+    }
+}
