@@ -10,15 +10,19 @@ import { chromium } from "playwright-core";
 
 const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const folder = mkdtempSync(join(tmpdir(), "tombolo-dashboard-"));
+// With an engine, `lend` would reconfigure its node for containers, and restart it.
+process.env.DOCKER_HOST = `unix://${join(folder, "no-engine")}`;
 const daemons = new Map();
 const paths = process.env.PATH.split(":").flatMap((path) => ["chromium", "google-chrome", "chrome"].map((name) => join(path, name)));
 export const program = process.argv[2];
+/** A text that must stay text wherever it appears. */
+export const MARKUP = "<img src=x onerror=alert(1)>";
 /** Everything that must not happen. */
 export const problems = [];
 
 /** Runs a command of a node, and returns its output. */
 export const run = (node, ...args) =>
-  execFileSync(program, ["--data-dir", join(folder, node), ...args], { encoding: "utf8", stdio: ["ignore", "pipe", "ignore"] }).trim();
+  execFileSync(program, ["--data-dir", join(folder, node), ...args], { encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] }).trim();
 
 /** Submits an intent with one workload, and returns its id. */
 export function submit(node, name, workload) {
@@ -117,6 +121,15 @@ export async function inspect(page, name) {
   problems.push(...violations.map((it) => `${name}: axe finds ${it.id} at ${it.nodes[0].target}: ${it.nodes[0].any[0]?.message ?? it.help}`));
   if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) problems.push(`${name}: it is too wide`);
   if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `${name}.png`), fullPage: true });
+}
+
+/** Inspects a page as on a phone, and then as on a desktop. */
+export async function inspectWidths(page, name) {
+  for (const [width, colorScheme] of [[390, "dark"], [1200, "light"]]) {
+    await page.setViewportSize({ width, height: 800 });
+    await page.emulateMedia({ colorScheme });
+    await inspect(page, `${name}-${width}`);
+  }
 }
 
 /** Presses a button, checks the command that its dialog shows, fills the dialog in, and confirms it. */

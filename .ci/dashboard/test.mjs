@@ -1,11 +1,13 @@
 // Two operators share a zone and run a workload on it, with the mouse: sections 2 to 6 of docs/guides/operators.md in a real browser, with real
 // daemons. Also: no message in the console, no request to another host, no barrier that axe knows, and markup of strangers stays text.
-// Then a node with trouble (trouble.mjs), and the log-in (sessions.mjs).
+// Then a node with trouble (trouble.mjs), a large job (jobs.mjs), the log-in (sessions.mjs), and a loan (loans.mjs).
 //
 // Usage: node test.mjs PROGRAM; SCREENSHOTS=FOLDER keeps pictures of all pages; UI=daemon/api/ui tests changes without a build.
 
 import assert from "node:assert/strict";
-import { act, end, enter, go, inspect, loaded, open, problems, run, start, until } from "./browser.mjs";
+import { act, end, enter, go, inspect, loaded, MARKUP, open, problems, run, start, until } from "./browser.mjs";
+import { jobs } from "./jobs.mjs";
+import { loans } from "./loans.mjs";
 import { sessions } from "./sessions.mjs";
 import { trouble } from "./trouble.mjs";
 
@@ -15,7 +17,6 @@ name = "edge"
 characteristics = { cpu = "2", memory = "4Gi", pods = "10" }
 policies = { partitionable = { min = { cpu = "100m", memory = "32Mi", pods = "1" }, step = { cpu = "100m", memory = "16Mi", pods = "1" } } }
 price = { amount = "0.08", currency = "EUR", period = "hour" }`;
-const MARKUP = "<img src=x onerror=alert(1)>";
 
 async function world() {
   await Promise.all(["alpha", "beta"].map((name) => start(name, "", "--domain", name, "--role", "supernode", "--no-offer")));
@@ -196,7 +197,9 @@ try {
   await Promise.all([alpha, beta, user].map((page) => page.close()));
   await start("gamma", "", "--domain", "gamma", "--no-offer");
   await trouble("gamma");
+  await jobs("gamma");
   await sessions("gamma");
+  await loans(OFFER);
 } catch (error) {
   problems.push(error.stack);
 }

@@ -58,13 +58,16 @@ const FILES: &[(&str, &str, &[u8])] = files! {
     "intent.js": JS,
     "intents.js": JS,
     "invitations.js": JS,
+    "job.js": JS,
     "library.js": JS,
+    "loans.js": JS,
     "log.js": JS,
     "map.js": JS,
     "market.js": JS,
     "names.js": JS,
     "node.js": JS,
     "offer.js": JS,
+    "output.js": JS,
     "overview.js": JS,
     "partners.js": JS,
     "parts.js": JS,
@@ -74,6 +77,7 @@ const FILES: &[(&str, &str, &[u8])] = files! {
     "story.js": JS,
     "submit.js": JS,
     "trouble.js": JS,
+    "usage.js": JS,
     "values.js": JS,
     "volumes.js": JS,
     "vendor/preact.js": JS,
@@ -117,6 +121,6 @@ mod tests {
 
     #[test]
     fn the_page_stays_small() {
-        assert!(FILES.iter().map(|(.., bytes)| bytes.len()).sum::<usize>() < 180_000);
+        assert!(FILES.iter().map(|(.., bytes)| bytes.len()).sum::<usize>() < 210_000);
     }
 }

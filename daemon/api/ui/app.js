@@ -13,6 +13,7 @@ import { Overview } from "./overview.js";
 import { Partners } from "./partners.js";
 import { useClock } from "./parts.js";
 import { connection, isReduced, isScreen, logIn, logOut } from "./session.js";
+import { Usage } from "./usage.js";
 import { relative } from "./values.js";
 import { html, render, useEffect, useState } from "./vendor/preact.js";
 
@@ -22,6 +23,7 @@ const PAGES = {
   intents: ["Intents", Intents],
   market: ["Market", Market],
   partners: ["Partners", Partners],
+  usage: ["Usage", Usage],
   library: ["Library", Library],
   domain: ["Domain", Domain],
   node: ["This node", ThisNode],
@@ -78,6 +80,7 @@ function App() {
       ? ["Intent", Intent]
       : (PAGES[page] ?? PAGES.overview);
   const node = status?.[0];
+  const name = node?.name ?? node?.id.slice(-8);
   const trouble = useConnection();
   useEffect(() => {
     document.title = `${title} · ${node?.name ?? "Tombolo"}`;
@@ -85,7 +88,7 @@ function App() {
   return html`
     <header class=${isScreen() ? "top screen" : "top"}>
       ${!isScreen() && html`<a class="skip" href="#main" onClick=${skip}>Skip to content</a>`}
-      <p class="name"><img src="ui/icon.svg" alt="" width="24" height="24" /> <b>${node?.domain.name}</b> / ${node?.name ?? node?.id.slice(-8)} <span class="soft">${node?.role}</span></p>
+      <p class="name"><img src="ui/icon.svg" alt="" width="24" height="24" /> <span><b>${node?.domain.name}</b>${name !== node?.domain.name && ` / ${name}`} <span class="soft">${node?.role}</span></span></p>
       ${
         !isScreen() &&
         html`

@@ -43,14 +43,15 @@ export function Figures({ node }) {
         <${Trend} points=${pointsOf(history, CPU, kind)} />
       <//>`;
   };
+  const hasOffer = flavours.length > 0;
   // A supernode buys what it sells: that is neither lent nor borrowed.
   const passed = contracts.filter((it) => it.role === "forwarder" && it.seller === node.id).length;
   return html`
     <ul class="figures" aria-label="Capacity of this node">
-      ${reserved("CPU", "cpu", cores, CPU)}
-      ${reserved("Memory", "memory", bytes, MEMORY)}
+      ${hasOffer && reserved("CPU", "cpu", cores, CPU)}
+      ${hasOffer && reserved("Memory", "memory", bytes, MEMORY)}
       ${flavours.some((it) => it.characteristics.gpu) && reserved("GPUs", "gpu", plain)}
-      ${traded("Lent", "provider", "lent", passed ? `relays ${count(passed, "contract")}` : "to other nodes")}
+      ${(hasOffer || contracts.some((it) => it.role !== "consumer")) && traded("Lent", "provider", "lent", passed ? `relays ${count(passed, "contract")}` : "to other nodes")}
       ${traded("Borrowed", "consumer", "borrowed", "from other nodes")}
     </ul>`;
 }

@@ -1,6 +1,6 @@
-// Charts of up to an hour.
+// Charts over time.
 
-import { bytes, cores, span } from "./values.js";
+import { bytes, cores, span, sum } from "./values.js";
 import { html } from "./vendor/preact.js";
 
 /** The resources that charts show, each with its field in the API. */
@@ -66,5 +66,25 @@ export function Chart({ resource, text, series }) {
         <small><span>${time} ago</span><span>now</span></small>
       </div>
       ${series.length > 1 && html`<ul class="legend">${series.map((it) => html`<li class=${it.kind}>${it.name}</li>`)}</ul>`}
+    </figure>`;
+}
+
+/** Stacked columns, one for each label. Each series has a `kind`, and `values` in the order of the labels. */
+export function Columns({ labels, series, write }) {
+  const totals = labels.map((_, at) => sum(series, (it) => it.values[at]));
+  const most = Math.max(...totals);
+  const scale = roundUp(Math.max(most, 0.001));
+  const column = (label, at) => html`
+    <div title=${`${label}: ${series.map((it) => `${it.kind} ${write(it.values[at])}`).join(", ")}`}>
+      ${series.map(({ kind, values }) => values[at] > 0 && html`<i class=${kind} style=${{ height: `${(100 * values[at]) / scale}%` }} />`)}
+    </div>`;
+  return html`
+    <figure class="columns">
+      <div role="img" aria-label=${`Highest value: ${write(most)} (${labels[totals.indexOf(most)]})`}>
+        <small>${write(scale)}</small>
+        <div class="plot">${labels.map(column)}</div>
+        <small><span>${labels[0]}</span><span>${labels.at(-1)}</span></small>
+      </div>
+      <figcaption>${series.map((it) => html`<span><i class=${it.kind} /> ${it.kind}: ${write(sum(it.values, Number))}</span>`)}</figcaption>
     </figure>`;
 }

@@ -1,4 +1,4 @@
-// The buttons that scale, restart and delete an intent.
+// The buttons that scale, restart, stop, retry and delete an intent.
 
 import { Act } from "./act.js";
 import { useApi } from "./api.js";
@@ -28,12 +28,36 @@ const Restart = ({ intent, names }) => html`
     command=${(values) => `tombolo restart ${intent.id}${options(values)}`}
     run=${async ({ workload }) => void (await call("POST", `/v1/intents/${intent.id}/restart${workload ? `?${new URLSearchParams({ workload })}` : ""}`))} />`;
 
+const Stop = ({ intent }) => html`
+  <${Act} label="Stop" title=${`Stop ${intent.name}?`} isDanger text="Running tasks are interrupted, and no new ones start. The results so far are kept, and Retry continues the job."
+    command=${() => `tombolo job stop ${intent.id}`}
+    run=${async () => void (await call("POST", `/v1/intents/${intent.id}/stop`))} />`;
+
+/** Limits can only change once the job has ended. */
+const NEW_LIMITS = [
+  {
+    name: "memory",
+    label: "Memory per task",
+    placeholder: "unchanged",
+    hint: "For example 4Gi.",
+    pattern: "[0-9.]+[MGT]i?",
+    isShort: true,
+  },
+  { name: "time", label: "Time limit per task", placeholder: "unchanged", hint: "For example 2h.", isShort: true },
+];
+
+const Retry = ({ intent }) => html`
+  <${Act} label="Retry" title=${`Retry ${intent.name}?`} text="Failed and unfinished tasks run again. Those that have succeeded keep their results."
+    fields=${intent.tasks.ended ? NEW_LIMITS : []}
+    command=${(values) => `tombolo job retry ${intent.id} --detach${options(values)}`}
+    run=${async ({ memory, time }) => void (await call("POST", `/v1/intents/${intent.id}/retry`, { memory: memory || null, time: time || null }))} />`;
+
 function Delete({ intent }) {
   const contracts = intent.workloads.filter((workload) => workload.contract).length;
   const stops = `This stops ${count(intent.workloads.length, "workload")}${contracts ? ` and ends ${count(contracts, "contract")}` : ""}. By default, providers keep volumes for a week.`;
   return html`
     <${Act} label="Delete" title=${`Delete ${intent.name}?`} verb="Delete" isDanger
-      text=${hasEnded(intent) ? "Its workloads have already stopped. This also deletes its log." : stops}
+      text=${(hasEnded(intent) ? "Its workloads have already stopped. This also deletes its log." : stops) + (intent.tasks ? " Results that you haven't fetched will be lost." : "")}
       command=${() => `tombolo delete ${intent.id}`}
       run=${async () => {
         await call("DELETE", `/v1/intents/${intent.id}`);
@@ -46,7 +70,10 @@ export function Controls({ intent }) {
   const isService = !hasEnded(intent) && !intent.tasks;
   const replicas = useApi(isService && `/v1/intents/${intent.id}/scale`, `intent:${intent.id}`).value?.replicas ?? {};
   const names = Object.keys(replicas);
+  const tasks = intent.phase !== "Deleted" && intent.tasks;
   return html`
+    ${tasks && (tasks.ended ? tasks.succeeded < tasks.count : tasks.failed > 0) && html`<${Retry} intent=${intent} />`}
+    ${tasks && !tasks.ended && html`<${Stop} intent=${intent} />`}
     ${names.length > 0 && html`<${Scale} intent=${intent} replicas=${replicas} />`}
     ${names.length > 0 && intent.workloads.some((it) => it.node) && html`<${Restart} intent=${intent} names=${services.map((it) => it.name)} />`}
     ${intent.phase !== "Deleted" && html`<${Delete} intent=${intent} />`}`;

@@ -1,10 +1,16 @@
-// The guests of a lent machine, with the button that takes it back.
+// The guests of a lent machine, with the buttons that take it back.
 
 import { Act } from "./act.js";
-import { Section, Table } from "./parts.js";
+import { useApi, useReadings } from "./api.js";
+import { Age, Section, State, Table } from "./parts.js";
 import { call, isScreen } from "./session.js";
-import { amounts, word } from "./values.js";
-import { html } from "./vendor/preact.js";
+import { bytes, cores, options, quantity, word } from "./values.js";
+import { html, useState } from "./vendor/preact.js";
+
+/** Milliseconds between two measurements of all workloads. */
+const INTERVAL = 10_000;
+/** More rows would push the problems off the screen. */
+const MOST_ROWS = 6;
 
 const Pause = () => html`
   <${Act} label="Pause lending" verb="Pause" text="Borrowers' workloads stop within their notice period, and no new ones start. Your own workloads keep running, as do those that can't be preempted."
@@ -16,15 +22,85 @@ const Resume = () => html`
   <${Act} label="Resume lending" verb="Resume" command=${() => "tombolo lend --resume"}
     run=${async () => void (await call("POST", "/v1/loans/resume"))} />`;
 
+/** Several workloads may have the same name, so the contract says which one is meant. */
+const Evict = ({ guest: { owner, name, contract } }) => html`
+  <${Act} label="Evict" title=${`Evict ${owner}'s ${name}?`} isDanger
+    text="The workload stops, along with its replicas and anything else under the same contract. They can't return to this machine until you allow it. Their volumes are kept."
+    fields=${[{ name: "reason", label: "Reason", maxlength: 160, hint: `Optional. It is shown to ${owner}.` }]}
+    command=${(values) => `tombolo evict ${contract}${options(values)}`}
+    run=${async ({ reason }) => void (await call("POST", "/v1/evictions", { workload: contract, reason: reason || null }))} />`;
+
+const Allow = ({ eviction: { id, owner, name } }) => html`
+  <${Act} label="Allow again" title=${`Let ${owner}'s ${name} return?`} verb="Allow" command=${() => `tombolo evict --undo ${id}`}
+    run=${async () => void (await call("DELETE", `/v1/evictions/${id}`))} />`;
+
+const Evictions = ({ all }) => html`
+  <h3 class="subheading">Evicted</h3>
+  <${Table} data=${{ value: all }} label="Evicted workloads" id=${(it) => it.id} empty=""
+    columns=${[
+      ["Owner", (it) => it.owner],
+      ["Workload", (it) => it.name],
+      ["Reason", (it) => it.reason],
+      ["Evicted", (it) => html`<${Age} at=${it.since} />`],
+      ["", (it) => html`<${Allow} eviction=${it} />`],
+    ]} />`;
+
 function departure({ notice, deadline }) {
   if (deadline) return `by ${new Date(deadline).toLocaleTimeString()}`;
-  return notice ? `within ${notice} when you need the machine` : "when its contract ends";
+  return notice ? `with ${notice} notice` : "when its contract ends";
+}
+
+const use = (used, reserved, write) =>
+  html`${used != null && html`${write(used)}<br />`}<small>${write(quantity(reserved))} reserved</small>`;
+
+/** Returns the workloads of others, and the capacity that borrowers have reserved without running anything in it. */
+function rowsOf(workloads, guests) {
+  const terms = new Map(guests.map((it) => [it.allocation, it]));
+  const busy = new Set(workloads.map((it) => it.allocation));
+  const idle = guests
+    .filter((it) => !busy.has(it.allocation))
+    .map(({ allocation, borrower, resources }) => ({
+      allocation,
+      owner: borrower ?? "unknown",
+      state: "reserved",
+      reserved: resources,
+    }));
+  return [...workloads.filter((it) => !it.own), ...idle].map((it) => ({ ...it, terms: terms.get(it.allocation) }));
+}
+
+function Workloads({ guests }) {
+  const { value, error } = useReadings("/v1/ps", INTERVAL, "hosted");
+  const [isAll, setAll] = useState(false);
+  const rows = value && rowsOf(value, guests);
+  const more = !isAll && rows?.length > MOST_ROWS && `${rows.length - MOST_ROWS} more`;
+  const columns = [
+    ["Owner", (it) => it.owner],
+    [
+      "Workload",
+      (it) =>
+        it.name &&
+        html`<b>${it.name}</b><br /><small>${it.images.join(", ").replace(/([0-9a-f]{12})[0-9a-f]{52}/g, "$1")}</small>`,
+    ],
+    ["State", (it) => html`<${State} name=${it.state} />`],
+    ["Started", (it) => html`<${Age} at=${it.since} />`],
+    ["CPU", (it) => use(it.millicores && it.millicores / 1000, it.reserved.cpu, cores)],
+    ["Memory", (it) => use(it.memoryBytes, it.reserved.memory, bytes)],
+    rows?.some((it) => quantity(it.reserved.gpu)) && ["GPUs", (it) => it.reserved.gpu],
+    guests.length > 0 && ["Leaves", (it) => it.terms && departure(it.terms)],
+    !isScreen() && ["", (it) => it.contract && html`<${Evict} guest=${it} />`],
+  ].filter(Boolean);
+  return html`
+    <${Table} data=${{ value: more ? rows.slice(0, MOST_ROWS) : rows, error }} columns=${columns} label="Guests" id=${(it) => it.allocation + it.workload} empty="Nobody else is using this machine." />
+    ${more && html`<p>${isScreen() ? more : html`<button type="button" class="small" onClick=${() => setAll(true)}>Show ${more}</button>`}</p>`}`;
 }
 
 export function Guests({ lending: { lent, paused, closed, resumesAt, hours, guests } }) {
-  if (!lent && !closed) return null;
+  const hosted = useApi("/v1/hosted", "hosted", "contracts").value ?? [];
+  const evictions = useReadings(!isScreen() && "/v1/evictions", INTERVAL, "hosted").value ?? [];
+  const isLender = lent || closed;
+  if (!isLender && !hosted.length && !evictions.length) return null;
   return html`
-    <${Section} title="Guests" actions=${!isScreen() && html`<${paused ? Resume : Pause} />`}>
+    <${Section} title="Guests" actions=${isLender && !isScreen() && html`<${paused ? Resume : Pause} />`}>
       ${
         closed &&
         html`<p role="status">
@@ -33,11 +109,7 @@ export function Guests({ lending: { lent, paused, closed, resumesAt, hours, gues
         </p>`
       }
       ${hours && html`<p class="soft">Lending hours: ${hours}</p>`}
-      <${Table} data=${{ value: guests }} label="Guests" id=${(it) => it.allocation} empty="No other domain is using this machine."
-        columns=${[
-          ["Borrower", (it) => it.borrower ?? "unknown"],
-          ["Capacity", (it) => amounts(it.resources)],
-          ["Leaves", departure],
-        ]} />
+      <${Workloads} guests=${guests} />
+      ${evictions.length > 0 && html`<${Evictions} all=${evictions} />`}
     <//>`;
 }

@@ -13,7 +13,9 @@ const WORDS = {
   Zone: "A set of nodes that partners may use.",
   Offer: "Capacity that a node makes available to others, and its price.",
   Contract: "A signed agreement to use part of an offer for a set time.",
-  Guest: "A workload from another domain that runs on this machine.",
+  Loan: "Permission for another domain to use a machine, up to a limit.",
+  Guest: "Somebody else's workload that runs on this machine.",
+  Task: "One run of a job's program. A job can have many tasks.",
 };
 
 const COMMANDS = [

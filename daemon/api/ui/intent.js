@@ -6,15 +6,16 @@ import { Chart, CPU, MEMORY } from "./chart.js";
 import { Controls } from "./controls.js";
 import { Explanation } from "./explain.js";
 import { UsedGpus } from "./gpus.js";
+import { Progress, Tasks } from "./job.js";
 import { Log } from "./log.js";
 import { useNames, Words } from "./names.js";
 import { Age, Copy, Section, Table } from "./parts.js";
 import { namesOf, OpenPorts, useServices } from "./services.js";
 import { may } from "./session.js";
-import { Badge, hasEnded, progress, Sign, WARNING } from "./states.js";
+import { Badge, fullName, hasEnded, progress, Sign, WARNING } from "./states.js";
 import { Story } from "./story.js";
 import { price, sum } from "./values.js";
-import { html } from "./vendor/preact.js";
+import { html, useState } from "./vendor/preact.js";
 import { Volumes } from "./volumes.js";
 
 /** Milliseconds between two requests for the use. */
@@ -83,25 +84,33 @@ export function Intent({ id }) {
   const isPlaced = Boolean(intent?.workloads.some((it) => it.node));
   const { value: usage } = useReadings(isPlaced && !hasEnded(intent) && `/v1/intents/${id}/usage`, USAGE_INTERVAL);
   const nameOf = useNames();
+  const [wantsLog, setWantsLog] = useState(false);
   if (!intent) return html`${BACK}<h1>Intent</h1><p class=${error ? "problem" : "soft"}>${error ?? "Loading…"}</p>`;
+  const isJob = Boolean(intent.tasks) && intent.phase !== "Deleted";
+  const commands = isJob
+    ? [`job show ${intent.id}`, `job fetch ${intent.id}`, `job logs ${intent.id}`]
+    : ["submit --replace FILE", `intents show ${intent.id}`, `explain ${intent.id}`, `logs ${intent.id}`];
   const hasLog = may("operate") && isPlaced && ["Deploying", "Running", "Succeeded", "Failed"].includes(intent.phase);
   return html`
     ${BACK}
     <div class="title">
-      <h1>${intent.name} <${Badge} state=${intent.state} /></h1>
+      <h1>${fullName(intent)} <${Badge} state=${intent.state} /></h1>
       <p class="soft">${progress(intent)}</p>
       <div class="actions"><${Controls} intent=${intent} /></div>
     </div>
+    ${isJob && html`<${Progress} intent=${intent} />`}
     ${intent.problem && html`<p class=${`cause is-${intent.state}`}><${Words} text=${intent.problem} /></p>`}
+    ${isJob && html`<${Tasks} intent=${intent} nameOf=${nameOf} />`}
     <section class="stack">
       <${Addresses} intent=${intent} />
       <${OpenPorts} intent=${intent} />
       <${Workloads} intent=${intent} usage=${usage} nameOf=${nameOf} />
       <${Explanation} intent=${intent} nameOf=${nameOf} />
+      ${isJob && hasLog && html`<label class="check"><input type="checkbox" checked=${wantsLog} onChange=${() => setWantsLog(!wantsLog)} /> Show the logs of these workloads</label>`}
     </section>
     <div class="halves">
       <${Events} id=${id} />
-      ${hasLog && html`<${Log} intent=${intent} />`}
+      ${hasLog && (!isJob || wantsLog) && html`<${Log} intent=${intent} />`}
     </div>
     ${usage && usage.replicas.length + usage.history.length > 0 && html`<${Use} usage=${usage} />`}
     <${Volumes} id=${intent.id} nameOf=${nameOf} />
@@ -109,7 +118,7 @@ export function Intent({ id }) {
     <section class="stack">
       <details>
         <summary>Commands for this intent</summary>
-        ${["submit --replace FILE", `intents show ${intent.id}`, `explain ${intent.id}`, `logs ${intent.id}`].map((it) => html`<${Copy} text=${`tombolo ${it}`} />`)}
+        ${commands.map((it) => html`<${Copy} text=${`tombolo ${it}`} />`)}
       </details>
       <details>
         <summary>Steps of the protocol</summary>

@@ -4,7 +4,7 @@ import { Links } from "./addresses.js";
 import { useApi } from "./api.js";
 import { Words } from "./names.js";
 import { Age, Section, Table } from "./parts.js";
-import { Badge, byUrgency, progress, STATES, wordOf } from "./states.js";
+import { Badge, byUrgency, fullName, progress, STATES, wordOf } from "./states.js";
 import { NewIntent } from "./submit.js";
 import { html, useState } from "./vendor/preact.js";
 
@@ -18,13 +18,14 @@ export function Intents() {
   const states = Map.groupBy(data.value ?? [], (it) => it.state);
   const state = states.has(wanted) ? wanted : "";
   const rows = (state ? states.get(state) : data.value)?.toSorted(byUrgency);
-  const names = Map.groupBy(data.value ?? [], (it) => it.name);
+  const names = Map.groupBy(data.value ?? [], fullName);
   const columns = [
     [
       "Name",
       (it) =>
-        html`<a href=${`#/intents/${it.id}`}>${it.name}</a>${names.get(it.name).length > 1 && html` <small>${it.id.slice(0, 8)}</small>`}`,
+        html`<a href=${`#/intents/${it.id}`}>${it.name}</a>${names.get(fullName(it)).length > 1 && html` <small>${it.id.slice(0, 8)}</small>`}`,
     ],
+    data.value?.some((it) => it.user) && ["User", (it) => it.user],
     ["State", (it) => html`<${Badge} state=${it.state} />`],
     [
       "Details",
@@ -33,7 +34,7 @@ export function Intents() {
     ],
     ["Addresses", (it) => html`<${Links} intent=${it} />`],
     ["Submitted", (it) => html`<${Age} at=${it.createdAt} />`],
-  ];
+  ].filter(Boolean);
   const choices = Object.keys(STATES).filter((it) => states.has(it));
   return html`
     <${Section} title="All intents" actions=${html`

@@ -8,11 +8,23 @@ import { count } from "./values.js";
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 
 /** Colours in a log, as the API's calls return them. */
-const COLOURS = /\\u\{1b\}\[[\d;]*m/g;
+export const COLOURS = /\\u\{1b\}\[[\d;]*m/g;
 /** Lines of a log that the page keeps. */
 const MOST_LINES = 2000;
 /** Milliseconds before a failed request for a log is repeated. */
 const RETRY_PAUSE = 1000;
+
+/** A text that follows its new lines, unless the user has scrolled up. */
+export function Console({ label, children }) {
+  const box = useRef(null);
+  const isAtEnd = useRef(true);
+  useEffect(() => {
+    if (isAtEnd.current) box.current.scrollTop = box.current.scrollHeight;
+  }, [children]);
+  const scrolled = ({ target }) =>
+    (isAtEnd.current = target.scrollHeight - target.scrollTop - target.clientHeight < 40);
+  return html`<pre ref=${box} onScroll=${scrolled} tabindex="0" role="region" aria-label=${label}>${children}</pre>`;
+}
 
 export function Log({ intent }) {
   const [chosen, setWorkload] = useState("");
@@ -22,8 +34,6 @@ export function Log({ intent }) {
   const workload = chosen || (names.length > intent.workloads.length ? names[0] : "");
   const [lines, setLines] = useState([]);
   const [error, setError] = useState(null);
-  const box = useRef(null);
-  const isAtEnd = useRef(true);
   useEffect(() => {
     const abort = new AbortController();
     setLines([]);
@@ -69,12 +79,6 @@ export function Log({ intent }) {
     follow();
     return () => abort.abort();
   }, [intent.id, workload, intent.phase]);
-  useEffect(() => {
-    if (isAtEnd.current) box.current.scrollTop = box.current.scrollHeight;
-  }, [lines]);
-  // The log follows new lines, unless the user has scrolled up.
-  const scrolled = ({ target }) =>
-    (isAtEnd.current = target.scrollHeight - target.scrollTop - target.clientHeight < 40);
   return html`
     <${Section} title="Log" actions=${
       names.length > 1 &&
@@ -84,6 +88,6 @@ export function Log({ intent }) {
       </select>`
     }>
       ${error && html`<p class="soft">${error}</p>`}
-      <pre ref=${box} onScroll=${scrolled} tabindex="0" role="region" aria-label="Log">${lines.length ? lines.map((line) => html`<span key=${line.key} class=${line.stream}>${line.text.replace(COLOURS, "")}${"\n"}</span>`) : "No output yet."}</pre>
+      <${Console} label="Log">${lines.length ? lines.map((line) => html`<span key=${line.key} class=${line.stream}>${line.text.replace(COLOURS, "")}${"\n"}</span>`) : "No output yet."}<//>
     <//>`;
 }

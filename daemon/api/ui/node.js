@@ -60,7 +60,7 @@ function Tokens() {
       <${Table} data=${tokens} label="Tokens" id=${(it) => it.name} empty="There are no tokens besides api.token."
         columns=${[
           ["Name", (it) => it.name],
-          ["Rights", (it) => it.scope],
+          ["Rights", (it) => (it.user ? `${it.scope}, as ${it.user}` : it.scope)],
           ["Ends", (it) => html`<${Age} at=${it.expiresAt} />`],
           [
             "",

@@ -1,4 +1,4 @@
-// The first page: problems, then small figures, the intents that run, and the map.
+// The first page: guests and problems, then loans, small figures, the intents that run, and the map.
 
 import { Links } from "./addresses.js";
 import { useApi } from "./api.js";
@@ -6,10 +6,12 @@ import { Figures } from "./capacity.js";
 import { OwnGpus } from "./gpus.js";
 import { Guests } from "./guests.js";
 import { InviteNode, InvitePartner } from "./invitations.js";
+import { Progress } from "./job.js";
+import { Loans } from "./loans.js";
 import { NodeMap } from "./map.js";
 import { Link, Section } from "./parts.js";
 import { isScreen } from "./session.js";
-import { Badge, byUrgency, hasTrouble, progress } from "./states.js";
+import { Badge, byUrgency, fullName, hasTrouble, progress } from "./states.js";
 import { RunExample } from "./submit.js";
 import { Trouble } from "./trouble.js";
 import { html, useState } from "./vendor/preact.js";
@@ -22,9 +24,9 @@ const Running = ({ live }) => html`
     <ul class="running">${live.slice(0, MOST_ROWS).map(
       (it) => html`
       <li key=${it.id}>
-        <b><${Link} to=${`intents/${it.id}`}>${it.name}<//></b>
+        <b><${Link} to=${`intents/${it.id}`}>${fullName(it)}<//></b>
         <div><${Badge} state=${it.state} /></div>
-        <div>${!isScreen() && html`<${Links} intent=${it} />`} <small>${progress(it)}</small></div>
+        <div>${!isScreen() && html`<${Links} intent=${it} />`} ${it.tasks?.count > 1 && html`<${Progress} intent=${it} />`}<small>${progress(it)}</small></div>
       </li>`,
     )}
     </ul>
@@ -67,11 +69,12 @@ export function Overview({ node }) {
   if (missing) return html`<p class=${missing.error ? "problem" : "soft"}>${missing.error ?? "Loading…"}</p>`;
   const [map, intents] = tables.map((it) => it.value);
   const live = intents.filter((it) => ["running", "starting"].includes(it.state) && !hasTrouble(it)).sort(byUrgency);
-  const steps = !isScreen() && html`<${NextSteps} map=${map} node=${node} intents=${intents} />`;
+  const steps = !isScreen() && !node.lending.lent && html`<${NextSteps} map=${map} node=${node} intents=${intents} />`;
   return html`
-    <${Trouble} node=${node} map=${map} intents=${intents} live=${live} />
-    <${Figures} node=${node} />
     <${Guests} lending=${node.lending} />
+    <${Trouble} node=${node} map=${map} intents=${intents} live=${live} />
+    <${Loans} />
+    <${Figures} node=${node} />
     ${!intents.length && steps}
     <div class="halves">
       ${live.length > 0 && html`<${Running} live=${live} />`}

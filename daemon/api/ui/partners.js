@@ -3,6 +3,7 @@
 import { Act, change } from "./act.js";
 import { useApi } from "./api.js";
 import { AcceptPartner, InvitePartner } from "./invitations.js";
+import { Loans, useLoans } from "./loans.js";
 import { useNames } from "./names.js";
 import { Age, Bar, Section, State, Table } from "./parts.js";
 import { call } from "./session.js";
@@ -213,6 +214,13 @@ function Federations({ partners, domain }) {
     <//>`;
 }
 
+const yes = (value) => (value == null ? "unknown" : value ? "yes" : "no");
+
+function theirCapacity({ uses, theirZones, registeredZones }) {
+  if (uses && theirZones === 0) return "nothing shared";
+  return uses && registeredZones === 0 ? "once you register a zone" : yes(uses);
+}
+
 export function Partners({ node }) {
   const partners = useApi("/v1/partners", "partners");
   const zones = useApi("/v1/zones", "zones");
@@ -220,7 +228,15 @@ export function Partners({ node }) {
   const nameOf = useNames();
   const names = (partners.value ?? []).map((it) => [it.name, it.name]);
   const isSupernode = node.role === "supernode";
-  const yes = (value) => (value == null ? "unknown" : value ? "yes" : "no");
+  const loans = useLoans();
+  const machineOf = ({ owner, zone }) => owner === "own" && loans.find((it) => it.zone === zone && it.machine)?.machine;
+  // Only supernodes know the zones, which may also be shared through a federation.
+  const isSharedWith = (name) =>
+    zones.value?.some(
+      (it) => it.owner === "own" && (it.federations?.length || it.partners?.some((user) => user.name === name)),
+    );
+  const ourCapacity = (it) =>
+    it.usedBy && it.theirZones != null && isSharedWith(it.name) === false ? "nothing shared" : yes(it.usedBy);
   return html`
     ${!isSupernode && html`<p class="soft">Supernodes manage partners and zones. ${node.supernodes.length ? `Open the dashboard of ${node.supernodes.map((it) => nameOf(it.node)).join(" or ")}.` : node.issuer ? html`This domain has none. To make this node a supernode, set <code>role = "supernode"</code> in config.toml and restart it.` : html`This domain has none. To add one, run <code>tombolo domain invite --role supernode</code> on the domain's first node.`}</p>`}
     <${Section} title="Partner domains" actions=${isSupernode && html`<${InvitePartner} /><${AcceptPartner} />`}>
@@ -234,12 +250,13 @@ export function Partners({ node }) {
             "State",
             (it) => html`<${State} name=${it.state} />${it.trouble && html`<br /><small>${it.trouble}</small>`}`,
           ],
-          ["Can use our capacity", (it) => yes(it.usedBy)],
+          ["Can use our capacity", ourCapacity],
           // Only supernodes hear that from a partner.
-          ...(isSupernode ? [["We can use theirs", (it) => yes(it.uses)]] : []),
+          ...(isSupernode ? [["We can use theirs", theirCapacity]] : []),
           ["", (it) => isSupernode && html`<${PartnerActions} it=${it} />`],
         ]} />
     <//>
+    <${Loans} />
     ${
       isSupernode &&
       html`
@@ -250,7 +267,13 @@ export function Partners({ node }) {
         .sort((one, two) => compare(one[1], two[1]))} />`}>
         <${Table} data=${zones} label="Zones" id=${(it) => [it.owner, it.zone].join()} empty="There are no zones. Create one to share a group of nodes with partners."
           columns=${[
-            ["Zone", (it) => html`${it.zone}<br /><small>${it.place ?? it.where}</small>`],
+            [
+              "Zone",
+              (it) =>
+                machineOf(it)
+                  ? html`Loan of ${machineOf(it)}<br /><small>${it.zone}</small>`
+                  : html`${it.zone}<br /><small>${it.place ?? it.where}</small>`,
+            ],
             ["Owner", (it) => (it.owner === "own" ? "this domain" : it.owner)],
             [
               "State",

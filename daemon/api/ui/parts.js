@@ -29,6 +29,8 @@ export const Remedy = ({ warning: { intents, remedy } }) =>
 const GOOD = [
   "Running",
   "Active",
+  "active",
+  "running",
   "Succeeded",
   "Registered",
   "Activated",
@@ -51,6 +53,9 @@ const BAD = [
   "BackingOff",
   "Left",
   "faulty",
+  "offline",
+  "suspended",
+  "restarting",
   "not connected",
 ];
 

@@ -150,7 +150,8 @@ const HARMFUL = /[\0-\x08\v\f\x0e-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g;
 /** Finds JSON that may have any of them: to look at each value takes longer than to parse it. */
 const SUSPECT = /[\x7f-\x9f\u202a-\u202e\u2066-\u2069]|\\(?:u00|b|f)/;
 const escaped = (character) => `\\u{${character.codePointAt(0).toString(16)}}`;
-const readable = (key, value) => (typeof value === "string" ? value.replace(HARMFUL, escaped) : value);
+export const printable = (text) => text.replace(HARMFUL, escaped);
+const readable = (key, value) => (typeof value === "string" ? printable(value) : value);
 
 /** The address of a path of the API: a proxy may have this page in a folder. */
 export const address = (path) => path.slice(1);

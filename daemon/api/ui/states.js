@@ -1,6 +1,6 @@
 // The states of intents and workloads, as people say them. Each has a word, a sign and a colour.
 
-import { count, relative, span } from "./values.js";
+import { count, digits, relative, span } from "./values.js";
 import { html } from "./vendor/preact.js";
 
 const RING = "M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2";
@@ -42,6 +42,12 @@ export const byUrgency = (one, two) =>
 export const hasTrouble = ({ state, problem }) =>
   ["failed", "silent", "restarting", "waiting"].includes(state) || (state === "starting" && Boolean(problem));
 
+/** Whether it is a job that carries on although some of its tasks have failed. */
+export const hasFailedTasks = ({ tasks }) => tasks?.failed > 0 && !tasks.ended;
+
+/** The name of an intent as commands take it: several users may have one of the same name. */
+export const fullName = ({ name, user }) => (user ? `${name}@${user}` : name);
+
 export const hasEnded = ({ phase }) => ["Failed", "Succeeded", "Deleted"].includes(phase);
 
 export const wordOf = (state) => STATES[state]?.[0] ?? state;
@@ -50,8 +56,14 @@ export const Sign = ({ path }) =>
   html`<svg class="sign" viewBox="0 0 16 16" aria-hidden="true"><path d=${path} /></svg>`;
 
 /** The state of an intent or a workload. */
-export const Badge = ({ state }) =>
-  html`<span class=${`badge is-${state}`}><${Sign} path=${STATES[state]?.[1]} />${wordOf(state)}</span>`;
+export const Badge = ({ state, text = wordOf(state) }) =>
+  html`<span class=${`badge is-${state}`}><${Sign} path=${STATES[state]?.[1]} />${text}</span>`;
+
+/** The states whose sign and colour each state of a task uses. */
+const TASK_LOOKS = { failed: "failed", running: "starting", succeeded: "running", pending: "deleted" };
+
+export const TaskBadge = ({ state, hasJobEnded }) =>
+  html`<${Badge} state=${TASK_LOOKS[state]} text=${state === "pending" && hasJobEnded ? "unfinished" : state} />`;
 
 /** Writes the restarts of an intent, its position in the queue, and the counts of its tasks. */
 export function progress({ restarts, position, tasks }) {
@@ -60,8 +72,8 @@ export function progress({ restarts, position, tasks }) {
     restarts > 0 && count(restarts, "restart"),
     position && `number ${position.number} in the queue`,
     position?.startsAt > Date.now() && `starts ${relative(position.startsAt)}`,
-    isJob && `${tasks.succeeded} of ${count(tasks.count, "task")} succeeded`,
-    isJob && tasks.failed > 0 && `${tasks.failed} failed`,
+    isJob && `${digits(tasks.succeeded)} of ${count(tasks.count, "task")} succeeded`,
+    isJob && tasks.failed > 0 && `${digits(tasks.failed)} failed`,
     isJob && tasks.running.length > 0 && `${tasks.running.length} running`,
     isJob && tasks.remainingMs >= 1000 && `about ${span(tasks.remainingMs / 1000)} left`,
   ]

@@ -4,8 +4,19 @@ import { useApi } from "./api.js";
 import { lostNodes } from "./map.js";
 import { Words } from "./names.js";
 import { Link, Remedy } from "./parts.js";
-import { Badge, byUrgency, hasTrouble, progress, Sign, STATES, WARNING, wordOf } from "./states.js";
-import { count } from "./values.js";
+import {
+  Badge,
+  byUrgency,
+  fullName,
+  hasFailedTasks,
+  hasTrouble,
+  progress,
+  Sign,
+  STATES,
+  WARNING,
+  wordOf,
+} from "./states.js";
+import { count, sum } from "./values.js";
 import { html } from "./vendor/preact.js";
 
 /** Rows for each state, so that many failed jobs don't hide a service that restarts. */
@@ -33,9 +44,16 @@ function useWarnings(node, map) {
 
 const IntentRow = ({ intent }) => html`
   <li class=${`is-${intent.state}`}>
-    <h3><${Link} to=${`intents/${intent.id}`}>${intent.name}<//></h3>
+    <h3><${Link} to=${`intents/${intent.id}`}>${fullName(intent)}<//></h3>
     <div><${Badge} state=${intent.state} /></div>
     <p><${Words} text=${intent.problem ?? STATES[intent.state][2]} /> <small>${progress(intent)}</small></p>
+  </li>`;
+
+const JobRow = ({ intent }) => html`
+  <li class="is-failed">
+    <h3><${Link} to=${`intents/${intent.id}`}>${fullName(intent)}<//></h3>
+    <div><${Badge} state="failed" text=${`${count(intent.tasks.failed, "task")} failed`} /></div>
+    <p>${intent.tasks.failures.slice(0, 1).map((it) => `Task ${it.task}: ${it.failure.reason}`)} <small>${progress(intent)}</small></p>
   </li>`;
 
 const WarningRow = ({ warning: { text, remedy } }) => html`
@@ -46,8 +64,10 @@ const WarningRow = ({ warning: { text, remedy } }) => html`
   </li>`;
 
 function headline(troubled, live, warnings) {
-  if (troubled.length === 1) return `${troubled[0].name} isn't running`;
+  if (troubled.length === 1) return `${fullName(troubled[0])} isn't running`;
   if (troubled.length) return `${troubled.length} of ${troubled.length + live.length} intents aren't running`;
+  const failed = sum(live.filter(hasFailedTasks), (it) => it.tasks.failed);
+  if (failed) return `${count(failed, "task")} failed`;
   if (warnings.length) return count(warnings.length, "warning");
   return live.length && live.every((it) => it.state === "running") ? "Everything is running" : "No problems";
 }
@@ -60,7 +80,9 @@ export function Trouble({ node, map, intents, live }) {
   const hidden = states
     .filter(([, all]) => all.length > MOST_ROWS)
     .map(([state, all]) => `${all.length - MOST_ROWS} more ${wordOf(state)}`);
-  const isWell = !troubled.length && !warnings.length;
+  const failing = live.filter(hasFailedTasks);
+  if (failing.length > MOST_ROWS) hidden.push(`${failing.length - MOST_ROWS} more with failed tasks`);
+  const isWell = !troubled.length && !failing.length && !warnings.length;
   return html`
     <section class=${isWell ? "attention is-running" : "attention"} aria-label="Problems">
       <h2>${isWell && html`<${Sign} path=${STATES.running[1]} />`}${headline(troubled, live, warnings)}</h2>
@@ -69,6 +91,7 @@ export function Trouble({ node, map, intents, live }) {
         html`
         <ul>
           ${states.flatMap(([, all]) => all.slice(0, MOST_ROWS)).map((it) => html`<${IntentRow} key=${it.id} intent=${it} />`)}
+          ${failing.slice(0, MOST_ROWS).map((it) => html`<${JobRow} key=${it.id} intent=${it} />`)}
           ${warnings.map((it) => html`<${WarningRow} key=${it.text} warning=${it} />`)}
         </ul>`
       }

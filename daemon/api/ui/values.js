@@ -41,8 +41,11 @@ export const amounts = (all) =>
 /** Whether a contract is in force. */
 export const isLive = (contract) => ["Signed", "Active"].includes(contract.state);
 
+/** Writes a number with separators for thousands. */
+export const digits = (number, maximumFractionDigits = 0) => number.toLocaleString("en", { maximumFractionDigits });
+
 /** Writes a number of things. */
-export const count = (number, thing) => `${number} ${thing}${number === 1 ? "" : "s"}`;
+export const count = (number, thing) => `${digits(number)} ${thing}${number === 1 ? "" : "s"}`;
 
 /** Writes a price. */
 export const price = (rate) => (rate ? `${rate.amount} ${rate.currency}/${rate.period}` : "");

@@ -1,0 +1,75 @@
+// A loan: the lender sees its guest and evicts it, the borrower sees what is left, and both see the usage.
+
+import assert from "node:assert/strict";
+import { act, go, inspectWidths, MARKUP, open, run, start, submit } from "./browser.mjs";
+
+const BORROWER = "miras-thinkpad-x1-carbon-2026";
+const SERVER = { wasm: "example:hello", ports: [{ name: "http", port: 80 }] };
+
+const guest = (page) => page.getByRole("region", { name: "Guests" }).getByRole("row", { name: /^mira shop\/web wasm@.* running/ });
+const left = (page, text) => page.getByRole("list", { name: "Loans" }).getByText(text).waitFor();
+
+function submitAs(user) {
+  process.env.TOMBOLO_TOKEN = JSON.parse(run(BORROWER, "token", "create", user, "--user", user, "--scope", "operate", "--json")).token;
+  submit(BORROWER, "shop", SERVER);
+  delete process.env.TOMBOLO_TOKEN;
+}
+
+async function overviews(lender, borrower) {
+  await guest(lender).waitFor();
+  assert.equal(await lender.locator("main h2").first().textContent(), "Guests");
+  assert.equal(await lender.getByText("Run something").count(), 0);
+  await left(lender, "0.9 cores left of 1 core");
+  await inspectWidths(lender, "lender");
+  await left(borrower, "0.9 cores left of 1 core");
+  await left(borrower, "448Mi left of 512Mi");
+  await borrower.getByRole("link", { name: "shop@ana" }).waitFor();
+  const banner = borrower.getByRole("banner");
+  assert.equal((await banner.textContent()).split(BORROWER).length, 2, "the header has the name once");
+  assert.ok((await banner.boundingBox()).height < 60, "the header has one line");
+  await inspectWidths(borrower, "borrower");
+}
+
+async function evict(lender, borrower) {
+  await act(lender, "Evict", { Reason: MARKUP });
+  await lender.getByText("Nobody else is using this machine.").waitFor();
+  await lender.getByRole("region", { name: "Evicted workloads" }).getByText(MARKUP).waitFor();
+  await borrower.getByRole("region", { name: "Problems" }).getByText(MARKUP).first().waitFor();
+  await left(borrower, "1 core left of 1 core");
+  await inspectWidths(lender, "evicted");
+  await act(lender, "Allow again");
+  await lender.getByRole("heading", { name: "Evicted" }).waitFor({ state: "detached" });
+}
+
+async function usage(lender, borrower) {
+  await go(lender, "usage");
+  await lender.getByRole("row", { name: /^lent mira/ }).waitFor();
+  await lender.getByRole("figure", { name: /^lent:/ }).waitFor();
+  await inspectWidths(lender, "usage");
+  await go(borrower, "usage");
+  await borrower.getByLabel("Period").selectOption("month");
+  await borrower.getByRole("img", { name: /^Highest value: .*\(\d{4}-\d\d\)$/ }).waitFor();
+  await borrower.getByRole("row", { name: /^borrowed ben ana/ }).waitFor();
+}
+
+async function names(lender, borrower) {
+  await go(lender, "partners");
+  await lender.getByRole("row", { name: /^mira .* yes nothing shared/ }).waitFor();
+  await lender.getByRole("cell", { name: "Loan of ben" }).waitFor();
+  await go(borrower, "partners");
+  await borrower.getByRole("row", { name: /^ben .* nothing shared yes/ }).waitFor();
+  await go(borrower, "intents");
+  await borrower.getByRole("row", { name: /^shop ana/ }).waitFor();
+}
+
+/** `offer` is the lender's, as in its settings. */
+export async function loans(offer) {
+  const create = (name, settings) => start(name, settings, "--domain", name, "--role", "supernode", "--no-offer");
+  await Promise.all([create("ben", offer), create(BORROWER, "")]);
+  run(BORROWER, "join", JSON.parse(run("ben", "lend", "--to", "mira", "--cpu", "1", "--memory", "512Mi", "--json")).token);
+  const lender = await open("ben");
+  const borrower = await open(BORROWER);
+  submitAs("ana");
+  for (const step of [overviews, evict, usage, names]) await step(lender, borrower);
+  await Promise.all([lender.close(), borrower.close()]);
+}

@@ -1,0 +1,51 @@
+// Loans in both directions, and how much of each is left.
+
+import { useReadings } from "./api.js";
+import { Age, Bar, Section, State } from "./parts.js";
+import { bytes, cores, plain, quantity } from "./values.js";
+import { html } from "./vendor/preact.js";
+
+/** Storage use and a lender's pause change without an event, so loans are also read this often, in milliseconds. */
+const INTERVAL = 10_000;
+
+const RESOURCES = {
+  cpu: ["CPU", cores],
+  memory: ["Memory", bytes],
+  gpu: ["GPUs", plain],
+  storage: ["Storage", bytes],
+  pods: ["Workloads", plain],
+};
+
+export const useLoans = () => useReadings("/v1/loans", INTERVAL, "zones", "partners", "contracts").value ?? [];
+
+function Remainder({ loan, name }) {
+  const [label, write] = RESOURCES[name];
+  const used = quantity(loan.used[name]);
+  const limit = quantity(loan.limit[name]);
+  if (!(name in loan.limit))
+    return (used > 0 || name === "cpu") && html`<dt>${label}</dt><dd>${write(used)} in use, no limit</dd>`;
+  if (!limit && !used) return null;
+  const text =
+    used > limit
+      ? `${write(used - limit)} over the limit of ${write(limit)}`
+      : `${write(limit - used)} left of ${write(limit)}`;
+  return html`<dt>${label}</dt><dd><${Bar} parts=${[["used", Math.min(used, limit)]]} total=${limit} text=${text} /></dd>`;
+}
+
+const Loan = ({ loan }) => html`
+  <li>
+    <h3>${loan.direction === "lent" ? "Lent to" : "Borrowed from"} ${loan.partner} <${State} name=${loan.state} /></h3>
+    ${loan.machine && html`<p class="soft">Machine: ${loan.machine}</p>`}
+    ${loan.invitedUntil && html`<p class="soft">The invitation expires <${Age} at=${loan.invitedUntil} />.</p>`}
+    ${loan.resumesAt && html`<p class="soft">The loan resumes <${Age} at=${loan.resumesAt} />.</p>`}
+    <dl class="pairs">${Object.keys(RESOURCES).map((name) => html`<${Remainder} loan=${loan} name=${name} />`)}</dl>
+  </li>`;
+
+export function Loans() {
+  const loans = useLoans();
+  if (!loans.length) return null;
+  return html`
+    <${Section} title="Loans">
+      <ul class="loans" aria-label="Loans">${loans.map((it) => html`<${Loan} key=${[it.direction, it.partner, it.zone].join()} loan=${it} />`)}</ul>
+    <//>`;
+}

@@ -1,0 +1,62 @@
+// The page of usage: reserved capacity by day or month, and its sums by partner and user.
+
+import { useReadings } from "./api.js";
+import { Columns } from "./chart.js";
+import { Copy, Section, Table } from "./parts.js";
+import { digits, sum } from "./values.js";
+import { html, useState } from "./vendor/preact.js";
+
+/** Milliseconds between two requests: sums of hours change slowly. */
+const INTERVAL = 30_000;
+
+const MEASURES = { coreHours: "Core hours", gibHours: "GiB hours", gpuHours: "GPU hours" };
+const PERIODS = { day: "Last 30 days", month: "Last 12 months" };
+const DIRECTIONS = ["own", "lent", "borrowed", "relayed"];
+
+/** Returns the UTC days or months of a period, as the API writes them. */
+function datesOf(unit) {
+  const now = new Date();
+  const date = (months, day) => new Date(Date.UTC(now.getUTCFullYear(), now.getUTCMonth() + months, day)).toISOString();
+  return unit === "day"
+    ? Array.from({ length: 30 }, (_, at) => date(0, now.getUTCDate() + at - 29).slice(0, 10))
+    : Array.from({ length: 12 }, (_, at) => date(at - 11, 1).slice(0, 7));
+}
+
+const hours = (number) => (number > 0 && number < 0.001 ? "< 0.001" : digits(number, number < 10 ? 3 : 1));
+
+const Choice = ({ label, all, value, set }) => html`
+  <select aria-label=${label} value=${value} onChange=${(event) => set(event.target.value)}>
+    ${Object.entries(all).map(([key, text]) => html`<option value=${key}>${text}</option>`)}
+  </select>`;
+
+export function Usage() {
+  const [unit, setUnit] = useState("day");
+  const [measure, setMeasure] = useState("coreHours");
+  const dates = datesOf(unit);
+  const { value: history, error } = useReadings(`/v1/usage?from=${dates[0]}&by=${unit}`, INTERVAL, "contracts");
+  const totals = useReadings(`/v1/usage?from=${dates[0]}&by=partner,user`, INTERVAL, "contracts");
+  const series = DIRECTIONS.map((kind) => {
+    const rows = history?.filter((it) => it.direction === kind) ?? [];
+    return { kind, values: dates.map((date) => sum(rows, (it) => (it[unit] === date ? it[measure] : 0))) };
+  }).filter(({ values }) => values.some(Boolean));
+  const has = (field) => totals.value?.some((it) => it[field]);
+  const columns = [
+    ["Direction", (it) => it.direction],
+    has("partner") && ["Partner", (it) => it.partner],
+    has("user") && ["User", (it) => it.user],
+    ...Object.entries(MEASURES).map(([field, title]) => has(field) && [title, (it) => hours(it[field])]),
+    has("currency") && ["Amount", (it) => (it.currency ? `${it.amount} ${it.currency}` : "free")],
+  ].filter(Boolean);
+  return html`
+    <${Section} title=${`${MEASURES[measure]} per ${unit}`} actions=${html`
+      <${Choice} label="Resource" all=${MEASURES} value=${measure} set=${setMeasure} />
+      <${Choice} label="Period" all=${PERIODS} value=${unit} set=${setUnit} />`}>
+      ${series.length ? html`<${Columns} labels=${dates} series=${series} write=${hours} />` : html`<p class=${error ? "problem" : "soft"}>${error ?? (history ? "None in this period." : "Loading…")}</p>`}
+      <small>These are the hours for which capacity was reserved, whether or not it was busy. Dates are in UTC.</small>
+    <//>
+    <${Section} title="By partner and user">
+      <${Table} data=${{ ...totals, value: totals.value?.toSorted((one, two) => two[measure] - one[measure]) }} columns=${columns} label="Usage"
+        id=${(it) => [it.direction, it.partner, it.user, it.currency].join()} empty="Nothing was reserved in this period." />
+      <details><summary>Export to a spreadsheet</summary><${Copy} text=${`tombolo usage --from ${dates[0]} --by ${unit},partner,user --csv`} /></details>
+    <//>`;
+}
