@@ -2,13 +2,15 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use agent::Managers;
 use daemon_channels::tunnel::{PodPlace, Tunnels};
 use daemon_host::clock::Stopwatch;
+use daemon_library::Library;
 use futures::{StreamExt as _, future::join_all, stream};
-use kernel::Span;
+use kernel::{Span, Time};
 use orchestrator::view::Condition;
 use parking_lot::Mutex;
-use vfabric::ProgramState;
+use vfabric::{ProgramState, messages::Instance};
 
 use super::{
     State,
@@ -31,7 +33,8 @@ const AT_ONCE: usize = 32;
 pub(super) struct Meter(Mutex<BTreeMap<String, (Reading, Stopwatch)>>);
 
 pub(super) async fn list(state: State) -> Answer<Vec<RunningWorkload>> {
-    let mut rows = state.0.agent.read(daemon_views::ps::all).await?;
+    let library = state.0.library.clone();
+    let mut rows = state.0.agent.read(move |managers, now| with_tags(managers, now, library.as_ref())).await?;
     if let Some(here) = &state.0.surroundings {
         // An unreachable provider must not use up the time of the others.
         let mut by_provider = BTreeMap::<_, Vec<_>>::new();
@@ -52,6 +55,20 @@ pub(super) async fn list(state: State) -> Answer<Vec<RunningWorkload>> {
         }
     }
     Ok(axum::Json(rows))
+}
+
+fn with_tags(managers: &Managers, now: Time, library: Option<&Library>) -> Vec<RunningWorkload> {
+    let mut rows = daemon_views::ps::all(managers, now);
+    for row in &mut rows {
+        let guest = row.allocation.filter(|_| !row.own);
+        let guest = guest.map(|allocation| Instance { allocation, workload: row.workload.clone() });
+        for image in &mut row.images {
+            if let Some(tagged) = library.and_then(|library| library.tagged(managers, guest.clone(), image)) {
+                *image = tagged;
+            }
+        }
+    }
+    rows
 }
 
 impl Meter {

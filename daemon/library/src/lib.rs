@@ -16,6 +16,7 @@
 //! | `pin.rs` | finds the revisions that intents name |
 //! | `platforms.rs` | finds the architectures that can run an image |
 //! | `logins.rs` | passes registry logins from customers to providers |
+//! | `tags.rs` | tells providers the tags of their customers' images |
 //! | `workloads.rs` | gets images and files for the workloads on this node |
 //! | `allowances.rs` | limits the files of customers |
 //! | `registry.rs` | the library for container tools, and for clients of the Hugging Face hub |
@@ -34,6 +35,7 @@ mod proofs;
 mod publish;
 mod registry;
 mod serve;
+mod tags;
 mod workloads;
 
 use std::{
@@ -103,6 +105,7 @@ struct Inner {
     /// Held from the look at the needed blobs until the others are removed.
     cleaning: tokio::sync::Mutex<()>,
     prover: proofs::Prover,
+    tags: tags::Tags,
     /// Blobs that a task copies because a workload or a client needs them.
     coming: Mutex<BTreeSet<Digest>>,
     /// The latest known changes of the libraries that subscriptions follow. Each supernode of a partner has one of its own.
@@ -132,6 +135,7 @@ impl Library {
             blob_locks: BlobLocks::default(),
             cleaning: tokio::sync::Mutex::default(),
             prover: proofs::Prover::default(),
+            tags: tags::Tags::default(),
             coming: Mutex::default(),
             positions: Mutex::default(),
             proven: Mutex::default(),

@@ -26,7 +26,7 @@ use super::{
     BLOCK, Library,
     client::{ask_within, proof_timeout},
     copy::{Source, parse},
-    domain, logins, receive, send,
+    domain, logins, receive, send, tags,
 };
 
 /// The most bytes of a request.
@@ -72,6 +72,7 @@ impl Library {
         let (item, blob, is_own) = match decision {
             Decision::Answer(answer) => return send(stream, &answer).await,
             Decision::Federations(federations) => return send_json(stream, serde_json::to_vec(&federations)?).await,
+            Decision::Tag(tag) => return send_json(stream, serde_json::to_vec(&tag)?).await,
             Decision::Grant { on, workload } => {
                 return match self.grant(on, workload).await {
                     Ok(grant) => send_json(stream, serde_json::to_vec(&grant)?).await,
@@ -237,6 +238,8 @@ enum Decision {
         on: Placement,
         workload: String,
     },
+    /// The reader runs an image with this tag.
+    Tag(String),
     /// The reader may have this blob of an item.
     Blob {
         item: ItemName,
@@ -266,7 +269,11 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
         }
         (Reader::Provider { contract, workload }, Some((item, digest))) => {
             let image = managers.vfabric.image_at(Placement::Remote(*contract), workload);
-            let references = image.into_iter().flat_map(Image::library_references);
+            let mut references = image.into_iter().flat_map(Image::library_references);
+            if item.as_ref() == tags::ITEM {
+                let tag = references.find(|it| it.manifest() == Some(digest)).and_then(|it| tags::own(managers, &it));
+                return tag.map_or_else(refused, |tag| Decision::Tag(tag.to_string()));
+            }
             let manifests = references.filter(|it| it.item == *item).filter_map(|it| it.manifest()).collect();
             let is_own = managers.library.item(item).is_some() || item.as_ref() == JOB_INPUT;
             return Decision::Needed { item: item.clone(), digest, manifests, is_own };
