@@ -346,7 +346,8 @@ async fn loans_are_listed_in_both_directions_with_open_invitations() {
     ben.run(&["lend", "--pause", "3h"]).await;
     let left = ben.run(&["loans"]).await;
     assert!(left.contains("to mira is paused until") && !left.contains("carla"), "{left}");
-    mira.0.until("/v1/loans", |all| all[0]["state"] == "paused").await.unwrap();
+    crate::engine_disk::ask_until(|| async { mira.run(&["loans"]).await.contains("from ben is paused").then_some(()) })
+        .await;
 }
 
 /// Returns a lender, and a borrower that runs the application `page` there.

@@ -1,6 +1,6 @@
 //! `GET /v1/loans`: what this domain lends and borrows, with limits and usage.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use agent::Managers;
 use daemon_http::problem::Problem;
@@ -21,13 +21,24 @@ use rear_proto::{
 use super::{
     State,
     schema::{Amounts, LoanStatus},
+    survey,
     zones::{self, limits},
 };
+
+/// How long the list waits for the current offers of lenders.
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The partners that are connected through their supernodes, by name.
 type Partners = BTreeMap<String, PartnerView>;
 
 pub(super) async fn list(state: State) -> Result<Page<Vec<LoanStatus>>, Problem> {
+    let borrows = |managers: &Managers, _: Time| {
+        managers.federation.interconnect().links().any(|(_, link)| link.offered().next().is_some())
+    };
+    if state.0.agent.read(borrows).await? {
+        // Only a lender's offers say that it has paused. Without an answer, the known ones will do.
+        let _ = tokio::time::timeout(SURVEY_TIMEOUT, survey::take(&state)).await;
+    }
     let me = state.0.id;
     let read = move |managers: &Managers, now: Time| {
         let partners: Partners = managers.federation.partners(now).map(|it| (it.name.clone(), it)).collect();

@@ -59,15 +59,14 @@ pub fn here(managers: &Managers, now: Time) -> Vec<RunningWorkload> {
     rows.collect()
 }
 
-/// Returns a row without a name for each contract whose customer hasn't been back since this node restarted. It may have containers
+/// Returns a row without a name for each contract whose customer hasn't connected since this node started. It may have containers
 /// of which nothing was stored.
 fn forgotten(managers: &Managers, names: &Names<'_>, known: &[RunningWorkload]) -> Vec<RunningWorkload> {
     let peered = managers.vfabric.peerings().map(|peering| peering.allocation);
     let known: BTreeSet<_> = known.iter().filter_map(|row| row.allocation).chain(peered).collect();
-    let sold = managers
-        .rear
-        .living()
-        .filter(|it| matches!(it.role, rear::Role::Node { .. }) && it.status == rear::Status::Active);
+    let sold = managers.rear.living().filter(|it| {
+        matches!(it.role, rear::Role::Node { .. }) && it.status == rear::Status::Inactive && it.contract.is_some()
+    });
     let rows = sold.filter(|it| !known.contains(&it.id) && !it.resources.cpu.is_zero()).map(|it| RunningWorkload {
         owner: owner(managers, names, it.id).unwrap_or_default(),
         allocation: Some(it.id),

@@ -52,6 +52,7 @@ fn bytes(amount: Quantity) -> String {
 fn note(loan: &LoanStatus) -> Option<String> {
     match loan.invited_until {
         Some(until) => Some(format!("the invitation {} is valid until {}", name(loan), time_of_day(until))),
+        None if loan.state != "paused" => None,
         None => Some(format!("the loan {} is paused until {}", name(loan), time_of_day(loan.resumes_at?))),
     }
 }

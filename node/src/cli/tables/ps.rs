@@ -18,7 +18,7 @@ pub(crate) const PS: Table<RunningWorkload> = Table {
     },
     columns: &[
         ("OWNER", |it| if it.own && it.user.is_none() { "(self)".cell() } else { it.owner.cell() }),
-        ("NAME", |it| it.name.cell()),
+        ("NAME", |it| if it.name.is_empty() { "?".cell() } else { it.name.cell() }),
         ("IMAGE", |it| it.images.join(",").cell()),
         ("WHERE", |it| it.provider.as_deref().unwrap_or("(here)").cell()),
         ("STATE", |it| if it.state == "running" { it.state.cell() } else { cells::state(&it.state, "") }),
