@@ -74,6 +74,8 @@ pub(crate) struct PendingReserve {
     pub(crate) since: Time,
     /// Whether Discovery has yet to resolve the flavour.
     pub(crate) resolving: bool,
+    /// The amounts by which a standby order exceeds its partner's quota.
+    pub(crate) excess: Option<Box<kernel::Resources>>,
     /// Set once it is released: the reason, and the callers that wait for the capacity.
     pub(crate) early_release: Option<(EndReason, Waiters)>,
 }

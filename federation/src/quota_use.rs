@@ -111,8 +111,8 @@ impl QuotaTable {
         quota: &Quota,
         overlaps: impl Fn(&ZoneId) -> bool,
     ) -> Result<(QuotaUse, Vec<(AllocationId, UnusedSale)>), Refusal> {
-        let QuotaOrder { partner, zone, partition, free, returns } = quota_order;
-        let checked = if returns { Resources { storage: Quantity::ZERO, ..partition } } else { partition };
+        let checked = checked_part(&quota_order);
+        let QuotaOrder { partner, zone, partition, free, returns, .. } = quota_order;
         while self.recent.front().is_some_and(|(since, _)| *since + REPORT_DELAY <= now) {
             self.recent.pop_front();
         }
@@ -147,6 +147,13 @@ impl QuotaTable {
         Ok((quota_use, displaced))
     }
 
+    /// Returns the amounts by which an order exceeds the rest of a quota, unless it fits or could never fit.
+    pub(crate) fn excess(&self, order: &QuotaOrder, quota: &Quota) -> Option<Resources> {
+        let wanted = checked_part(order);
+        let excess = self.kept(order.partner, &order.zone).saturating_add(&wanted).saturating_sub(&quota.limit);
+        (!excess.min(&wanted).is_zero() && quota.limit.holds(&wanted).is_ok()).then_some(excess)
+    }
+
     fn recently_taken(&self, overlaps: impl Fn(&ZoneId) -> bool) -> Resources {
         let recent = self
             .recent
@@ -155,6 +162,11 @@ impl QuotaTable {
             .filter(|quota_use| overlaps(&quota_use.zone));
         recent.fold(Resources::default(), |sum, it| sum.saturating_add(&it.partition))
     }
+}
+
+/// Returns the part of an order that must fit the quota.
+const fn checked_part(order: &QuotaOrder) -> Resources {
+    if order.returns { Resources { storage: Quantity::ZERO, ..order.partition } } else { order.partition }
 }
 
 /// Returns whether a partition fits beside the recent orders. Guaranteed resources need not wait until nodes report the

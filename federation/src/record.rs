@@ -2,6 +2,7 @@
 //! governance messages.
 
 use kernel::{Digest, DomainKey, FederationId, NodeId, Resources, Time};
+use manager_messages::Roster;
 use rear_proto::{
     Record, RecordError, Row, Signed, Table,
     flavour::Party,
@@ -32,6 +33,8 @@ pub(crate) const SECRET: &[u8] = b"secret";
 pub(crate) const REVOKED: &[u8] = b"revoked/";
 /// Prefix for the name of a user who has a limit.
 pub(crate) const USER_LIMIT: &[u8] = b"user-limit/";
+/// Prefix for the id of an issuer that has a roster.
+pub(crate) const ROSTER: &[u8] = b"roster/";
 /// Keys of table `partners`: prefixes for a partner's domain, for the digest of an invitation's secret, and for a
 /// partner's supernode.
 pub(crate) const PARTNER: &[u8] = b"partner/";
@@ -132,6 +135,17 @@ impl Record for UserLimitRecord {}
 pub(crate) fn user_limit(user: UserName, limit: Option<Resources>) -> Row {
     let record = limit.map(|limit| UserLimitRecord { user, limit });
     row(Table::Membership, USER_LIMIT, user.as_str().as_bytes(), record.as_ref())
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct RosterRecord {
+    pub(crate) roster: Roster,
+}
+
+impl Record for RosterRecord {}
+
+pub(crate) fn roster(issuer: &NodeId, roster: Roster) -> Row {
+    row(Table::Membership, ROSTER, issuer.as_bytes(), Some(&RosterRecord { roster }))
 }
 
 /// A partner link.
@@ -258,6 +272,7 @@ pub(crate) struct TokenRecord {
     pub(crate) expires: Time,
     /// The node that has used it, with its certificate.
     pub(crate) used: Option<(NodeId, Signed<Certificate>)>,
+    pub(crate) user: Option<UserName>,
 }
 
 /// The secret that the domain's supernodes share. Has no `Debug`, to keep it out of logs.
@@ -316,7 +331,17 @@ impl Record for DescriptorRecord {}
 impl Record for PeersRecord {}
 impl Record for RevokedRecord {}
 impl Record for MemberRecord {}
-impl Record for TokenRecord {}
+impl Record for TokenRecord {
+    const VERSION: u16 = 2;
+
+    fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        if version != 1 {
+            return Err(format!("unknown version {version}"));
+        }
+        let (role, expires, used) = codec::decode(bytes).map_err(|error| error.to_string())?;
+        Ok(Self { role, expires, used, user: None })
+    }
+}
 
 /// Creates the row of this node's proof of membership.
 pub(crate) fn own(credentials: &Credentials) -> Row {
@@ -413,6 +438,13 @@ mod tests {
         let read: InvitationRecord = decode(Table::Partners, &[&[1, 0], &body[..]].concat()).unwrap();
         assert_eq!((&*read.name, read.expires, read.used), ("beta", Time(7), Some(DomainKey([3; 32]))));
         assert!(read.loan.is_none());
+    }
+
+    #[test]
+    fn a_token_of_version_1_has_no_user() {
+        let body = codec::encode(&(Role::Node, Time(7), None::<()>));
+        let read: TokenRecord = decode(Table::Tokens, &[&[1, 0], &body[..]].concat()).unwrap();
+        assert_eq!((read.expires, read.user), (Time(7), None));
     }
 
     #[test]

@@ -72,6 +72,7 @@ impl Orders for Net {
     /// Places an order of alpha for one of beta's zones.
     fn order(&mut self, number: u8, zone: u8, cpu: u64) -> Result<(), Refusal> {
         let quota_order = QuotaOrder {
+            has_slots: false,
             partner: key("alpha"),
             zone: zone_id(zone),
             partition: cores(cpu),
@@ -136,8 +137,14 @@ fn an_order_that_returns_to_data_may_exceed_only_the_quota_of_storage() {
     let mut net = sharing(Some(limited));
     for (number, cpu, returns, passes) in [(1, 1, false, false), (2, 5, true, false), (3, 1, true, true)] {
         let partition = kernel::Resources { storage: Quantity::bytes(2), ..cores(cpu) };
-        let quota_order =
-            Box::new(QuotaOrder { partner: key("alpha"), zone: zone_id(1), partition, free: None, returns });
+        let quota_order = Box::new(QuotaOrder {
+            has_slots: false,
+            partner: key("alpha"),
+            zone: zone_id(1),
+            partition,
+            free: None,
+            returns,
+        });
         let (order, route) = (AllocationId([number; 16]), Ok(OrderRoute::Here(kernel::FlavourId([1; 16]))));
         net.input(BETA, Input::Manager(ToFederation::TakeQuota { order, quota_order, route }));
         assert_eq!(net.quota_results.pop().unwrap().2.is_ok(), passes, "{number}");
@@ -184,6 +191,7 @@ fn guaranteed_capacity_is_kept_for_its_partner() {
     let mut order = |number: u8, partner: &str, cpu: u64, free: Option<u64>| {
         let free = free.map(|free| with_memory(free, 1000));
         let quota_order = QuotaOrder {
+            has_slots: false,
             partner: key(partner),
             zone: zone_id(1),
             partition: with_memory(cpu, 10),

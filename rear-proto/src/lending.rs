@@ -19,6 +19,7 @@ pub const STANDBY_TIMEOUT: Span = Span::secs(90);
 
 const NOTICE: &str = "lending-notice";
 pub(crate) const PREEMPTIBLE: &str = "lending-preemptible";
+pub(crate) const SLOTS: &str = "lending-slots";
 const YOUNGEST: &str = "lending-youngest";
 const LENDABLE: &str = "lending-limit";
 const CLOSED: &str = "lending-closed";
@@ -99,6 +100,8 @@ pub struct LendingTerms {
     pub notice: Option<Span>,
     /// The amounts that guests with a notice hold.
     pub preemptible: Resources,
+    /// The amounts that jobs hold, and could hand over to another user of their own domain.
+    pub slots: Resources,
     /// When the newest of these guests arrived. Other domains don't see it.
     pub youngest: Option<Time>,
     /// The most that other domains may have of the available amounts. They only see the result.
@@ -118,6 +121,7 @@ impl LendingTerms {
         Self {
             notice: parse(properties, NOTICE),
             preemptible: amounts(PREEMPTIBLE).unwrap_or_default(),
+            slots: amounts(SLOTS).unwrap_or_default(),
             youngest: parse(properties, YOUNGEST).map(Time),
             lendable: amounts(LENDABLE),
             closed,
@@ -133,6 +137,7 @@ impl LendingTerms {
             (CLOSED, self.closed.map(|closed| closed.cause.name().to_owned())),
             (CLOSED_UNTIL, self.closed.and_then(|closed| closed.until).map(|until| until.0.to_string())),
             (YOUNGEST, self.youngest.map(|since| since.0.to_string())),
+            (SLOTS, (!self.slots.is_zero()).then(|| print_amounts(&self.slots))),
         ];
         properties.additional.retain(|known, _| values.iter().all(|(name, _)| name != known));
         // A supernode adds one more property, the zone.
@@ -148,6 +153,14 @@ impl Flavour {
     pub fn without_guests(&self) -> Self {
         let preemptible = LendingTerms::read(&self.properties).preemptible;
         Self { available: self.available.saturating_add(&preemptible).min(&self.base), ..self.clone() }
+    }
+
+    /// Returns the offer with the most that a standby order could get, if jobs of the buyer's own domain made room too.
+    #[must_use]
+    pub fn after_turns(&self) -> Self {
+        let mut offer = self.without_guests();
+        offer.available = offer.available.saturating_add(&LendingTerms::read(&self.properties).slots).min(&self.base);
+        offer
     }
 }
 
@@ -195,6 +208,7 @@ mod tests {
                 memory: "2Gi".parse().unwrap(),
                 ..Resources::default()
             },
+            slots: Resources::default(),
             youngest: Some(Time(7)),
             lendable: Some(Resources::default()),
             closed: Some(Closed::new(NoticeCause::Hours, Some(Time(9)))),

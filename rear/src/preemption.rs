@@ -6,6 +6,8 @@
 //! | owners' standby orders, then their outside programs | the youngest guests, and no more than needed |
 //! | a borrower's standby order | slots of domains that hold more, between two tasks |
 //!
+//! The users of one domain take turns by the same rule, in a scene that only has that domain's part of the offer.
+//!
 //! Guests that are leaving count as gone, so a repeated plan gives no further notices.
 
 use std::cmp::Reverse;
@@ -16,6 +18,13 @@ use rear_proto::lending::NoticeCause;
 /// A slot of this age gives way even if its domain then holds less than the next one. This rotates places that can't be
 /// divided equally, while starting workers takes only a small part of the time.
 pub(crate) const TURN: Span = Span::secs(600);
+
+/// Whose share an allocation or an order counts towards.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Party {
+    Domain(DomainKey),
+    User(Key),
+}
 
 /// An offer, with all who have or want a part of it.
 #[derive(Debug, Clone, Default)]
@@ -39,7 +48,7 @@ pub(crate) struct Scene {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Occupant {
     pub(crate) id: AllocationId,
-    pub(crate) domain: DomainKey,
+    pub(crate) party: Party,
     pub(crate) part: Resources,
     pub(crate) since: Time,
     pub(crate) activity: Activity,
@@ -63,7 +72,7 @@ pub(crate) enum Activity {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Borrower {
     pub(crate) id: Key,
-    pub(crate) domain: DomainKey,
+    pub(crate) party: Party,
     pub(crate) part: Resources,
 }
 
@@ -138,16 +147,16 @@ impl Scene {
 
     /// Returns whether a slot gives way to a borrower, in addition to those that are `gone`.
     fn gives_way(&self, slot: &Occupant, gone: &[Occupant], borrower: &Borrower, at: Time) -> bool {
-        let theirs = held(&self.guests, slot.domain).saturating_sub(&held(gone, slot.domain));
-        let ours = held(&self.guests, borrower.domain);
+        let theirs = held(&self.guests, slot.party).saturating_sub(&held(gone, slot.party));
+        let ours = held(&self.guests, borrower.party);
         let stays_ahead =
             self.share(&theirs.saturating_sub(&slot.part)) >= self.share(&ours.saturating_add(&borrower.part));
         self.share(&theirs) > self.share(&ours) && (stays_ahead || at.since(slot.since) >= TURN)
     }
 
-    /// Returns the share of the offer that a domain holds.
-    pub(crate) fn share_of(&self, domain: DomainKey) -> u128 {
-        self.share(&held(&self.guests, domain))
+    /// Returns the share of the offer that a party holds.
+    pub(crate) fn share_of(&self, party: Party) -> u128 {
+        self.share(&held(&self.guests, party))
     }
 
     /// Returns the largest share of the offer's cores, memory or GPUs, in millionths.
@@ -188,8 +197,8 @@ fn helps(guest: &Occupant, lack: &Resources) -> bool {
     !guest.part.min(lack).is_zero()
 }
 
-fn held(guests: &[Occupant], domain: DomainKey) -> Resources {
-    sum(guests.iter().filter(|it| it.domain == domain).map(|it| it.part))
+fn held(guests: &[Occupant], party: Party) -> Resources {
+    sum(guests.iter().filter(|it| it.party == party).map(|it| it.part))
 }
 
 fn total(guests: &[Occupant]) -> Resources {

@@ -22,5 +22,6 @@ mod seller;
 mod story;
 mod unused;
 mod usage;
+mod users;
 mod world;
 mod world_state;

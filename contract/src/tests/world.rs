@@ -121,6 +121,8 @@ pub(super) struct World {
     pub(super) notice: Option<Span>,
     /// The standby orders that it has got. It never has room for them, and accepts those within its pool.
     pub(super) standbys: Vec<(Key, DomainKey)>,
+    /// The holders of all other orders that have reached REAR.
+    pub(super) holders: Vec<manager_messages::Holder>,
 }
 
 pub(super) fn id(number: usize) -> NodeId {
@@ -183,7 +185,8 @@ impl World {
                     let refusal = Refusal::from(Code::Unavailable).retry_after(Span::secs(2));
                     Some(Input::Manager(ToContract::Denied { allocation, refusal }))
                 }
-                Effect::Rear(ToRear::Reserve { allocation, partition, ceiling, .. }) => {
+                Effect::Rear(ToRear::Reserve { allocation, partition, ceiling, holder, .. }) => {
+                    self.holders.extend(holder);
                     Some(self.reserve(node, allocation, &partition, &ceiling))
                 }
                 Effect::Discovery(ToDiscovery::Resolve { allocation, flavour, .. })

@@ -254,6 +254,13 @@ pub(super) async fn create(
     Extension(caller): Extension<Caller>,
     Json(body): Json<TokenBody>,
 ) -> Answer<NewToken> {
+    if body.user.is_some()
+        && let Some(user) = state.0.agent.read(|managers, _| managers.federation.node_user()).await?
+    {
+        return Err(Problem::malformed(format!(
+            "all workloads of this node belong to {user}, for whom it was invited: create the token without a user"
+        )));
+    }
     state.0.tokens.create(body, caller.name).map(axum::Json)
 }
 

@@ -40,14 +40,17 @@ async fn rows(state: &State, extra: Option<UserName>) -> Result<Vec<User>, Probl
     let intents = state.0.reader.intents().await?;
     let intents: Vec<_> = intents.views().filter(|it| !it.phase.has_ended()).filter_map(|it| it.user).collect();
     let read = move |managers: &Managers, _| {
-        let limited = managers.federation.user_limits().keys();
-        let names: BTreeSet<_> = limited.chain(&tokens).chain(&intents).copied().chain(extra).collect();
+        let limits = managers.federation.effective_limits();
+        let mut members = managers.federation.member_users();
+        members.retain(|node, _| !managers.federation.is_revoked(node));
+        let names: BTreeSet<_> =
+            limits.keys().chain(members.values()).chain(&tokens).chain(&intents).copied().chain(extra).collect();
         let row = |name| User {
             name,
             tokens: tokens.iter().filter(|it| **it == name).count(),
             intents: intents.iter().filter(|it| **it == name).count(),
-            used: Amounts(managers.orchestrator.held_by(name)),
-            limit: limited_amounts(&limit_of(managers, name)),
+            used: Amounts(managers.orchestrator.held_by(name).saturating_add(&managers.contract.sold_to(name))),
+            limit: limits.get(&name).map(limited_amounts).unwrap_or_default(),
         };
         names.into_iter().map(row).collect::<Vec<_>>()
     };

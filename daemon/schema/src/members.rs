@@ -1,7 +1,7 @@
 //! `/v1/domain/…`: the members of the domain.
 
 use kernel::{NodeId, Span, Time};
-use rear_proto::membership::Role;
+use rear_proto::{membership::Role, user::UserName};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +16,9 @@ pub struct Member {
     /// The member's name, if it has announced one.
     #[serde(default)]
     pub name: Option<String>,
+    /// The user for whom the member was invited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<UserName>,
     /// `node`, `supernode` or `catalogue`.
     pub role: EnumValue,
     /// The member's addresses; empty if it only makes outgoing connections.
@@ -50,6 +53,9 @@ pub struct InviteBody {
     pub role: Option<Role>,
     /// How long the token is valid; an hour by default.
     pub ttl: Option<Span>,
+    /// The user to whom all workloads of the new member will belong. Only for the role `node`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<UserName>,
 }
 
 impl InviteBody {

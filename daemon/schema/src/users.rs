@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Amounts, AmountsBody};
 
-/// A user who has a token, a limit or an active intent.
+/// A user who has a token, a member node, a limit or an active intent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct User {

@@ -5,6 +5,7 @@ use std::{cell::OnceCell, collections::BTreeMap};
 use agent::Managers;
 use kernel::{DomainKey, NodeId, Time};
 use orchestrator::IntentView;
+use rear_proto::user::UserName;
 
 /// The names of nodes: a partner's name stands for all its nodes.
 pub struct Names<'a> {
@@ -26,6 +27,8 @@ pub struct Providers {
     pub offers: Option<u32>,
     /// The names of the providers, by replica.
     pub names: BTreeMap<String, String>,
+    /// The user for whom this node orders from them, if it was invited for one.
+    pub node_user: Option<UserName>,
 }
 
 impl<'a> Names<'a> {
@@ -66,7 +69,11 @@ impl<'a> Names<'a> {
             Some((replica.name.clone(), partner.or_else(|| self.of(&node))?))
         });
         let offers = choices.values().map(|choice| choice.offers).max();
-        Providers { offers: offers.and_then(|offers| offers.try_into().ok()), names: names.collect() }
+        Providers {
+            offers: offers.and_then(|offers| offers.try_into().ok()),
+            names: names.collect(),
+            node_user: self.managers.federation.node_user(),
+        }
     }
 }
 
@@ -74,6 +81,7 @@ impl Providers {
     /// Returns an intent with its providers.
     pub fn add_to(&self, mut intent: daemon_schema::Intent) -> daemon_schema::Intent {
         intent.offers = self.offers;
+        intent.user = intent.user.or(self.node_user);
         intent.workloads.iter_mut().for_each(|replica| replica.provider = self.names.get(&replica.name).cloned());
         intent
     }

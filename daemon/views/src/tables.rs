@@ -127,6 +127,7 @@ pub fn members(managers: &Managers, now: Time) -> Render<Vec<schema::Member>> {
     let own = federation.status(now).map(|own| schema::Member {
         node: own.node,
         name: federation.name(&own.node).map(str::to_owned),
+        user: federation.node_user(),
         role: own.role.name().into(),
         addresses: federation.own_addresses().to_vec(),
         connected: true,
@@ -138,10 +139,12 @@ pub fn members(managers: &Managers, now: Time) -> Render<Vec<schema::Member>> {
         is_self: true,
     });
     let others: Vec<_> = federation.members().collect();
+    let users = federation.member_users();
     deferred(move || {
         let others = others.into_iter().map(|member| schema::Member {
             node: member.node,
             name: member.name,
+            user: users.get(&member.node).copied(),
             role: member.role.name().into(),
             addresses: member.addresses,
             connected: member.connected,

@@ -8,6 +8,7 @@ use super::Manager;
 use crate::{
     endpoints::Group,
     index::{Offer, OfferScope},
+    lending,
     messages::{Context, Effect},
     visibility::Viewer,
 };
@@ -19,6 +20,7 @@ struct Found {
     zone: Option<ZoneId>,
     /// The most that the partner can have, if other partners have guarantees.
     most: Option<Resources>,
+    has_slots: bool,
 }
 
 impl Manager {
@@ -36,8 +38,9 @@ impl Manager {
         let route = match caller {
             Caller::Member(_) => self.route_for_member(cx.now, flavour),
             Caller::Partner { domain, on: true } => match self.route_for_partner(cx.now, flavour, domain) {
-                Some(Found { route, zone: Some(zone), most }) => {
-                    quota_order = Some(Box::new(QuotaOrder { partner: domain, free: most, zone, partition, returns }));
+                Some(Found { route, zone: Some(zone), most, has_slots }) => {
+                    quota_order =
+                        Some(Box::new(QuotaOrder { partner: domain, free: most, zone, partition, returns, has_slots }));
                     Some(route)
                 }
                 // This order counts against no quota, so the amount is checked here.
@@ -86,7 +89,13 @@ impl Manager {
         let route = |offer: &Offer| filter.zone_for_order(self.index.scope_of(offer), offer, id);
         let offer =
             self.best_offer(now, viewer, self.index.by_outward_id(id).filter(|offer| route(offer).is_some()))?;
-        Some(Found { route: self.route_from_abroad(offer), zone: route(offer)?, most: filter.most_of(offer) })
+        let has_slots = self.index.scope_of(offer) != OfferScope::Foreign && lending::has_slots(&offer.flavour);
+        Some(Found {
+            route: self.route_from_abroad(offer),
+            zone: route(offer)?,
+            most: filter.most_of(offer),
+            has_slots,
+        })
     }
 
     /// Returns the route behind a stub. An empty order takes no quota, and its provider checks the key to the data.

@@ -97,6 +97,7 @@ impl Manager {
         if is_member {
             hello.set(RUN, &self.run);
             self.add_name(&mut hello);
+            self.add_roster(&mut hello);
             self.add_outer_addresses(&mut hello);
         } else {
             self.add_foreign_extensions(to, &mut hello);
@@ -257,6 +258,7 @@ impl Manager {
         self.compare_clock(now, &from, *theirs);
         if self.is_live(now, &from) {
             self.learn_name(from, hello);
+            self.learn_roster(cx, from, hello);
         }
         let elsewhere = self.apply_known_members(cx, &from, hello);
         self.detect_restart(cx, from, hello);

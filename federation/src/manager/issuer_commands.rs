@@ -5,6 +5,7 @@ use rear_proto::{
     Code, Refusal,
     flavour::Party,
     membership::{Role, Token},
+    user::UserName,
 };
 
 use super::Manager;
@@ -17,9 +18,18 @@ use crate::{
 
 impl Manager {
     /// Creates a token for one new node.
-    pub(super) fn invite(&mut self, cx: &mut Context<'_>, role: Role, ttl: Span) -> Result<CommandResponse, Refusal> {
+    pub(super) fn invite(
+        &mut self,
+        cx: &mut Context<'_>,
+        role: Role,
+        user: Option<UserName>,
+        ttl: Span,
+    ) -> Result<CommandResponse, Refusal> {
         let domain = self.authority("invite nodes")?;
         self.check_invitation("a new node", ttl)?;
+        if user.is_some() {
+            self.check_roster(cx.now)?;
+        }
         if self.tokens.count() >= self.config.tokens {
             let text = format!(
                 "there are {} unexpired tokens, including used ones, and the limit is {}: wait until some \
@@ -32,7 +42,7 @@ impl Manager {
         let secret = std::iter::repeat_with(|| self.rng.bytes()).find(|secret| *secret != NO_SECRET);
         let secret = secret.unwrap_or([1; 16]);
         let (digest, expires) = (Digest::of(&secret), cx.now + ttl);
-        let token = TokenRecord { role, expires, used: None };
+        let token = TokenRecord { role, expires, used: None, user };
         cx.emit(Effect::Keep(record::token(&digest, &token)));
         self.timers.set(Timer::TokenEnds(digest), expires);
         self.tokens.put(digest, token);

@@ -67,6 +67,8 @@ impl Manager {
                 }
                 if let Some(used) = self.tokens.use_up(&token, from, &certificate) {
                     cx.emit(Effect::Keep(record::token(&token, used)));
+                    let user = used.user;
+                    self.enrol(cx, from, user);
                 }
                 if role == Role::Supernode {
                     self.sign_description(cx);

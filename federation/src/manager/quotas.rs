@@ -41,9 +41,14 @@ impl Manager {
     ) {
         let now = cx.now;
         let share = self.share_of(quota_order.partner, &quota_order.zone);
+        let quota = self.quota(&quota_order.partner, &quota_order.zone);
+        let excess = quota
+            .as_ref()
+            .filter(|_| quota_order.has_slots)
+            .and_then(|quota| self.links.quota_uses.excess(&quota_order, quota));
+        let turn = excess.map(Box::new).zip(route.clone().ok());
         let route = route.and_then(|route| {
-            let quota =
-                self.quota(&quota_order.partner, &quota_order.zone).ok_or_else(|| Refusal::from(Code::NotShared))?;
+            let quota = quota.ok_or_else(|| Refusal::from(Code::NotShared))?;
             let overlapping = quota_order.free.map(|_| self.overlapping_zones(&quota_order.zone)).unwrap_or_default();
             let (quota_use, displaced) =
                 self.links.quota_uses.take(now, order, quota_order, &quota, |zone| overlapping.contains(zone))?;
@@ -57,7 +62,12 @@ impl Manager {
         if route.is_ok() {
             self.update_visible_zones(cx);
         }
-        cx.emit(Effect::Contract(ToContract::Resolved { allocation: order, route, share }));
+        cx.emit(Effect::Contract(match (route, turn) {
+            (Err(refusal), Some((excess, route))) => {
+                ToContract::OverQuota { allocation: order, route, share, excess, refusal }
+            }
+            (route, _) => ToContract::Resolved { allocation: order, route, share },
+        }));
     }
 
     /// Notes that an order is still unused after its firm time. If it yields, the partner sees its part of the quota as free.

@@ -16,8 +16,8 @@ use crate::{
     member_table::Member,
     messages::{Context, Effect},
     record::{
-        self, DescriptorRecord, MemberRecord, OwnRecord, PeersRecord, RevokedRecord, SecretRecord, TokenRecord,
-        UserLimitRecord,
+        self, DescriptorRecord, MemberRecord, OwnRecord, PeersRecord, RevokedRecord, RosterRecord, SecretRecord,
+        TokenRecord, UserLimitRecord,
     },
     timers::Timer,
 };
@@ -98,6 +98,9 @@ impl Manager {
         } else if key.starts_with(record::USER_LIMIT) {
             let UserLimitRecord { user, limit } = decode(table, value)?;
             self.user_limits.insert(user, limit);
+        } else if let Some(issuer) = key.strip_prefix(record::ROSTER) {
+            let RosterRecord { roster } = decode(table, value)?;
+            self.rosters.insert(NodeId(record::key32(table, issuer)?), roster);
         } else if let Some(node) = key.strip_prefix(record::REVOKED) {
             let RevokedRecord { until } = decode(table, value)?;
             self.restored.revoked.push((NodeId(record::key32(table, node)?), until));
@@ -124,7 +127,7 @@ impl Manager {
         self.send_credentials(cx);
         self.create_secret(cx);
         self.send_secret(cx);
-        if !self.user_limits.is_empty() {
+        if !self.user_limits.is_empty() || !self.rosters.is_empty() {
             self.announce_user_limits(cx);
         }
         let removals: Vec<(NodeId, Time)> = self.revoked().map(|(node, until)| (*node, *until)).collect();

@@ -56,6 +56,8 @@ enum NextStep {
     Meet,
     /// It is finished, and has created an invitation.
     Invited(Box<PartnerToken>),
+    /// It is finished, with this response.
+    Respond(Box<CommandResponse>),
 }
 
 /// The command is finished, and has no result.
@@ -74,6 +76,7 @@ impl Manager {
             Ok(NextStep::Done(operated)) => Ok(CommandResponse::Operated(operated)),
             Ok(NextStep::Wait(partner, what)) => return self.wait_for(cx, ticket, partner, what),
             Ok(NextStep::Meet) => return,
+            Ok(NextStep::Respond(response)) => Ok(*response),
             Ok(NextStep::Invited(token)) => Ok(CommandResponse::PartnerInvited(*token)),
             Err(refusal) => Err(refusal),
         };
@@ -87,7 +90,7 @@ impl Manager {
         command: OperatorCommand,
         context: &CommandContext,
     ) -> Result<NextStep, Refusal> {
-        if !matches!(command, OperatorCommand::LimitUser(..)) {
+        if !matches!(command, OperatorCommand::LimitUser(..) | OperatorCommand::InviteUser(..)) {
             self.acting_domain()?;
         }
         let own = self.own_trust()?.domain().clone();
@@ -95,6 +98,10 @@ impl Manager {
         let ours = self.uses(&context.uses);
         match command {
             OperatorCommand::LimitUser(user, limit) => self.limit_user(cx, user, limit).map(|()| DONE),
+            OperatorCommand::InviteUser(user, ttl) => self
+                .invite(cx, rear_proto::membership::Role::Node, Some(user), ttl)
+                .map(Box::new)
+                .map(NextStep::Respond),
             OperatorCommand::Describe(federator) => self.describe_self(cx, &own, federator),
             OperatorCommand::MakeSecret => self.make_secret(cx),
             OperatorCommand::DeleteDescription => {

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use daemon::api::schema::{InviteBody, Invited, Removed};
 use kernel::Span;
-use rear_proto::membership::Role;
+use rear_proto::{membership::Role, user::UserName};
 
 use super::{
     Global, RoleArg, TableArgs,
@@ -22,6 +22,9 @@ pub(crate) enum DomainCommand {
         /// The new node's role
         #[arg(long, default_value = "node")]
         role: RoleArg,
+        /// The person whose machine it is. Its workloads count towards this user's limit, turns and usage
+        #[arg(long, value_name = "NAME")]
+        user: Option<UserName>,
         /// The token's lifetime
         #[arg(long, default_value = "1h", value_name = "SPAN")]
         ttl: Span,
@@ -45,15 +48,15 @@ pub(crate) fn name(text: &str) -> Result<String, String> {
 /// Runs `tombolo domain …`.
 pub(crate) async fn domain(global: &Global, command: DomainCommand) -> anyhow::Result<()> {
     match command {
-        DomainCommand::Invite { role, ttl } => invite(global, role.into(), ttl).await,
+        DomainCommand::Invite { role, user, ttl } => invite(global, role.into(), user, ttl).await,
         DomainCommand::Members(table) => tables::show(global, &tables::MEMBERS, &table).await,
         DomainCommand::Remove { node } => remove(global, &node).await,
     }
 }
 
 /// Prints a token.
-async fn invite(global: &Global, role: Role, ttl: Span) -> anyhow::Result<()> {
-    let body = InviteBody { role: Some(role), ttl: Some(ttl) };
+async fn invite(global: &Global, role: Role, user: Option<UserName>, ttl: Span) -> anyhow::Result<()> {
+    let body = InviteBody { role: Some(role), ttl: Some(ttl), user };
     let response = Client::find(global)?.post("/v1/domain/invite", &body).await?;
     let Invited { token, command, warning, .. } = response::read(&response)?;
     let invitation = Invitation { token, command, warning, place: format!("on the other machine within {ttl}") };

@@ -1,6 +1,9 @@
 //! `tombolo join`: accepts an invitation to borrow a machine, or to become a member of a domain.
 
-use std::time::Duration;
+use std::{
+    io::{self, IsTerminal as _},
+    time::Duration,
+};
 
 use anyhow::{bail, ensure};
 use clap::Args;
@@ -47,6 +50,9 @@ pub(crate) struct JoinArgs {
     /// because a node that is created for borrowing offers nothing
     #[arg(long)]
     no_offer: bool,
+    /// Offer this machine to the domain's other members without asking. This is the default in scripts
+    #[arg(long, conflicts_with = "no_offer")]
+    offer: bool,
 }
 
 /// Runs `tombolo join`.
@@ -136,9 +142,21 @@ fn first_command(global: &Global, offers: &[&Flavour], domain: Option<&String>) 
     global.command(&format!("tombolo submit --image nginx --port 80{place}"))
 }
 
+/// Returns whether a new member offers its machine. On a terminal, it asks unless an option has decided that.
+fn wants_to_offer(global: &Global, domain: &str, args: &JoinArgs) -> anyhow::Result<bool> {
+    let can_ask =
+        io::stdin().is_terminal() && io::stdout().is_terminal() && io::stderr().is_terminal() && !global.json();
+    if args.offer || args.no_offer || !can_ask || !ReadyNode::would_create(global)? {
+        return Ok(!args.no_offer);
+    }
+    terminal::eprint_line(&format!("You can use the machines of {domain} whether or not you offer your own."));
+    Ok(terminal::confirm("Let its other members run workloads on this machine?")?)
+}
+
 /// Creates a node in the domain of a token, and starts it.
 async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow::Result<()> {
-    let (domain, offers) = (token.domain.clone(), !args.no_offer && token.role != Role::Catalogue);
+    let domain = token.domain.clone();
+    let offers = token.role != Role::Catalogue && wants_to_offer(global, &domain.name.cell(), args)?;
     let mut node = ReadyNode::provide(global, &args.new, Domain::Join(token), offers).await?;
     node.apply(None).await?;
     let name = domain.name.cell();

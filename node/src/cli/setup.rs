@@ -66,8 +66,7 @@ impl<'a> ReadyNode<'a> {
         domain: Domain,
         offers: bool,
     ) -> anyhow::Result<Self> {
-        let is_own = !global.means_system() && global.api().is_none();
-        let data = Some(global.own_data_dir()).filter(|data| is_own && *data.path() != *daemon::system::DATA);
+        let data = Self::own_data(global);
         let mut started = None;
         if let Some(data) = &data {
             if !data.has_node()? {
@@ -85,6 +84,18 @@ impl<'a> ReadyNode<'a> {
             ));
         }
         Ok(Self { global, data, status, started })
+    }
+
+    /// Returns whether [`Self::provide`] would create a node.
+    pub(super) fn would_create(global: &Global) -> anyhow::Result<bool> {
+        let Some(data) = Self::own_data(global) else { return Ok(false) };
+        Ok(!data.has_node()?)
+    }
+
+    /// Returns the node's folder, unless the command is for the system's node or a remote one.
+    fn own_data(global: &Global) -> Option<DataDir> {
+        let is_own = !global.means_system() && global.api().is_none();
+        Some(global.own_data_dir()).filter(|data| is_own && *data.path() != *daemon::system::DATA)
     }
 
     pub(super) fn client(&self) -> anyhow::Result<Client> {

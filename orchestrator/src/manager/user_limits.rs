@@ -19,7 +19,9 @@ const REMEDY: &str = "request less, or ask the node's owner to raise it with `to
 impl Manager {
     /// Returns the resources of a user's replicas that have a place.
     pub fn held_by(&self, user: UserName) -> Resources {
-        self.line.shares.of(Some(user)).placed
+        let shares = &self.line.shares;
+        // On a user's own node, intents need no name.
+        shares.of((shares.node_user != Some(user)).then_some(user)).placed
     }
 
     /// Returns whether an intent waits because of its user's limit.
@@ -64,7 +66,7 @@ impl Manager {
 
     /// Refuses a change that doesn't fit beside the user's other intents, before it stops anything. Slots can give way.
     pub(super) fn check_growth_limit(&self, id: IntentId, next: &Revision) -> Result<(), Refusal> {
-        let Some(state) = self.intents.get(&id).filter(|state| state.intent().user.is_some()) else { return Ok(()) };
+        let Some(state) = self.intents.get(&id).filter(|_| !self.line.shares.limits.is_empty()) else { return Ok(()) };
         let user = state.intent().user;
         let before = least_need(&state.intent().workloads);
         let growth = least_need(&next.intent.clone().without_services(&next.stopped).workloads).saturating_sub(&before);

@@ -22,6 +22,8 @@ pub(crate) struct Held {
 #[derive(Debug, Default)]
 pub(crate) struct Shares {
     pub(crate) limits: BTreeMap<UserName, Resources>,
+    /// The user for whom this node was invited. That user's limit applies to all its intents.
+    pub(crate) node_user: Option<UserName>,
     intents: BTreeMap<IntentId, Held>,
     users: BTreeMap<Option<UserName>, Held>,
     total: Held,
@@ -45,6 +47,10 @@ impl Shares {
         }
     }
 
+    pub(super) fn is_searching(&self, intent: IntentId) -> bool {
+        self.intents.get(&intent).is_some_and(|held| held.claimed != held.placed)
+    }
+
     pub(crate) fn note_start(&mut self, user: Option<UserName>, now: Time) {
         self.last_starts.insert(user, now);
     }
@@ -60,7 +66,7 @@ impl Shares {
 
     /// Describes the limit that keeps a user from having `more` in addition to `held`, such as "ana's limit of 2 cores".
     pub(crate) fn exceeded(&self, user: Option<UserName>, held: &Resources, more: &Resources) -> Option<String> {
-        let (user, limit) = self.limits.get_key_value(&user?)?;
+        let (user, limit) = self.limits.get_key_value(&self.node_user.or(user)?)?;
         let total = held.saturating_add(more);
         let resource = Resource::ALL.into_iter().find(|it| !more.of(*it).is_zero() && total.of(*it) > limit.of(*it))?;
         Some(format!("{user}'s limit of {}", amount(resource, limit.of(resource))))

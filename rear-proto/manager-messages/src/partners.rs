@@ -59,6 +59,8 @@ pub struct QuotaOrder {
     pub free: Option<Resources>,
     /// Whether it claims to return to data. Its storage is then checked by the provider, which knows the data.
     pub returns: bool,
+    /// Whether its provider has jobs that take turns with other users of their domain.
+    pub has_slots: bool,
 }
 
 /// The party for which a provider runs workloads and keeps data.

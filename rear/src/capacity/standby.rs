@@ -7,10 +7,13 @@ use kernel::{AllocationId, DomainKey, FlavourId, Key, Resources, Span, Time, pla
 use rear_proto::lending::STANDBY_TIMEOUT;
 
 use super::Capacity;
-use crate::{messages::Context, preemption::sum};
+use crate::{
+    messages::Context,
+    preemption::{Party, sum},
+};
 
 /// A borrower's order lapses after this time, so that one long task doesn't keep other slots idle for days.
-const LONGEST_WAIT: Span = Span::secs(3600);
+pub(super) const LONGEST_WAIT: Span = Span::secs(3600);
 /// A buyer repeats its order after an eighth of its wait so far, which adds little to that wait.
 const RETRIES_PER_WAIT: u64 = 8;
 const SHORTEST_RETRY_PAUSE: Span = Span::secs(1);
@@ -21,7 +24,7 @@ const LONGEST_RETRY_PAUSE: Span = Span::secs(20);
 /// Replicas that start together give their room back until all have some. Guests can't have it for three of their retries.
 const RETAKE_GRACE: Span = IMMINENT_RETRY_PAUSE.times(3);
 /// Maximum number of standby orders, and of borrowers whose last turn is remembered; far more than a machine has guests.
-const MAX_ENTRIES: usize = 1024;
+pub(super) const MAX_ENTRIES: usize = 1024;
 
 /// An accepted standby order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,9 +35,9 @@ pub struct StandbyOrder {
     /// `None` for an owner.
     pub borrower: Option<DomainKey>,
     pub since: Time,
-    repeated: Time,
+    pub(super) repeated: Time,
     /// Since when a borrower's order has kept capacity idle.
-    idle_since: Option<Time>,
+    pub(super) idle_since: Option<Time>,
 }
 
 #[derive(Debug, Default)]
@@ -43,8 +46,8 @@ pub(super) struct Standbys {
     orders: Vec<StandbyOrder>,
     /// The room that owners have just taken, by the ids of their orders.
     taken: BTreeMap<Key, Taken>,
-    /// When each borrower last had a turn. Until a time in the future, it gets none.
-    served: BTreeMap<DomainKey, Time>,
+    /// When each borrower or user last had a turn. Until a time in the future, it gets none.
+    pub(super) served: BTreeMap<Party, Time>,
 }
 
 #[derive(Debug)]
@@ -75,7 +78,7 @@ impl StandbyOrder {
         (!Mutation::KeepStandby.is_active()).then_some(limit.min(self.repeated + STANDBY_TIMEOUT))
     }
 
-    fn retry_pause(&self) -> Span {
+    pub(super) fn retry_pause(&self) -> Span {
         let is_imminent = self.borrower.is_none() || self.idle_since.is_some();
         let longest = if is_imminent { IMMINENT_RETRY_PAUSE } else { LONGEST_RETRY_PAUSE };
         self.repeated.since(self.since).divided(RETRIES_PER_WAIT).clamp(SHORTEST_RETRY_PAUSE, longest)
@@ -106,8 +109,8 @@ impl Standbys {
         self.orders.iter().filter_map(StandbyOrder::lapses).chain(self.taken.values().map(|it| it.until))
     }
 
-    fn note_turn(&mut self, borrower: DomainKey, at: Time) {
-        let served = self.served.entry(borrower).or_default();
+    pub(super) fn note_turn(&mut self, party: Party, at: Time) {
+        let served = self.served.entry(party).or_default();
         *served = at.max(*served);
         if self.served.len() > MAX_ENTRIES {
             let oldest = self.served.values().min().copied();
@@ -134,11 +137,14 @@ impl Capacity {
             Some(_) => self.remove_standbys(cx, |it| it.id == id && it.flavour == flavour),
             None => {}
         }
+        if self.would_spoil_turn(&order) {
+            return None;
+        }
         let scene = self.scene(cx.now, flavour, Some(&order));
         let is_rival = |it: &StandbyOrder| it.flavour == flavour && it.borrower.is_some() && borrower.is_some();
         if let Some(domain) = borrower {
-            let served = |domain| self.standbys.served.get(&domain).copied();
-            let rank = |domain| (scene.share_of(domain), served(domain));
+            let served = |domain| self.standbys.served.get(&Party::Domain(domain)).copied();
+            let rank = |domain| (scene.share_of(Party::Domain(domain)), served(domain));
             let is_behind = self.standbys().find(|it| is_rival(it)).and_then(|it| it.borrower).is_some_and(|rival| {
                 rank(rival) <= rank(domain) || self.scene(cx.now, flavour, None).plan().is_turn_settled
             });
@@ -152,12 +158,14 @@ impl Capacity {
             return None;
         }
         self.standbys.orders.retain(|it| !is_rival(it));
+        self.remove_turns(cx, |it| it.id == id && it.flavour == flavour);
         self.standbys.orders.push(order);
         self.changed(cx, flavour);
         Some(order.retry_pause())
     }
 
     pub(crate) fn withdraw_standby(&mut self, cx: &mut Context<'_>, id: Key) {
+        self.remove_turns(cx, |it| it.id == id);
         self.remove_standbys(cx, |it| it.id == id && !Mutation::KeepStandby.is_active());
     }
 
@@ -171,7 +179,7 @@ impl Capacity {
     ) {
         let Some(granted) = self.allocations.get(&allocation) else { return };
         if let Some(guest) = granted.guest {
-            self.standbys.note_turn(guest.domain, cx.now);
+            self.standbys.note_turn(Party::Domain(guest.domain), cx.now);
         }
         let Some((id, flavour)) = standby.zip(granted.role.flavour()) else { return };
         if borrower.is_none() && (self.standbys.taken.contains_key(&id) || self.standbys().any(|it| it.id == id)) {
@@ -179,6 +187,7 @@ impl Capacity {
             self.standbys.taken.insert(id, taken);
         }
         self.remove_standbys(cx, |it| it.id == id && it.borrower == borrower);
+        self.remove_turns(cx, |it| it.id == id && it.borrower == borrower);
     }
 
     /// Returns the room that owners have given back right after taking it.
@@ -194,7 +203,8 @@ impl Capacity {
         let has_lapsed = |it: &StandbyOrder| it.lapses().is_some_and(|at| at <= now);
         for order in self.standbys().copied().filter(has_lapsed).collect::<Vec<_>>() {
             if let Some((borrower, lapsed)) = order.borrower.zip(order.lapses()) {
-                self.standbys.note_turn(borrower, lapsed + lapsed.since(order.idle_since.unwrap_or(lapsed)));
+                self.standbys
+                    .note_turn(Party::Domain(borrower), lapsed + lapsed.since(order.idle_since.unwrap_or(lapsed)));
             }
         }
         self.remove_standbys(cx, has_lapsed);

@@ -5,7 +5,7 @@
 //! ```
 
 use kernel::{AllocationId, Resources, Ticket, planted::Mutation};
-use manager_messages::Customer;
+use manager_messages::{Customer, ToOrchestrator};
 use rear_proto::lending::Closed;
 
 use super::Manager;
@@ -63,12 +63,19 @@ impl Manager {
             return;
         }
         for id in self.capacity.review(cx) {
+            if self.capacity.allocation(&id).is_some_and(Allocation::is_local) {
+                cx.emit_all(
+                    self.users_of(&id)
+                        .into_iter()
+                        .map(|request| Effect::Orchestrator(ToOrchestrator::GiveWay { request })),
+                );
+            }
             self.send_notice(cx, id);
         }
         // A hold has no workloads that could use the time.
         let is_over =
             |it: &&Allocation| it.notice().is_some_and(|notice| notice.deadline <= cx.now || it.contract.is_none());
-        for id in self.capacity.present_guests().map(|(it, _)| it).filter(is_over).map(|it| it.id).collect::<Vec<_>>() {
+        for id in self.capacity.present().filter(is_over).map(|it| it.id).collect::<Vec<_>>() {
             self.end_sale(cx, id);
         }
     }
@@ -82,7 +89,7 @@ impl Manager {
 
     /// Repeats all notices, after a start or a correction of the clock.
     pub(super) fn resume_notices(&mut self, cx: &mut Context<'_>) {
-        for id in self.capacity.present_guests().map(|(it, _)| it.id).collect::<Vec<_>>() {
+        for id in self.capacity.present().map(|it| it.id).collect::<Vec<_>>() {
             if Mutation::ForgetDeadline.is_active() {
                 self.capacity.update(cx, &id, |it| it.guest = it.guest.map(|guest| Guest { leaving: None, ..guest }));
             }

@@ -22,7 +22,7 @@ prop_compose! {
     ) -> Scene {
         let occupant = |(id, (domain, part, since, activity))| Occupant {
             id: AllocationId([id; 16]),
-            domain: DomainKey([domain; 32]),
+            party: Party::Domain(DomainKey([domain; 32])),
             part,
             since: Time(since),
             activity,
@@ -36,7 +36,7 @@ prop_compose! {
             room,
             guests,
             owners: (0..).map(|id| Key([id; 16])).zip(owners).collect(),
-            borrower: borrower.map(|(domain, part)| Borrower { id: Key([9; 16]), domain: DomainKey([domain; 32]), part }),
+            borrower: borrower.map(|(domain, part)| Borrower { id: Key([9; 16]), party: Party::Domain(DomainKey([domain; 32])), part }),
             withheld: outside.unwrap_or_default(),
             reclaimed: outside.unwrap_or_default(),
         }
@@ -77,7 +77,7 @@ proptest! {
         for (donor, borrower) in donors.iter().zip(scene.borrower.iter().cycle()) {
             let left = scene.room.saturating_sub(&scene.withheld).saturating_sub(&total(&others));
             prop_assert_eq!(donor.activity, Activity::BetweenTasks);
-            prop_assert!(scene.share_of(donor.domain) > scene.share_of(borrower.domain));
+            prop_assert!(scene.share_of(donor.party) > scene.share_of(borrower.party));
             prop_assert!(left.holds(&borrower.part).is_ok());
             prop_assert!(left.saturating_sub(&donor.part).holds(&borrower.part).is_err());
         }

@@ -2,7 +2,7 @@
 //!
 //! A worker is told to start no further task. Without a worker, each task has its own Deploy, which is refused.
 
-use kernel::{AllocationId, Span};
+use kernel::AllocationId;
 use manager_messages::ToRear;
 use rear_proto::{
     pod::{Pod, Value},
@@ -47,7 +47,7 @@ impl Manager {
         let notice = self.notices.get(&id);
         let holds = allocation.is_yielding || notice.is_some();
         let period = notice.map(|it| it.deadline.since(it.given)).or(allocation.notice_period());
-        let grace = period.unwrap_or(Span::ZERO).divided(2);
+        let grace = period.map_or_else(|| self.config.usual_grace(), |period| period.divided(2));
         let workers =
             allocation.workloads.iter_mut().filter(|(_, it)| it.stopping.is_none() && it.workload.image.has_worker());
         for (name, hosted) in workers.filter(|(_, it)| it.hold.is_some() != holds) {

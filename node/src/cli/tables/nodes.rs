@@ -66,12 +66,14 @@ pub(crate) const MEMBERS: Table<Member> = Table {
     columns: &[
         ("NAME", |it| name_or_id(it.name.as_deref(), it.node)),
         ("NODE", |it| it.node.cell()),
+        ("USER", |it| it.user.map(|user| user.to_string()).cell()),
         ("ROLE", |it| it.role.cell()),
         ("CONNECTED", |it| if it.revoked { "removed".to_owned() } else { it.connected.cell() }),
         ("CERTIFICATE ENDS IN", |it| duration(it.expires_in_s)),
         ("REMOVED", |it| it.revoked.cell()),
         ("THIS NODE", |it| it.is_self.cell()),
     ],
+    optional: &["USER"],
     narrowings: &[Hide("NODE"), Hide("REMOVED"), Cut("NAME", 16)],
     ..Table::PLAIN
 };

@@ -163,3 +163,24 @@ fn only_slots_and_stateless_guests_are_preempted_for_storage() {
     assert_eq!(n.order_as(11, OWNER, part), DENIED);
     assert_eq!(n.order_as(12, OWNER, cores("3")), "Standby Notice(2,Owner)");
 }
+
+#[test]
+fn a_workload_that_is_tied_to_this_node_gets_a_members_slot_between_two_tasks() {
+    let mut n = lent(&[]);
+    n.start_slot(1, OWNER, cores("2"));
+    n.start_slot(2, OWNER, cores("2"));
+    let look_up = |request| ToRear::LookUp {
+        request: kernel::RequestId(request),
+        selector: "kind=K8Slice, cpu>=2".parse().unwrap(),
+        data: None,
+        options: manager_messages::SearchOptions { stands_by: true, ..Default::default() },
+        origin: Key([9; 16]),
+        trace: Trace::None,
+    };
+    assert!(n.tell(look_up(1)).ends_with("Yield(1,true) Yield(2,true)"));
+    assert_eq!(n.finish_task(1), "Yield(2,false) Notice(1,Turn)");
+    n.leave(1, None);
+    assert_eq!(n.order_as(3, OWNER, cores("2")), DENIED);
+    n.tell(look_up(2));
+    assert!(n.manager.living().any(crate::Allocation::is_local));
+}

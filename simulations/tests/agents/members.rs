@@ -1,0 +1,130 @@
+//! The members of a domain take turns, on a loan and on their own machines.
+
+use kernel::Span;
+use orchestrator::{Intent, Phase, intent::Priority};
+use rear::offer::Offer;
+use rear_proto::price::Money;
+use simulations::plan::NodeNo;
+
+use crate::agents::{
+    line::{TERM, batch, single},
+    world::{
+        Faults, World,
+        domains::{Member, alike, node, supernode},
+        make::{fast_with_workers, id, offer_for_workers},
+    },
+};
+
+const HEAD: NodeNo = 0;
+const LENDER: NodeNo = 3;
+const SETTLING: Span = Span::secs(180);
+
+fn free(cpu: &str) -> Offer {
+    let mut offer = offer_for_workers(cpu);
+    offer.price.amount = Money(0);
+    offer
+}
+
+/// Creates a lab of a head node and two further members, and optionally a lender.
+fn world(head: Member, lender: Option<Vec<Member>>) -> World {
+    let mut config = fast_with_workers(TERM);
+    config.rear.lending.notice = lender.as_ref().map(|_| Span::secs(60));
+    let mut world =
+        World::of_domains(1, Faults::default(), alike(&config, [vec![head, node(), node()]].into_iter().chain(lender)));
+    world.settle_in();
+    world
+}
+
+/// Creates a lab that may use this many cores of the lender's last node.
+fn loan(lender: Vec<Member>, limit: &str) -> World {
+    let provider = LENDER + lender.len() as NodeNo - 1;
+    let mut world = world(supernode(), Some(lender));
+    world.partner(HEAD, LENDER);
+    world.open_zone((LENDER, HEAD), "zone0001", &[provider], limit);
+    world.settle_in();
+    world
+}
+
+fn start_batch(world: &mut World, member: NodeNo, user: Option<&str>) {
+    world.submit(
+        member,
+        id(u64::from(member)),
+        Intent { user: user.map(|it| it.parse().unwrap()), ..batch(6, Priority::Normal) },
+    );
+    world.run(SETTLING);
+}
+
+fn slots(world: &World) -> [usize; 3] {
+    [0, 1, 2].map(|member: NodeNo| {
+        let workloads = world.managers_of(member).orchestrator.workloads(&id(u64::from(member)));
+        workloads.iter().filter(|it| it.status == "Running").count()
+    })
+}
+
+fn six_slots_are_shared_equally(mut world: World) {
+    for (member, expected) in [(1, [0, 6, 0]), (HEAD, [3, 3, 0]), (2, [2, 2, 2])] {
+        start_batch(&mut world, member, None);
+        assert_eq!(slots(&world), expected);
+    }
+}
+
+#[test]
+fn members_share_their_own_machine() {
+    six_slots_are_shared_equally(world(supernode().offering(free("3")), None));
+}
+
+#[test]
+fn members_share_a_lent_machine() {
+    six_slots_are_shared_equally(loan(vec![supernode().offering(free("3"))], "9"));
+}
+
+#[test]
+fn members_share_the_limit_of_a_loan() {
+    six_slots_are_shared_equally(loan(vec![supernode().offering(free("8"))], "3"));
+}
+
+#[test]
+fn members_share_the_limit_behind_the_lenders_supernode() {
+    six_slots_are_shared_equally(loan(vec![supernode(), node().offering(free("8"))], "3"));
+}
+
+#[test]
+fn a_second_node_gains_a_user_nothing() {
+    let mut world = loan(vec![supernode().offering(free("8"))], "3");
+    for (member, user) in [(HEAD, "ana"), (1, "ana"), (2, "ben")] {
+        start_batch(&mut world, member, Some(user));
+    }
+    assert_eq!(slots(&world), [3, 0, 3]);
+}
+
+#[test]
+fn a_short_job_gets_a_slot_after_the_lender_has_restarted_and_gives_it_back() {
+    let mut world = loan(vec![supernode().offering(free("8"))], "1");
+    start_batch(&mut world, HEAD, None);
+    world.kill(LENDER);
+    world.revive(LENDER);
+    world.run(SETTLING);
+    world.submit(1, id(1), single(1));
+    world.run(SETTLING);
+    assert_eq!(world.managers_of(1).orchestrator.phase(&id(1)), Some(Phase::Succeeded));
+    assert_eq!(slots(&world), [2, 0, 0]);
+}
+
+#[test]
+fn a_single_place_rotates_between_members() {
+    let mut world = world(supernode().offering(free("500m")), None);
+    start_batch(&mut world, HEAD, None);
+    start_batch(&mut world, 1, None);
+    for expected in [[1, 0, 0], [0, 1, 0], [1, 0, 0]] {
+        assert_eq!(slots(&world), expected);
+        world.run(Span::secs(600));
+    }
+}
+
+#[test]
+fn a_member_who_pays_keeps_its_slots() {
+    let mut world = world(supernode().offering(offer_for_workers("1")), None);
+    start_batch(&mut world, 1, None);
+    start_batch(&mut world, 2, None);
+    assert_eq!(slots(&world), [0, 2, 0]);
+}
