@@ -219,6 +219,19 @@ fn a_database_gets_a_slot_of_a_job_on_the_machine_with_its_data() {
 }
 
 #[test]
+fn an_evicted_database_takes_no_slot_of_a_job() {
+    let mut harness = running(database());
+    let intent = Intent { name: "batch".into(), ..queue::job("") };
+    harness.handle(Input::Submit { ticket: Ticket(2), id: IntentId([8; 16]), intent, contract: None });
+    place(&mut harness, 2, 5);
+    status(&mut harness, 2, Status::Running);
+    harness.handle(ended(RequestId(1)));
+    send(&mut harness, ToOrchestrator::Failed { request: RequestId(3), refusal: Refusal::eviction("too loud") });
+    assert!(harness.manager.line.turn.is_none());
+    assert!(harness.view().standing.problem.unwrap().contains("too loud"));
+}
+
+#[test]
 fn the_wait_for_a_lender_survives_a_restart() {
     let mut harness = Harness::new();
     harness.submit_intent(server(1));
