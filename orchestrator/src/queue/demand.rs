@@ -4,10 +4,11 @@ use std::cmp::Reverse;
 
 use kernel::{Key, Resources, Span};
 use manager_messages::Site;
+use rear_proto::user::UserName;
 
 use crate::{
     queue::{
-        line::{Claim, Rank},
+        line::{Claim, Line, Rank},
         shares::{Held, Shares},
     },
     replica::{set::ReplicaSet, state::Replica},
@@ -39,6 +40,15 @@ pub(crate) fn rank_when_running(set: &ReplicaSet) -> Rank {
 
 /// Returns a key that is the same for a user's intents that the same places suit. Before their first start, all replicas count.
 pub(super) fn need(set: &ReplicaSet, index: usize) -> Key {
+    need_as(set, index, set.intent().user)
+}
+
+/// Returns whether another user who is ahead is searching for the same as a replica. Chance would decide a race between them.
+pub(crate) fn has_rival(line: &Line, set: &ReplicaSet, index: usize) -> bool {
+    line.searches_ahead_of(rank(set)).any(|(user, need)| need == need_as(set, index, user))
+}
+
+fn need_as(set: &ReplicaSet, index: usize, user: Option<UserName>) -> Key {
     let of = |index: usize| {
         let selector = set.intent().selector(set[index].component(), set[index].workload());
         let pinned = set.local_build(index).map(|build| build.name).unwrap_or_default();
@@ -47,7 +57,7 @@ pub(super) fn need(set: &ReplicaSet, index: usize) -> Key {
     };
     let together = (0..set.replicas().len()).filter(|other| !set[*other].is_slot());
     let text: String = if set.was_placed() { of(index) } else { together.map(of).collect() };
-    let user = set.intent().user.as_ref().map_or("", |user| user.as_str());
+    let user = user.as_ref().map_or("", |user| user.as_str());
     Key::derive("need", &[text.as_bytes(), user.as_bytes()])
 }
 

@@ -127,6 +127,15 @@ impl Line {
         turn.site.filter(|_| turn.donors.contains(&rank.intent) || is_behind && turn.until < end_of_wait)
     }
 
+    /// Returns the other users who are ahead of an intent and are searching, each with their need.
+    pub(crate) fn searches_ahead_of(&self, rank: Rank) -> impl Iterator<Item = (Option<UserName>, Key)> {
+        self.queues.iter().filter_map(move |(need, queue)| {
+            let first = queue.ranks.first().filter(|first| first.user != rank.user)?;
+            (self.shares.is_searching(first.intent) && self.order(*first) < self.order(rank))
+                .then_some((first.user, *need))
+        })
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }

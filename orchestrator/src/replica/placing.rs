@@ -21,7 +21,10 @@ use crate::{
     batch::slot::Slot,
     context::{Context, TimerKind, trace},
     messages::Effect,
-    queue::{demand::exceeded_limit, entry::longest_pause},
+    queue::{
+        demand::{exceeded_limit, has_rival},
+        entry::longest_pause,
+    },
     view::{Need, Obstacle},
 };
 
@@ -309,7 +312,7 @@ impl Placer {
             return set.wait(cx, index, cx.config.longest_retry);
         }
         let is_queued = self.queue.is_in_line() && set[index].needs_place();
-        if set.must_yield(index) || is_queued && !cx.line.swapping.is_empty() {
+        if set.must_yield(index) || is_queued && (!cx.line.swapping.is_empty() || has_rival(cx.line, set, index)) {
             return set.wait(cx, index, cx.config.first_retry);
         }
         if set[index].data.is_some_and(|data| set.custody.is_visited(data.place)) {
