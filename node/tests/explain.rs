@@ -84,7 +84,7 @@ async fn a_partner_that_has_suspended_this_domain_is_named() {
     sp.expect(&["partner", "suspend", "alpha"]).await.unwrap();
     sc.until("/v1/partners", |partners| rows(partners)[0]["uses"] == false).await.unwrap();
     let id = submit(sc, &intent(sandbox, "hello", &spec(""))).await;
-    let remedy = "ask the operator of beta, which has suspended this domain, to resume it";
+    let remedy = "beta has suspended your access: ask beta to run `tombolo partner resume`";
     let found = remedies(sc, &id).await;
     assert!(found.iter().any(|found| found == remedy), "{found:?}");
     sp.expect(&["partner", "resume", "alpha"]).await.unwrap();
