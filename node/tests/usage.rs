@@ -32,6 +32,6 @@ async fn both_sides_report_usage_that_outlasts_a_restart() {
         assert_eq!(all.sp.json(&["usage", option, value]).await.unwrap(), json!([]));
     }
     for query in ["from=2021-02-29", "to=May", "from=2020-02&to=2020-01-31", "by=year"] {
-        assert!(all.sp.get(&format!("/v1/usage?{query}")).await.is_err(), "{query}");
+        assert_eq!(all.sp.get(&format!("/v1/usage?{query}")).await.unwrap()["reason"], "Malformed", "{query}");
     }
 }

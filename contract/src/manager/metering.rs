@@ -29,6 +29,11 @@ impl Manager {
         self.peers.get(node)
     }
 
+    /// Returns all named nodes that occur in accounts.
+    pub fn usage_peers(&self) -> impl Iterator<Item = (&NodeId, &Peer)> {
+        self.peers.iter()
+    }
+
     pub(super) fn meter_contract(&mut self, cx: &mut Context<'_>, id: ContractId) {
         let Some(meter) = self.meter_for(cx.now, &id) else { return };
         self.meters.start(Subject::Contract(id), meter);

@@ -27,6 +27,10 @@ impl Peers {
         self.0.get(node)?.as_ref()
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&NodeId, &Peer)> {
+        self.0.iter().filter_map(|(node, peer)| Some((node, peer.as_ref()?)))
+    }
+
     /// Notes that a node occurs in an account.
     pub(crate) fn add(&mut self, node: NodeId) {
         self.0.entry(node).or_default();

@@ -14,6 +14,8 @@ const LENDING_DAYS: u64 = 30;
 /// The units of the sums in a core and in a GiB.
 const CORE: u128 = 1000;
 const GIB: u128 = 1 << 30;
+/// The number of characters of a node's id that the command line shows.
+const SHORT_ID: usize = 8;
 
 /// A checked query.
 #[derive(Debug)]
@@ -68,10 +70,12 @@ impl Report {
                 *accounts.entry((period, account)).or_default() += sum;
             }
         }
+        let names = distinct_names(managers);
+        let name_of = |node: NodeId| names.get(&node).cloned().unwrap_or_else(|| name(managers, &node));
         let mut groups = BTreeMap::<_, Sum>::new();
         for ((period, account), sum) in accounts {
-            let partner = account.peer.map(|node| name(managers, &node));
-            let user = account.user.map(|it| it.to_string()).or_else(|| Some(name(managers, &account.member?)));
+            let partner = account.peer.map(name_of);
+            let user = account.user.map(|it| it.to_string()).or_else(|| account.member.map(name_of));
             if (self.partner.is_none() || self.partner == partner) && (self.user.is_none() || self.user == user) {
                 let partner = partner.filter(|_| by(Group::Partner));
                 let user = user.filter(|_| by(Group::User));
@@ -130,6 +134,22 @@ fn name(managers: &Managers, node: &NodeId) -> String {
     managers.federation.name(node).or_else(stored).map_or_else(|| node.to_string(), str::to_owned)
 }
 
+/// Returns names for the members that share theirs with another party, as laptops often do. They get the end of their id.
+fn distinct_names(managers: &Managers) -> BTreeMap<NodeId, String> {
+    let mut counts = BTreeMap::<String, usize>::new();
+    for (node, _) in managers.contract.usage_peers() {
+        *counts.entry(name(managers, node)).or_default() += 1;
+    }
+    let members = managers.contract.usage_peers().filter(|(_, peer)| peer.partner.is_none());
+    let renamed = members.filter_map(|(node, _)| {
+        let name = name(managers, node);
+        let id = node.to_string();
+        let end = id.get(id.len().saturating_sub(SHORT_ID)..)?;
+        (*counts.get(&name)? > 1).then(|| (*node, format!("{name}-{end}")))
+    });
+    renamed.collect()
+}
+
 /// Converts milliseconds to hours, with six decimal places.
 fn hours(sum: u128, unit: u128) -> f64 {
     (sum as f64 / unit as f64 / 3.6).round() / 1e6
@@ -145,7 +165,7 @@ fn days_of(text: &str) -> Result<Range<Day>, String> {
     let parse = |text: &str| Date::strptime("%Y-%m-%d", text).ok();
     let month = || parse(&format!("{text}-01")).map(|first| (first, first.days_in_month().unsigned_abs()));
     let days = parse(text).map(|day| (day, 1)).or_else(month).and_then(|(first, count)| {
-        let start = Offset::UTC.to_timestamp(first.into()).ok()?.as_millisecond();
+        let start = first.duration_since(date_of(Day(0))).as_millis();
         let first = Day::of(Time(start.try_into().ok()?));
         Some(first..Day(first.0 + u64::from(count)))
     });

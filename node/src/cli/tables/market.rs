@@ -91,7 +91,7 @@ pub(crate) const CONTRACTS: Table<Contract> = Table {
         ("PRICE", |it| it.price.cell()),
         ("REASON", |it| it.reason.cell()),
         ("BACKED BY", |it| short_id(&it.backed_by)),
-        ("ENDED", |it| it.ended.map(|at| local(at).strftime("%Y-%m-%d %H:%M").to_string()).cell()),
+        ("ENDED", |it| it.ended.map(|at| local(at).strftime("%b %d %H:%M").to_string()).cell()),
     ],
     narrowings: &[
         Hide("BACKED BY"),
@@ -99,7 +99,7 @@ pub(crate) const CONTRACTS: Table<Contract> = Table {
         Hide("ROLE"),
         Hide("REASON"),
         Cut("PARTITION", 12),
-        Hide("PRICE"),
+        HideUsual("PRICE", "0 EUR/hour"),
         Hide("ENDED"),
     ],
     ..Table::PLAIN
