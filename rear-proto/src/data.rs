@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     application::ApplicationName,
     extensions::fabric_request::{ALLOWANCE, APPLICATION, DATA_FLAGS, STOP_ORDER},
+    pod::MAX_CONTAINERS,
     wire::extensions::Extensions,
     workload::LogLine,
 };
@@ -87,12 +88,14 @@ pub struct StopOrder {
     pub application: Key,
     /// Of the workloads that stop together, those with a lower rank end first.
     pub rank: u8,
+    /// The ranks of its containers among each other, in the order of the pod, init containers first.
+    pub containers: [u8; MAX_CONTAINERS],
 }
 
 impl StopOrder {
     /// Creates a position.
     pub const fn new(application: Key, rank: u8) -> Self {
-        Self { application, rank }
+        Self { application, rank, containers: [0; MAX_CONTAINERS] }
     }
 
     /// Returns whether this workload should end before the other one is asked to stop.
@@ -251,7 +254,10 @@ mod tests {
             (DataOptions { renews_images: true, resumes: true, ..none }, Some((29, vec![10]))),
             (DataOptions { wants_sudo: true, ..none }, Some((29, vec![16]))),
             (DataOptions { allowance: 7, ..none }, Some((30, vec![0, 0, 0, 0, 0, 0, 0, 7]))),
-            (DataOptions { stop_order: Some(StopOrder::new(Key([2; 16]), 2)), ..none }, Some((35, vec![2; 17]))),
+            (
+                DataOptions { stop_order: Some(StopOrder::new(Key([2; 16]), 2)), ..none },
+                Some((35, [vec![2; 17], vec![0; 16]].concat())),
+            ),
         ] {
             let mut extensions = Extensions::new();
             options.write(&mut extensions);

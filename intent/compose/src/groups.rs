@@ -63,7 +63,6 @@ fn check(group: &Group<'_>) {
         "they share data or a network, so they run as one workload '{first}', and must listen on different ports"
     );
     group.first.field.cx.note(&names, text);
-    note_joint_stops(group);
     let mut listeners = BTreeMap::new();
     for (_, service) in &group.members {
         if service.replicas != group.first.replicas {
@@ -77,18 +76,6 @@ fn check(group: &Group<'_>) {
                 ));
             }
         }
-    }
-}
-
-/// Warns about dependencies within a pod that don't outlive their dependents, which only sidecars do.
-fn note_joint_stops(group: &Group<'_>) {
-    let needs = || group.members.iter().flat_map(|(_, service)| &service.needs).filter(|need| group.has(need.service));
-    let starts_first = |service| needs().any(|need| need.service == service && need.condition.is_some());
-    for need in needs().filter(|need| !starts_first(need.service)) {
-        need.field.note(
-            "both services are in one workload, so they stop at the same time. To let this service use its dependency \
-             while it shuts down, add 'condition: service_healthy'",
-        );
     }
 }
 

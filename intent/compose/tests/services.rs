@@ -148,12 +148,6 @@ fn references_to_other_services_imply_dependencies() {
 }
 
 #[test]
-fn dependency_that_stops_with_its_dependent_gets_a_note() {
-    let text = "services: { db: { image: a }, web: { image: a, network_mode: 'service:db', depends_on: [db] } }";
-    sample(text).runs().has_note("they stop at the same time");
-}
-
-#[test]
 fn containers_of_one_pod_keep_their_order() {
     let changes = "services: { migrate: { network_mode: 'service:web' }, db: { network_mode: 'service:web' } }";
     let app = sample(ORDERED).file("compose.override.yaml", changes).runs();

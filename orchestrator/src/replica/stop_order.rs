@@ -13,15 +13,25 @@ use crate::intent::{Component, Intent};
 pub(super) fn stop_order(id: IntentId, intent: &Intent, name: &str) -> Option<StopOrder> {
     let all = &intent.workloads[..];
     let own = all.iter().position(|it| it.workload.name == name)?;
-    let has_order = all.iter().any(|dependent| all.iter().any(|other| needs(dependent, other)));
-    has_order.then(|| StopOrder::new(Key::derive("stop order", &[id.as_bytes()]), rank(all, own)))
+    if all.iter().all(|it| it.after.is_empty() && it.depends_on.is_empty()) {
+        return None;
+    }
+    let mut order = StopOrder::new(Key::derive("stop order", &[id.as_bytes()]), rank(all, own, &needs));
+    let services = all[own].service_names();
+    let uses = |dependent: &&str, other: &&str| {
+        all[own].depends_on.get(*dependent).is_some_and(|needed| needed.iter().any(|it| it == other))
+    };
+    for (container, service) in order.containers.iter_mut().zip(0..services.len()) {
+        *container = rank(&services, service, &uses);
+    }
+    Some(order)
 }
 
 /// Returns whether a workload depends on another one, directly or not.
 pub(super) fn depends_on(intent: &Intent, dependent: &str, other: &str) -> bool {
     let all = &intent.workloads[..];
     let other = all.iter().position(|it| it.workload.name == other && other != dependent);
-    other.is_some_and(|other| with_dependents(all, other).iter().any(|it| all[*it].workload.name == dependent))
+    other.is_some_and(|other| with_dependents(all, other, &needs).iter().any(|it| all[*it].workload.name == dependent))
 }
 
 fn needs(dependent: &Component, other: &Component) -> bool {
@@ -32,8 +42,9 @@ fn needs(dependent: &Component, other: &Component) -> bool {
 }
 
 /// Returns the length of the longest chain of dependents. Workloads with several services can form a cycle, which has one rank.
-fn rank(all: &[Component], own: usize) -> u8 {
-    let mut involved = Vec::from_iter(with_dependents(all, own).into_iter().map(|it| (it, with_dependents(all, it))));
+fn rank<T>(all: &[T], own: usize, needs: &impl Fn(&T, &T) -> bool) -> u8 {
+    let mut involved =
+        Vec::from_iter(with_dependents(all, own, needs).into_iter().map(|it| (it, with_dependents(all, it, needs))));
     involved.sort_by_key(|(_, dependents)| dependents.len());
     let mut ranks = BTreeMap::<usize, u8>::new();
     for (workload, dependents) in &involved {
@@ -45,8 +56,8 @@ fn rank(all: &[Component], own: usize) -> u8 {
     ranks.remove(&own).unwrap_or_default()
 }
 
-/// Returns a workload and all that depend on it, directly or not.
-fn with_dependents(all: &[Component], workload: usize) -> BTreeSet<usize> {
+/// Returns a workload or service, and all that depend on it, directly or not.
+fn with_dependents<T>(all: &[T], workload: usize, needs: &impl Fn(&T, &T) -> bool) -> BTreeSet<usize> {
     let mut found = BTreeSet::new();
     let mut open = vec![workload];
     while let Some(next) = open.pop() {

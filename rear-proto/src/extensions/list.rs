@@ -263,6 +263,7 @@ extensions! {
         NOTICE: (Span, NoticeCause) = 34, encoded();
         /// In a Deploy message, identifies the workload's application (16 bytes), and gives the workload's rank in it (1
         /// byte). A provider that stops several workloads of an application lets those with a lower rank end first.
+        /// Another 16 bytes rank the containers of the workload in the same way.
         STOP_ORDER: StopOrder = 35, encoded();
         /// In a Status message, announces that the machine's owner has evicted the workload. The value is the
         /// explanation, as plain UTF-8.

@@ -1,4 +1,4 @@
-//! Stops the containers of a pod. Sidecars stop last, because the others may need them to save their work.
+//! Stops the containers of a pod. Dependencies and sidecars stop last, because the others may need them to save their work.
 
 use std::time::Duration;
 
@@ -46,23 +46,21 @@ impl Workload {
         tokio::join!(stopping, join_all(copies));
     }
 
-    /// Leaves sidecars at least half of the grace period.
+    /// Leaves each container at least half of the grace period.
     async fn stop_within(&self, grace: Duration) {
         let since = now();
-        let others_ended = CancellationToken::new();
-        let others = async {
-            self.stop_containers(false, grace).await;
-            others_ended.cancel();
-        };
-        let sidecars = async {
-            let _ = tokio::time::timeout(grace / 2, others_ended.cancelled()).await;
-            self.stop_containers(true, grace.saturating_sub(now() - since)).await;
-        };
-        tokio::join!(others, sidecars);
-    }
-
-    async fn stop_containers(&self, sidecars: bool, grace: Duration) {
-        let containers = self.spec.pod.all_containers().filter(|it| it.sidecar == sidecars);
-        join_all(containers.map(|container| supervisor::stop(self, container, grace))).await;
+        let ranks = self.data.options().stop_order.map(|it| it.containers).unwrap_or_default();
+        let ranked = self.spec.pod.all_containers().zip(ranks);
+        let all = Vec::from_iter(ranked.map(|(it, rank)| (it, (rank, it.sidecar), CancellationToken::new())));
+        let mut stops = Vec::new();
+        for (container, step, ended) in &all {
+            let earlier = join_all(all.iter().filter(|(_, other, _)| other < step).map(|(.., it)| it.cancelled()));
+            stops.push(async move {
+                let _ = tokio::time::timeout(grace / 2, earlier).await;
+                supervisor::stop(self, container, grace.saturating_sub(now() - since)).await;
+                ended.cancel();
+            });
+        }
+        join_all(stops).await;
     }
 }

@@ -243,3 +243,24 @@ fn crashes_are_blamed_on_a_preempted_dependency_until_it_is_back() {
     report(&mut harness, RequestId(4), Status::Running);
     assert_eq!([8, 16].map(|seconds| gives_up(&mut harness, seconds)), [false, true]);
 }
+
+#[test]
+fn services_that_share_a_workload_stop_after_their_dependents() {
+    let mut shop = super::image_volumes::service();
+    let only = &mut shop.workloads[0];
+    let pod = only.workload.make_pod().unwrap();
+    for name in ["web", "api", "lone"] {
+        pod.containers.push(rear_proto::pod::Container { name: name.to_owned(), ..pod.containers[0].clone() });
+    }
+    let first = pod.containers[0].name.clone();
+    only.workload.data.resumes = true;
+    only.depends_on = [("web".to_owned(), vec!["api".to_owned()]), ("api".to_owned(), vec![first])].into();
+    let mut harness = Harness::new();
+    let request = harness.submit_intent(shop)[0];
+    harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
+    let order = harness.handle(ready(request, 1)).into_iter().find_map(|effect| {
+        let Effect::Vfabric(ToVfabric::Deploy { options, .. }) = effect else { return None };
+        options.stop_order
+    });
+    assert_eq!(order.unwrap().containers[..4], [2, 0, 1, 0]);
+}

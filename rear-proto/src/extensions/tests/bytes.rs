@@ -144,7 +144,7 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(resource_offer::SERVES_VOLUMES, (), 9, "");
     pin!(fabric_request::NOTICE, (Span(7), NoticeCause::Owner), 34, "07 00");
     pin!(fabric_request::APPLICATION, "ab".to_owned(), 40, "6162");
-    pin!(fabric_request::STOP_ORDER, StopOrder::new(Key([0xfe; 16]), 2), 35, &format!("{id} 02"));
+    pin!(fabric_request::STOP_ORDER, StopOrder::new(Key([0xfe; 16]), 2), 35, &format!("{id} 02 {}", "00".repeat(16)));
     pin!(resource_offer::NOTICE, (Span(7), NoticeCause::Turn), 34, "07 04");
     pin!(resource_offer::LONGEST_GRACE, Span::millis(0x0102), 8, "0201000000000000");
     pin!(opening::RUN, 0x0102, 1, "02010000");
