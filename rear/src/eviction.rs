@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     allocation::{Allocation, Status},
     capacity::Consumer,
+    messages::EvictionOrder,
 };
 
 /// The start of the keys of evictions in the table `starts`.
@@ -17,25 +18,6 @@ const MAX_REASON: usize = 160;
 /// How long orders that may be for an [`Unkeyed`] workload are refused. That is enough for it to find another provider, but less
 /// than the minute for which other workloads of the same size wait.
 const DIVERSION: Span = Span::secs(45);
-
-/// A command of the machine's owner.
-#[derive(Debug, Clone)]
-pub enum EvictionCommand {
-    /// The response follows once the allocation's workloads have stopped.
-    Evict(EvictionOrder),
-    Undo(Key),
-}
-
-/// The workload to evict.
-#[derive(Debug, Clone)]
-pub struct EvictionOrder {
-    pub allocation: AllocationId,
-    pub owner: String,
-    pub name: String,
-    /// The Virtual Fabric's fingerprints of the workloads on the allocation.
-    pub fingerprints: Vec<Key>,
-    pub reason: Option<String>,
-}
 
 /// An evicted workload. Its names are only for display.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

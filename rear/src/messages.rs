@@ -6,7 +6,7 @@ use rear_proto::{
     Mode, Refusal, Row, Trace, flavour::Domain, gpu::Device, price::Rate, story::Action, unused::UnusedSale,
 };
 
-use crate::{eviction::EvictionCommand, lending::LendingChange, offer::Offer};
+use crate::{lending::LendingChange, offer::Offer};
 
 /// The time of the present input, and its effects so far.
 pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
@@ -180,4 +180,23 @@ pub enum CommandResponse {
     Signed { contract: ContractId, price: Rate },
     /// The reservation, contract or allocation has ended.
     Released,
+}
+
+/// A command of the machine's owner.
+#[derive(Debug, Clone)]
+pub enum EvictionCommand {
+    /// The response follows once the allocation's workloads have stopped.
+    Evict(EvictionOrder),
+    Undo(kernel::Key),
+}
+
+/// The workload to evict.
+#[derive(Debug, Clone)]
+pub struct EvictionOrder {
+    pub allocation: AllocationId,
+    pub owner: String,
+    pub name: String,
+    /// The Virtual Fabric's fingerprints of the workloads on the allocation.
+    pub fingerprints: Vec<kernel::Key>,
+    pub reason: Option<String>,
 }

@@ -6,6 +6,8 @@ use kernel::Span;
 
 /// How long a dependency waits to see which dependents stop with it. The orders that one command causes arrive in any sequence.
 pub(crate) const GATHERING: Span = Span::millis(50);
+/// How often a replica checks whether those that it waits for have ended. This adds little to the time that a container takes to stop.
+pub(crate) const ORDER_INTERVAL: Span = Span::millis(200);
 
 /// The time that each rank gets.
 #[derive(Debug)]

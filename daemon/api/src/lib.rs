@@ -5,7 +5,7 @@
 //! | subject | files |
 //! |---|---|
 //! | all calls, and their OpenAPI description | `calls.rs`, `operation.rs`, `openapi.rs` |
-//! | tokens, logins and rights | `tokens.rs`, `tokens/sessions.rs`, `caller.rs`, `access.rs`, `user_rights.rs`, `users.rs` |
+//! | tokens, logins and rights | `tokens.rs`, `tokens/sessions.rs`, `caller.rs`, `access.rs`, `user_rights.rs`, `ownership.rs`, `users.rs` |
 //! | reading and watching the agent's tables | `reader.rs`, `list.rs`, `resolve.rs`, `events.rs`, `watched.rs` |
 //! | submitting intents | `posted_intent.rs`, `documents.rs`, `applications.rs`, `manifests.rs`, `submission.rs` |
 //! | running workloads | `services.rs`, `ports.rs`, `logs.rs`, `inside.rs`, `scale.rs`, `lifecycle.rs`, `jobs.rs`, `tasks.rs`, `explain.rs` |
@@ -51,6 +51,7 @@ mod openapi;
 mod operation;
 mod operators;
 mod overview;
+mod ownership;
 mod partners;
 mod ports;
 mod posted_intent;

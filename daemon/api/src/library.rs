@@ -22,12 +22,11 @@ use rear_proto::{
 use super::{
     State,
     answer::Answer,
-    resolve,
+    ownership, resolve,
     schema::{
         CheckRevisionBody, Done, Fetched, FollowLibraryBody, ImportBody, LibraryFile, LibraryLogin,
         LibrarySubscription, PublishBody, Revision, RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
     },
-    user_rights,
 };
 
 /// The answer to a command that has no other result.
@@ -116,7 +115,7 @@ pub(crate) async fn publish(state: State, Json(body): Json<PublishBody>) -> Answ
 pub(crate) async fn import(state: State, Json(body): Json<ImportBody>) -> Answer<Done> {
     // Intents refer to these images by digest, so replacing one doesn't affect other users.
     if !body.item.starts_with(IMPORTED) {
-        user_rights::deny_to_users(&state, "publish in the library")?;
+        ownership::deny_to_users(&state, "publish in the library")?;
     }
     let (item, revision) = named(&body.item, &body.revision)?;
     state.library()?.import(item, revision, body.manifest).await?;

@@ -11,10 +11,9 @@ use serde::Deserialize;
 use super::{
     State,
     answer::Answer,
-    applications, posted_intent,
+    applications, ownership, posted_intent,
     runnable::{check_images, check_runtimes},
     schema::{Applied, PlannedWorkload, SubmittedIntent},
-    user_rights,
 };
 use crate::documents::{self, Described, Origin, Source};
 
@@ -50,7 +49,7 @@ pub(super) async fn submit(
         if matches!(origin, Origin::Job { .. }) {
             return Err(posted_intent::unreadable_input());
         }
-        user_rights::claim(&state, &mut intent)?;
+        ownership::claim(&state, &mut intent)?;
         posted_intent::pin(&state, &mut intent).await?;
         check_runtimes(&state, &intent).await?;
         checked.push((intent, bundles, notes, origin));

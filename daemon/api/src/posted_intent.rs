@@ -13,7 +13,7 @@ use rear_proto::library::Reference;
 use runtime::CacheError;
 use serde_json::Value;
 
-use super::{State, answer::of_cache, user_rights};
+use super::{State, answer::of_cache, ownership};
 use crate::documents;
 
 /// How long the container engine may take to name an image.
@@ -81,7 +81,7 @@ fn movable(image: &Image) -> Vec<String> {
 /// Parses an intent, and makes it the caller's.
 pub(super) async fn parsed(state: &State, posted: Value) -> Result<Intent, Problem> {
     let mut intent = decode(state, posted).await?;
-    user_rights::claim(state, &mut intent)?;
+    ownership::claim(state, &mut intent)?;
     Ok(intent)
 }
 

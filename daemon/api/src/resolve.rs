@@ -16,7 +16,7 @@ use rear_proto::{Code, Refusal, flavour::Domain};
 
 use daemon_views::providers::partner_names;
 
-use super::{State, reader::Intents, user_rights};
+use super::{State, ownership, reader::Intents};
 
 /// Minimum length of a partial id. Short names such as `db` or `fe` are also valid beginnings of ids: after their
 /// object is deleted, they must not match the id of another.
@@ -233,7 +233,7 @@ pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Prob
         ..NamedObject::new(view.id, view.phase.name())
     });
     let id = resolve("intent", text, &known.collect::<Vec<_>>())?;
-    user_rights::check_owner(state, all.get(&id).and_then(|view| view.user))?;
+    ownership::check_owner(state, all.get(&id).and_then(|view| view.user))?;
     Ok(id)
 }
 

@@ -27,13 +27,12 @@ use super::{
     caller::Caller,
     invitations,
     operation::{Operation, Output},
-    posted_intent, resolve,
+    ownership, posted_intent, resolve,
     runnable::check_images,
     schema::{
         self, AmountsBody, Deal, DeleteQuery, DiscoverBody, DrainBody, InviteBody, Invited, Logs, OfferBody,
         ReleaseBody, Removed, Renewed, ReserveBody, Scope, SubmitBody, Submitted, Uploaded,
     },
-    user_rights,
 };
 
 /// The longest delay of a response that waits for a change.
@@ -170,7 +169,7 @@ pub(crate) async fn submit(
 ) -> Answer<schema::Created> {
     let contract = match &body.contract {
         Some(id) => {
-            user_rights::deny_to_users(&state, "use an existing contract")?;
+            ownership::deny_to_users(&state, "use an existing contract")?;
             Some(resolve::contract(&state, id).await?)
         }
         None => None,

@@ -6,10 +6,13 @@ use axum::{
     http::{Method, request::Parts},
 };
 use daemon_http::problem::Problem;
-use orchestrator::intent::{Intent, split_name};
-use rear_proto::user::UserName;
+use orchestrator::intent::split_name;
 
-use super::{State, resolve, volumes};
+use super::{
+    State,
+    ownership::{check_owner, deny_to_users},
+    resolve, volumes,
+};
 
 /// The condition under which a user may make a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,33 +89,4 @@ pub(super) async fn check(state: &State, request: &mut Parts) -> Result<(), Prob
         Some(Rule::OwnVolume) => check_owner(state, split_name(&volumes::find(state, subject).await?.application).1),
         Some(Rule::OwnBackups) => check_owner(state, split_name(&state.full_name(subject)).1),
     }
-}
-
-/// Refuses access to an application of somebody else.
-pub(super) fn check_owner(state: &State, owner: Option<UserName>) -> Result<(), Problem> {
-    if state.has_access(owner) {
-        return Ok(());
-    }
-    let owner = owner.as_ref().map_or("the node's owner", UserName::as_str);
-    Err(Problem::denied(format!("this application belongs to {owner}: `tombolo intents` lists yours")))
-}
-
-/// Makes a posted intent the caller's, and refuses the fields that would connect it to the workloads of others.
-pub(super) fn claim(state: &State, intent: &mut Intent) -> Result<(), Problem> {
-    intent.user = state.user();
-    if intent.within.is_some() || intent.run.is_some() {
-        deny_to_users(state, "attach an intent to another one")?;
-    }
-    // Workloads with the same name in a network receive each other's connections.
-    let scheduled = intent.schedules.iter().flat_map(|schedule| &schedule.workloads);
-    if intent.workloads.iter().chain(scheduled).any(|it| !it.shared.is_empty()) {
-        deny_to_users(state, "share a port in a federation's network")?;
-    }
-    Ok(())
-}
-
-/// Fails if the caller's token has a user.
-pub(super) fn deny_to_users(state: &State, action: &str) -> Result<(), Problem> {
-    let Some(user) = state.user() else { return Ok(()) };
-    Err(Problem::denied(format!("this token is only for {user}'s workloads, and can't {action}: ask the node's owner")))
 }

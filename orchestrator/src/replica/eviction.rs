@@ -8,10 +8,8 @@ use crate::{context::Context, intent::Intent, view::Change};
 
 /// Returns the id by which providers recognise a workload, also in a resubmitted application or the next run of a schedule.
 pub(super) fn workload_key(intent: &Intent, component: &str) -> Key {
-    let application = intent
-        .run
-        .as_ref()
-        .map_or_else(|| intent.full_name(), |run| format!("{}/{}", run.of, run.schedule));
+    let application =
+        intent.run.as_ref().map_or_else(|| intent.full_name(), |run| format!("{}/{}", run.of, run.schedule));
     Key::derive("workload", &[application.as_bytes(), component.as_bytes()])
 }
 

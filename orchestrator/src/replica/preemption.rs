@@ -11,12 +11,11 @@ use super::{
     data::{RESULT_RETRIES, SLOT_RETRIES},
     placer::Placer,
     set::ReplicaSet,
+    standing::PAYING_REMEDY,
     state::Replica,
     stop_order::depends_on,
 };
 use crate::{context::Context, intent::Kind, view::Change};
-
-pub(super) const PAYING_REMEDY: &str = "to allow paid offers, submit it again with a maximum price";
 
 impl Replica {
     /// Returns why its provider has given notice on its present contract.

@@ -8,7 +8,6 @@ use rear_proto::{
 
 use super::{
     placer::Placer,
-    preemption::PAYING_REMEDY,
     set::{ReplicaSet, TargetState},
     state::{Replica, State, Trouble},
 };
@@ -27,6 +26,7 @@ pub(super) const DATA_GONE: &str = "can't start, because its provider no longer 
 
 /// Tells how to give up the data of a replica that waits.
 pub(super) const EMPTY_START: &str = "To start empty, submit it again with --delete-data";
+pub(super) const PAYING_REMEDY: &str = "to allow paid offers, submit it again with a maximum price";
 
 impl Replica {
     pub(super) fn is_unreachable(&self) -> bool {

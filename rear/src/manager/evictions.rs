@@ -8,8 +8,8 @@ use super::Manager;
 use crate::{
     allocation::{Allocation, Status},
     capacity::Consumer,
-    eviction::{Eviction, EvictionCommand, EvictionOrder},
-    messages::{CommandResponse, Context, Effect},
+    eviction::Eviction,
+    messages::{CommandResponse, Context, Effect, EvictionCommand, EvictionOrder},
 };
 
 /// Every order is compared with all evictions, which only a person adds.

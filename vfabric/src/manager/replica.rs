@@ -20,7 +20,7 @@ use rear_proto::{
     workload::{Cause, Image, Reason, Restart, Status, Workload},
 };
 
-use super::{Manager, stopping::ORDER_INTERVAL};
+use super::Manager;
 use crate::{
     data_status::DataStatus,
     last_lines::{LogTail, Part, TailReader},
@@ -29,6 +29,7 @@ use crate::{
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
     record::RESTARTED,
     replicas::Replica,
+    shutdown::ORDER_INTERVAL,
     timers::Timer,
 };
 

@@ -24,14 +24,12 @@ use crate::{
     messages::{Context, Effect, Instance},
     peerings::Phase,
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
-    shutdown::GATHERING,
+    shutdown::{GATHERING, ORDER_INTERVAL},
     timers::{Timer, Tries},
 };
 
 /// How much longer than its grace period a workload may take to stop, before it counts as unreachable.
 const BEYOND_GRACE: Span = Span::secs(5);
-/// How often a replica checks whether those that it waits for have ended. This adds little to the time that a container takes to stop.
-pub(super) const ORDER_INTERVAL: Span = Span::millis(200);
 
 /// A replica that is being stopped.
 #[derive(Debug)]
