@@ -19,7 +19,7 @@ use super::{
     answer::Answer,
     jobs::{jobs, result},
     resolve,
-    schema::{OutputTail, TaskDetails, TaskStatus},
+    schema::{OutputTail, TaskDetails, TaskPage, TaskStatus},
 };
 
 /// The most tasks in a response. Each costs a read from the disk.
@@ -54,7 +54,7 @@ pub(crate) async fn list(
     state: State,
     Path(id): Path<String>,
     UrlQuery(TasksQuery { offset, limit }): UrlQuery<TasksQuery>,
-) -> Answer<Vec<TaskStatus>> {
+) -> Answer<TaskPage> {
     let id = resolve::intent(&state, &id).await?;
     let snapshot = Snapshot::take(&state, id).await?;
     let limit = limit.unwrap_or(MAX_PAGE).min(MAX_PAGE);
@@ -62,7 +62,7 @@ pub(crate) async fn list(
     let numbers = page.iter().map(|(task, _)| *task).collect();
     let entries = jobs(&state)?.latest(id, numbers).await.map_err(unreadable)?;
     let rows = page.into_iter().zip(entries).map(|((task, progress), entry)| snapshot.status(task, progress, entry));
-    Ok(axum::Json(rows.collect()))
+    Ok(axum::Json(TaskPage { tasks: rows.collect() }))
 }
 
 pub(crate) async fn show(state: State, Path((id, task)): Path<(String, String)>) -> Answer<TaskDetails> {

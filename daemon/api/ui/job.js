@@ -47,7 +47,7 @@ export function Tasks({ intent: { id, tasks }, nameOf }) {
   const { value, error } = useReadings(may("operate") && path, INTERVAL, `intent:${id}`);
   // The previous page stays until the next one arrives, so that the buttons don't move.
   const rows = useRef();
-  if (value || error) rows.current = value;
+  if (value || error) rows.current = value?.tasks;
   const output = useRef(null);
   if (!may("operate"))
     return html`<p class="soft">You need a login link with the operate scope to see the tasks and their output.</p>`;

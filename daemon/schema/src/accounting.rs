@@ -21,6 +21,12 @@ pub struct UsageQuery {
     pub partner: Option<String>,
     /// Only the usage of this user. A user's token never sees that of others.
     pub user: Option<String>,
+    /// Read by the code that pages all lists. It is named here so that only mistyped filters are refused.
+    #[schemars(skip)]
+    pub after: Option<String>,
+    /// Like `after`.
+    #[schemars(skip)]
+    pub limit: Option<String>,
 }
 
 /// The usage of one group: reserved capacity multiplied by time. Fields by which the report isn't grouped are `null`.

@@ -132,7 +132,7 @@ pub use services::{IntentService, IntentServices, PortBody, PublishedPort, Resta
 pub use sessions::{ExchangeBody, ResumeBody, Session, SessionBody, SessionCode};
 pub use status::{Domain, DuplicateNode, FederationState, NamedIntent, PeerSupernode, Status, UnfinishedJob, Warning};
 pub use subscriptions::{Changes, SubscribeBody, Subscription, SubscriptionChanged};
-pub use tasks::{OutputTail, TaskDetails, TaskStatus};
+pub use tasks::{OutputTail, TaskDetails, TaskPage, TaskStatus};
 pub use tokens::{NewToken, Revoked, Scope, Token, TokenBody};
 pub use usage::{Capacity, Lending, NodePoint, ReplicaUsage, Usage, UsagePoint};
 pub use users::User;

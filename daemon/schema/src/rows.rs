@@ -4,7 +4,7 @@ use super::{
     Allocation, ApplicationBackups, Candidate, Contract, Eviction, Federation, Flavour, HostedVolume, HostedWorkload,
     Intent, IntentEvent, IntroducedDomain, Lending, LibrarySubscription, ListedPartner, LoanStatus, Member, NodePoint,
     Obstacle, PartnershipRequest, Peer, Rating, Reachability, ReplicaGpu, Reservation, Revision, Router,
-    RunningWorkload, Status, Subscription, Token, User, VirtualNode, Volume, Zone,
+    RunningWorkload, Status, Subscription, Token, UsageSum, User, VirtualNode, Volume, Zone,
 };
 
 /// A row of a list.
@@ -90,6 +90,9 @@ rows! {
     Subscription, |it| "id" => ("{}", it.id);
     Token, |it| "name" => ("{}", it.name);
     VirtualNode, |it| "id" => ("{}", it.id), "phase" => Some(&it.phase);
+    UsageSum, |it| "month/day/partner/user/direction/currency" => ("{}/{}/{}",
+        [&it.month, &it.day, &it.partner, &it.user].map(|it| it.as_deref().unwrap_or_default()).join("/"),
+        it.direction, it.currency.map(|it| it.to_string()).unwrap_or_default());
     User, |it| "name" => ("{}", it.name);
     Volume, |it| "id" => ("{}", it.id), short: Some(it.name.clone()), "state" => Some(&it.state);
     Zone, |it| "owner/zone" => ("{}/{}", it.owner, it.zone), short: Some(it.zone.clone()), "state" => Some(&it.state);

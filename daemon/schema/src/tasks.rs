@@ -6,6 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use super::{EnumValue, TaskResult};
 
+/// A page of a job's tasks.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TaskPage {
+    /// The tasks on this page.
+    pub tasks: Vec<TaskStatus>,
+}
+
 /// One task of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TaskStatus {

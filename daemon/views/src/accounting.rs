@@ -40,7 +40,7 @@ impl Report {
     /// # Errors
     /// If a date or a group is invalid.
     pub fn new(
-        UsageQuery { from, to, by, partner, user }: UsageQuery,
+        UsageQuery { from, to, by, partner, user, .. }: UsageQuery,
         caller: Option<UserName>,
     ) -> Result<Self, String> {
         let days =
