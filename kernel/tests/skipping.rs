@@ -14,8 +14,9 @@ const IGNORED: &[(&str, usize)] = &[
     ("runtime/tests/kubernetes.rs", 3),
     // The child process of other tests.
     ("runtime/wasm/src/compiled/tests.rs", 1),
-    // A measurement: `just simulated-tasks`.
+    // Measurements: `just simulated-tasks`.
     ("simulations/tests/agents/tasks.rs", 1),
+    ("simulations/tests/agents/usage.rs", 1),
     // The stage `simulator` runs it.
     ("simulations/tests/regressions.rs", 1),
 ];

@@ -140,7 +140,15 @@ impl Log {
         let mut active = BTreeMap::<Id, (&Use, Time, Time)>::new();
         for &(_, at, ref entry) in &self.entries {
             match entry {
-                Entry::Active(id, used) => _ = active.entry(*id).or_insert((used, at, Time::default())),
+                Entry::Active(id, used) => {
+                    // One batch can release a local allocation, and take it again with another size.
+                    let (before, since, _) = active.entry(*id).or_insert((used, at, Time::default()));
+                    if before.amounts != used.amounts {
+                        before.count(*since, at, &mut totals);
+                        *before = used;
+                        *since = at;
+                    }
+                }
                 Entry::Term(id, end) => _ = active.entry(*id).and_modify(|(.., term_end)| *term_end = *end),
                 Entry::Ended(id) => {
                     if let Some((used, since, _)) = active.remove(id) {

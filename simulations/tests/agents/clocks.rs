@@ -61,7 +61,7 @@ fn live_ahead(world: &mut World) {
 }
 
 /// Returns the times in a node's memory that still follow the wrong clock. Signed data is left out, and so are copies
-/// of it.
+/// of it. Past usage keeps its date, too.
 fn left_behind(world: &World, node: NodeNo) -> Vec<String> {
     let text = format!("{:?}", world.managers_of(node));
     let (now, mut remaining, mut found) = (world.now().0, text.as_str(), Vec::new());
@@ -78,7 +78,8 @@ fn left_behind(world: &World, node: NodeNo) -> Vec<String> {
         }
         let (number, after) = after["Time(".len()..].split_once(')').unwrap();
         let is_copy = ["start: ", "placed: "].iter().any(|field| before.ends_with(field));
-        if !is_copy && (now + 4 * DAY..now + 6 * DAY).contains(&number.parse().unwrap()) {
+        let is_past_usage = before.rsplit_once("Sum { amounts").is_some_and(|(_, sum)| !sum.contains("ended"));
+        if !is_copy && !is_past_usage && (now + 4 * DAY..now + 6 * DAY).contains(&number.parse().unwrap()) {
             let context: String = before.chars().rev().take(120).collect();
             found.push(context.chars().rev().collect());
         }
