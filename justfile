@@ -128,7 +128,7 @@ hub:
     cargo build
     .ci/hub target/debug/tombolo
 
-# Simulates 100,000 tasks, and prints their time and their rows
+# Simulates 100,000 tasks and 100,000 contracts, and prints the results
 simulated-tasks:
     cargo test -p simulations --release --test all -- --ignored --nocapture hundred_thousand
 

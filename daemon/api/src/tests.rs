@@ -52,7 +52,8 @@ const OPERATE: &str = "
     POST   /v1/backups/{name} /v1/backups/{name}/{number}
     DELETE /v1/volumes/{id} /v1/backups/{name}/schedule /v1/backups/{name}/{number}
     POST   /v1/flavours /v1/reservations /v1/reservations/{id}/purchase /v1/contracts/{id}/renew /v1/release /v1/drain
-    POST   /v1/loans/pause /v1/loans/resume
+    POST   /v1/loans/pause /v1/loans/resume /v1/evictions
+    DELETE /v1/evictions/{name}
     DELETE /v1/flavours/{id}
     POST   /v1/subscriptions /v1/subscriptions/{id}/run /v1/library/subscriptions /v1/library/subscriptions/{id}/run
     DELETE /v1/subscriptions/{id} /v1/library/subscriptions/{id}
