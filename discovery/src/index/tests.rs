@@ -143,7 +143,8 @@ proptest! {
             prop_assert_eq!(more, scanned.len() > most);
             let prices = |rates: Vec<Rate>| rates.into_iter().map(|rate| (rate.amount, rate.period)).collect::<Vec<_>>();
             prop_assert_eq!(found.len(), scanned.len().min(most));
-            let cheapest = scanned.iter().take(most).map(|(rate, _)| *rate).collect();
+            // The last quarter of the places may go to other sellers.
+            let cheapest = scanned.iter().take(most - most / 4).map(|(rate, _)| *rate).collect();
             let of_found: Vec<Rate> = found.iter().map(|found| found.price).collect();
             // Of offers with equal prices, either may be returned; their periods may differ in order, too.
             for (a, b) in of_found.iter().zip::<Vec<Rate>>(cheapest) {
