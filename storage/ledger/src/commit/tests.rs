@@ -131,12 +131,13 @@ fn failure_stops_outputs_and_reports_reason() {
             &[Fault::Sync][..],
             &[][..],
             "the latest changes to the ledger may not have reached the disk: the ledger was closed \
-         because it failed to sync: injected",
+             because it failed to sync: injected",
         ),
         (
             &[Fault::DiskFull(10), Fault::Truncate],
             &[2],
-            "cannot write a batch: the ledger was closed because it failed to remove an incomplete write: injected",
+            "cannot write a batch of changes to the ledger: the ledger was closed because it failed to \
+             remove an incomplete write: injected",
         ),
     ] {
         let mut bench = bench();
