@@ -100,7 +100,8 @@ extensions! {
         DESCRIPTION: Description = 3, encoded();
         /// The quota per zone, if the sender shares all of its current and future zones.
         SHARES_ALL: Quota = 4, encoded();
-        /// The zones that are shared with the receiver through a federation, and that it should register. Each zone
+        /// Lists the zones that the sender shares with the receiver because both belong to the same federation (a group of
+        /// partner domains). The receiver should request access to these zones. Each zone
         /// maps to 1 if it is also shared with the receiver directly, and to 0 otherwise.
         FOR_FEDERATIONS: Vec<u8> = 5, BYTES;
         /// Lists which of the zones shared through a federation (extension 5 of the receiver's STATEMENT) the sender
