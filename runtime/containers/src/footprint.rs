@@ -46,7 +46,7 @@ impl Footprint {
         })
     }
 
-    /// Removes the objects of a node that has stopped for good. Returns the images that stay, because other containers use them.
+    /// Removes the objects of a decommissioned node. Returns the images that were kept because other containers use them.
     ///
     /// # Errors
     /// If there is no engine on this machine, or it refuses.

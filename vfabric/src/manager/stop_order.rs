@@ -125,7 +125,7 @@ impl Manager {
         self.expect_clearing(cx.now, instance.allocation);
     }
 
-    /// Goes on with the stops that may have been waiting for an instance that is now gone.
+    /// Resumes any stops that were waiting for this instance to exit.
     pub(super) fn continue_stops_after(&mut self, cx: &mut Context<'_>, gone: &Instance) {
         self.unqueue_stop(gone);
         let waiting = self.queued_stops.iter().filter(|(_, stop)| stop.reserve.is_some());

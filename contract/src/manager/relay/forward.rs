@@ -26,7 +26,7 @@ use crate::{
 };
 
 impl Manager {
-    /// Notes that an order exceeds its quota, and returns whether it goes on to wait for a turn.
+    /// Notes that an order exceeds its quota, and returns whether it can still wait for a turn.
     pub(crate) fn note_excess(&mut self, allocation: AllocationId, excess: Box<Resources>) -> bool {
         let Some(name) = self.sales.of_allocation(&allocation) else { return false };
         let Some(Sale { phase: Phase::Requested(pending), .. }) = self.sales.get_mut(&name) else { return false };
