@@ -52,8 +52,24 @@ async function anyTask(page) {
   await page.getByText("This task hasn't run yet.").waitFor();
 }
 
-async function retry(page) {
+/** The values of a sweep can be whole paragraphs, such as prompts. This job has none, so they are added to the responses. */
+async function longValues(page) {
+  const value = "a long prompt ".repeat(70);
+  const list = (url) => url.pathname.endsWith("/tasks");
+  await page.route(list, async (route) => {
+    const json = await (await route.fetch()).json();
+    for (const { result } of json.tasks) if (result) result.value = value;
+    await route.fulfill({ json });
+  });
   await jump(page, "Page", 1);
+  await row(page, 0, /^7a long prompt/);
+  assert.ok((await rows(page).first().boundingBox()).height < 120, "a long value is shortened");
+  assert.equal(await rows(page).first().getByTitle(value).count(), 1);
+  await inspectWidths(page, "job-long-values");
+  await page.unrouteAll({ behavior: "wait" });
+}
+
+async function retry(page) {
   await act(page, "Retry", { "Memory per task": "32Mi" });
   await row(page, 0, /^7failed.*attempt 2/);
   await stop(page);
@@ -69,6 +85,7 @@ export async function jobs(node) {
   submit(node, "sweep", SWEEP);
   await failuresFirst(page);
   await anyTask(page);
+  await longValues(page);
   await retry(page);
   await go(page, "intents");
   await page.getByRole("row", { name: /^sweep .* of 100,000 tasks succeeded/ }).waitFor();

@@ -41,6 +41,18 @@ async function evict(lender, borrower) {
   await lender.getByRole("heading", { name: "Evicted" }).waitFor({ state: "detached" });
 }
 
+async function pause(lender, borrower) {
+  await act(lender, "Pause lending", { Duration: "3h" });
+  for (const page of [lender, borrower]) {
+    await left(page, /^The loan resumes on .*\d:\d\d/);
+    assert.doesNotMatch(await page.getByRole("list", { name: "Loans" }).textContent(), /left/, "a paused loan has nothing left to use");
+    await left(page, /of 1 core allocated$/);
+  }
+  await inspectWidths(borrower, "borrower-paused");
+  await act(lender, "Resume lending");
+  await left(lender, /left of 1 core$/);
+}
+
 async function usage(lender, borrower) {
   await go(lender, "usage");
   await lender.getByRole("row", { name: /^lent mira/ }).waitFor();
@@ -70,6 +82,6 @@ export async function loans(offer) {
   const lender = await open("ben");
   const borrower = await open(BORROWER);
   submitAs("ana");
-  for (const step of [overviews, evict, usage, names]) await step(lender, borrower);
+  for (const step of [overviews, evict, pause, usage, names]) await step(lender, borrower);
   await Promise.all([lender.close(), borrower.close()]);
 }

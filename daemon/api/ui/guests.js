@@ -4,7 +4,7 @@ import { Act } from "./act.js";
 import { useApi, useReadings } from "./api.js";
 import { Age, Section, State, Table } from "./parts.js";
 import { call, isScreen } from "./session.js";
-import { bytes, cores, options, quantity, word } from "./values.js";
+import { bytes, cores, dateAndTime, options, quantity, word } from "./values.js";
 import { html, useState } from "./vendor/preact.js";
 
 /** Milliseconds between two measurements of all workloads. */
@@ -105,7 +105,7 @@ export function Guests({ lending: { lent, paused, closed, resumesAt, hours, gues
         closed &&
         html`<p role="status">
           ${paused ? "Lending is paused. " : "This machine is outside its lending hours. "}
-          ${resumesAt && `Lending resumes on ${new Date(resumesAt).toLocaleString([], { dateStyle: "full", timeStyle: "short" })}.`}
+          ${resumesAt && `Lending resumes on ${dateAndTime(resumesAt)}.`}
         </p>`
       }
       ${hours && html`<p class="soft">Lending hours: ${hours}</p>`}

@@ -9,6 +9,8 @@ import { digits, span } from "./values.js";
 import { html, useRef, useState } from "./vendor/preact.js";
 
 const PAGE_SIZE = 10;
+/** The characters of a task's value that the list shows. */
+const MOST_CHARACTERS = 40;
 /** A result may be stored just after its event, so the list is also read this often, in milliseconds. */
 const INTERVAL = 5000;
 
@@ -29,6 +31,14 @@ function Position({ label, value, max, set }) {
     setDraft(null);
   };
   return html`<label>${label} <input type="number" min="1" max=${max} value=${draft ?? value} onInput=${(event) => setDraft(event.target.value)} onChange=${commit} /> of ${digits(max)}</label>`;
+}
+
+/** The value that a task got from `--each`. The tooltip has all of a long one. */
+function Value({ task: { task, result } }) {
+  if (!result?.value || result.value === String(task)) return null;
+  const characters = [...result.value];
+  if (characters.length <= MOST_CHARACTERS) return result.value;
+  return html`<span title=${result.value}>${characters.slice(0, MOST_CHARACTERS).join("")}…</span>`;
 }
 
 function details({ state, node, result }, nameOf) {
@@ -61,7 +71,7 @@ export function Tasks({ intent: { id, tasks }, nameOf }) {
     [
       "Task",
       (it) =>
-        html`<button type="button" aria-label=${`Output of task ${it.task}`} aria-pressed=${it.task === task} onClick=${() => choose(it.task)}>${it.task}</button>${it.result?.value !== String(it.task) && it.result?.value}`,
+        html`<button type="button" aria-label=${`Output of task ${it.task}`} aria-pressed=${it.task === task} onClick=${() => choose(it.task)}>${it.task}</button><${Value} task=${it} />`,
     ],
     ["State", (it) => html`<${TaskBadge} state=${it.state} hasJobEnded=${tasks.ended} />`],
     ["Details", (it) => details(it, nameOf)],

@@ -2,7 +2,7 @@
 
 import { useReadings } from "./api.js";
 import { Age, Bar, Section, State } from "./parts.js";
-import { bytes, cores, plain, quantity } from "./values.js";
+import { bytes, cores, dateAndTime, plain, quantity } from "./values.js";
 import { html } from "./vendor/preact.js";
 
 /** Storage use and a lender's pause change without an event, so loans are also read this often, in milliseconds. */
@@ -18,17 +18,21 @@ const RESOURCES = {
 
 export const useLoans = () => useReadings("/v1/loans", INTERVAL, "zones", "partners", "contracts").value ?? [];
 
+/** Only an active loan has capacity left that its borrower can use now. */
+function describe(state, used, limit, write) {
+  if (used > limit) return `${write(used - limit)} over the limit of ${write(limit)}`;
+  if (state === "active") return `${write(limit - used)} left of ${write(limit)}`;
+  return `${write(used)} of ${write(limit)} allocated`;
+}
+
 function Remainder({ loan, name }) {
   const [label, write] = RESOURCES[name];
   const used = quantity(loan.used[name]);
   const limit = quantity(loan.limit[name]);
   if (!(name in loan.limit))
-    return (used > 0 || name === "cpu") && html`<dt>${label}</dt><dd>${write(used)} in use, no limit</dd>`;
+    return (used > 0 || name === "cpu") && html`<dt>${label}</dt><dd>${write(used)} allocated, no limit</dd>`;
   if (!limit && !used) return null;
-  const text =
-    used > limit
-      ? `${write(used - limit)} over the limit of ${write(limit)}`
-      : `${write(limit - used)} left of ${write(limit)}`;
+  const text = describe(loan.state, used, limit, write);
   return html`<dt>${label}</dt><dd><${Bar} parts=${[["used", Math.min(used, limit)]]} total=${limit} text=${text} /></dd>`;
 }
 
@@ -37,7 +41,7 @@ const Loan = ({ loan }) => html`
     <h3>${loan.direction === "lent" ? "Lent to" : "Borrowed from"} ${loan.partner} <${State} name=${loan.state} /></h3>
     ${loan.machine && html`<p class="soft">Machine: ${loan.machine}</p>`}
     ${loan.invitedUntil && html`<p class="soft">The invitation expires <${Age} at=${loan.invitedUntil} />.</p>`}
-    ${loan.resumesAt && html`<p class="soft">The loan resumes <${Age} at=${loan.resumesAt} />.</p>`}
+    ${loan.resumesAt && html`<p class="soft">The loan resumes on ${dateAndTime(loan.resumesAt)}.</p>`}
     <dl class="pairs">${Object.keys(RESOURCES).map((name) => html`<${Remainder} loan=${loan} name=${name} />`)}</dl>
   </li>`;
 

@@ -104,3 +104,5 @@ export const writeAmounts = (all) =>
   Object.entries(all ?? {})
     .map(([name, value]) => `${name}=${value}`)
     .join(",");
+
+export const dateAndTime = (at) => new Date(at).toLocaleString([], { dateStyle: "full", timeStyle: "short" });
