@@ -1,5 +1,7 @@
 //! `tombolo usage` on real nodes.
 
+use std::collections::BTreeSet;
+
 use serde_json::json;
 
 use crate::support::{FAST, borders::TwoDomains, offer, page, released, rows, running, submit, text};
@@ -34,4 +36,36 @@ async fn both_sides_report_usage_that_outlasts_a_restart() {
     for query in ["from=2021-02-29", "to=May", "from=2020-02&to=2020-01-31", "by=year"] {
         assert_eq!(all.sp.get(&format!("/v1/usage?{query}")).await.unwrap()["reason"], "Malformed", "{query}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_with_the_same_name_are_separate_customers_in_all_reports() {
+    let sandbox = crate::support::sandbox();
+    let lab = sandbox.create_domain("lab", "test", &offer("2", "512Mi", 10)).await.unwrap();
+    let mut laptops = Vec::new();
+    for folder in ["one", "two"] {
+        let laptop = sandbox.join(folder, &lab, "name = \"laptop\"").await.unwrap();
+        running(&laptop, &submit(&laptop, &page(&sandbox, "hello")).await).await;
+        laptops.push(laptop);
+    }
+    let usage = lab.until("/v1/usage?by=partner", |it| rows(it).len() == 2).await.unwrap();
+    let names = |table, field| BTreeSet::from_iter(rows(table).iter().map(|row| text(row, field)));
+    let lending = lab.get("/v1/lending").await.unwrap();
+    assert_eq!(names(&lending, "customer"), names(&usage, "partner"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_learnt_after_the_use_began_outlasts_a_restart() {
+    let sandbox = crate::support::sandbox();
+    let mut lab = sandbox.create_domain("lab", "test", &offer("2", "512Mi", 10)).await.unwrap();
+    let mut laptop = sandbox.join("laptop", &lab, "name = \"old\"").await.unwrap();
+    running(&laptop, &submit(&laptop, &page(&sandbox, "hello")).await).await;
+    laptop.stop().await.unwrap();
+    laptop.configure("name = \"new\"").unwrap();
+    laptop.start().await.unwrap();
+    lab.until("/v1/usage", |usage| usage[0]["partner"] == "new").await.unwrap();
+    laptop.stop().await.unwrap();
+    lab.stop().await.unwrap();
+    lab.start().await.unwrap();
+    assert_eq!(lab.get("/v1/usage").await.unwrap()[0]["partner"], "new");
 }

@@ -70,8 +70,7 @@ impl Report {
                 *accounts.entry((period, account)).or_default() += sum;
             }
         }
-        let names = distinct_names(managers);
-        let name_of = |node: NodeId| names.get(&node).cloned().unwrap_or_else(|| name(managers, &node));
+        let name_of = &distinct_names(managers);
         let mut groups = BTreeMap::<_, Sum>::new();
         for ((period, account), sum) in accounts {
             let partner = account.peer.map(name_of);
@@ -100,9 +99,10 @@ impl Report {
 
 /// Returns the capacity that each customer has had in the last 30 days, largest first.
 pub fn lending(managers: &Managers, now: Time) -> Vec<Lending> {
+    let name_of = distinct_names(managers);
     let customer_of = |account: Account| {
         let node = if account.direction == Direction::Lent { account.peer } else { account.member };
-        Some(name(managers, &node?))
+        node.map(&name_of)
     };
     let days = Day(Day::of(now).0.saturating_sub(LENDING_DAYS - 1))..Day::ALL.end;
     let mut customers = BTreeMap::<String, (Sum, usize)>::new();
@@ -134,8 +134,8 @@ fn name(managers: &Managers, node: &NodeId) -> String {
     managers.federation.name(node).or_else(stored).map_or_else(|| node.to_string(), str::to_owned)
 }
 
-/// Returns names for the members that share theirs with another party, as laptops often do. They get the end of their id.
-fn distinct_names(managers: &Managers) -> BTreeMap<NodeId, String> {
+/// Returns a function that names nodes. Members that share their name with another party, as laptops often do, get the end of their id.
+fn distinct_names(managers: &Managers) -> impl Fn(NodeId) -> String {
     let mut counts = BTreeMap::<String, usize>::new();
     for (node, _) in managers.contract.usage_peers() {
         *counts.entry(name(managers, node)).or_default() += 1;
@@ -147,7 +147,8 @@ fn distinct_names(managers: &Managers) -> BTreeMap<NodeId, String> {
         let end = id.get(id.len().saturating_sub(SHORT_ID)..)?;
         (*counts.get(&name)? > 1).then(|| (*node, format!("{name}-{end}")))
     });
-    renamed.collect()
+    let renamed: BTreeMap<_, _> = renamed.collect();
+    move |node| renamed.get(&node).cloned().unwrap_or_else(|| name(managers, &node))
 }
 
 /// Converts milliseconds to hours, with six decimal places.

@@ -257,7 +257,7 @@ impl Manager {
         }
         self.compare_clock(now, &from, *theirs);
         if self.is_live(now, &from) {
-            self.learn_name(from, hello);
+            self.learn_name(cx, from, hello);
             self.learn_roster(cx, from, hello);
         }
         let elsewhere = self.apply_known_members(cx, &from, hello);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::NodeId;
+use manager_messages::ToContract;
 use rear_proto::{
     extensions::{
         Extended as _,
@@ -12,7 +13,7 @@ use rear_proto::{
 };
 
 use super::Manager;
-use crate::messages::Context;
+use crate::messages::{Context, Effect};
 
 /// The most bytes of a name: those of a part of a host's name.
 const MAX_NAME: usize = 63;
@@ -57,9 +58,17 @@ impl Manager {
     }
 
     /// Learns the name of a member from its HELLO.
-    pub(super) fn learn_name(&mut self, node: NodeId, hello: &Hello) {
+    pub(super) fn learn_name(&mut self, cx: &mut Context<'_>, node: NodeId, hello: &Hello) {
         if let Some(name) = hello.get(NAME).filter(|name| is_node_name(name)) {
-            self.names.insert(node, name);
+            self.note_name(cx, node, name);
+        }
+    }
+
+    /// Names are lost when this node stops, so usage reports need their own copy of each new one.
+    fn note_name(&mut self, cx: &mut Context<'_>, node: NodeId, name: String) {
+        if self.names.get(&node) != Some(&name) {
+            self.names.insert(node, name.clone());
+            cx.emit(Effect::Contract(ToContract::Named { node, name }));
         }
     }
 
@@ -72,11 +81,11 @@ impl Manager {
     }
 
     /// Learns the names of members that another one knows. A connected member has told its name itself.
-    pub(super) fn learn_known_names(&mut self, members: &[NodeId], hello: &Hello) {
+    pub(super) fn learn_known_names(&mut self, cx: &mut Context<'_>, members: &[NodeId], hello: &Hello) {
         let Some(names) = hello.get(KNOWN_NAMES) else { return };
         for (node, name) in members.iter().zip(names) {
             if is_node_name(&name) && self.members.contains(node) && !self.peers.contains_key(node) {
-                self.names.insert(*node, name);
+                self.note_name(cx, *node, name);
             }
         }
     }

@@ -168,7 +168,7 @@ impl Manager {
                 self.keep_connected(cx, Party { node, addresses });
             }
         }
-        self.learn_known_names(&nodes.unwrap_or_default(), hello);
+        self.learn_known_names(cx, &nodes.unwrap_or_default(), hello);
         elsewhere
     }
 }
