@@ -39,6 +39,18 @@ async fn node(sandbox: &Sandbox) -> Node {
     sandbox.create_domain("node", "test", &offer("4", "4Gi", 8)).await.unwrap()
 }
 
+async fn laptop_of_ana(sandbox: &Sandbox, lab: &Node, settings: &str) -> Node {
+    let token = lab.expect(&["domain", "invite", "--user", "ana"]).await.unwrap();
+    let mut laptop = sandbox.node("laptop");
+    laptop.expect(&["init", "--join", token.trim(), "--no-offer", "--runtime", "wasm"]).await.unwrap();
+    laptop.use_loopback().unwrap();
+    laptop.configure(settings).unwrap();
+    laptop.start().await.unwrap();
+    laptop.until("/v1/domain/members", |members| members[0]["user"] == "ana").await.unwrap();
+    laptop.wait_for_peer(lab).await.unwrap();
+    laptop
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn users_have_their_own_names_and_the_owner_can_name_all() {
     let sandbox = support::sandbox();
@@ -121,13 +133,8 @@ async fn an_invited_member_has_its_users_name_and_limit() {
     let sandbox = support::sandbox();
     let mut lab = node(&sandbox).await;
     assert!(lab.expect(&["domain", "invite", "--user", "ana", "--role", "supernode"]).await.is_err());
-    let token = lab.expect(&["domain", "invite", "--user", "ana"]).await.unwrap();
     lab.expect(&["user", "limit", "ana", "--cpu", "1"]).await.unwrap();
-    let mut laptop = sandbox.node("laptop");
-    laptop.expect(&["init", "--join", token.trim(), "--no-offer", "--runtime", "wasm"]).await.unwrap();
-    laptop.use_loopback().unwrap();
-    laptop.start().await.unwrap();
-    laptop.wait_for_peer(&lab).await.unwrap();
+    let mut laptop = laptop_of_ana(&sandbox, &lab, "").await;
     let id = support::submit(&laptop, &page(&sandbox, "app")).await;
     assert_eq!(running(&laptop, &id).await["user"], "ana");
     assert_eq!(lab.json(&["domain", "members"]).await.unwrap()[1]["user"], "ana");
@@ -140,4 +147,62 @@ async fn an_invited_member_has_its_users_name_and_limit() {
     assert!(laptop.expect(&["submit", large.to_str().unwrap()]).await.unwrap_err().to_string().contains("ana's limit"));
     let refused = laptop.expect(&["token", "create", "ben", "--user", "ben", "--scope", "operate"]).await;
     assert!(refused.unwrap_err().to_string().contains("belong to ana"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_members_limit_covers_all_workloads_on_its_own_machine() {
+    let sandbox = support::sandbox();
+    let lab = sandbox.create_domain("lab", "test", "").await.unwrap();
+    lab.expect(&["user", "limit", "ana", "--cpu", "500m"]).await.unwrap();
+    let laptop = laptop_of_ana(&sandbox, &lab, &offer("4", "4Gi", 8)).await;
+    let first = support::submit(&laptop, &page(&sandbox, "first")).await;
+    running(&laptop, &first).await;
+    let second = support::submit(&laptop, &page(&sandbox, "second")).await;
+    let settled = laptop.follow(&second, |it| it["phase"] == "Running" || it["problem"].is_string()).await.unwrap();
+    assert!(settled["problem"].to_string().contains("ana's limit"), "{settled:#}");
+    assert_eq!(laptop.json(&["user", "list"]).await.unwrap()[0]["intents"], 2);
+    laptop.expect(&["delete", &first]).await.unwrap();
+    running(&laptop, &second).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_learns_that_a_second_invitation_changes_nothing() {
+    let sandbox = support::sandbox();
+    let lab = node(&sandbox).await;
+    let laptop = laptop_of_ana(&sandbox, &lab, "").await;
+    let token = lab.expect(&["domain", "invite", "--user", "ben"]).await.unwrap();
+    let done = laptop.program().args(["join", token.trim()]).output().await.unwrap();
+    let notes = String::from_utf8_lossy(&done.stderr);
+    assert!(done.status.success() && notes.contains("wasn't used") && notes.contains("belong to ana"), "{notes}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_does_not_tell_a_user_of_a_shared_node_to_create_one() {
+    let sandbox = support::sandbox();
+    let node = node(&sandbox).await;
+    let ana = User::new(&node, "ana").await;
+    let mut doctor = tokio::process::Command::new(env!("CARGO_BIN_EXE_tombolo"));
+    doctor.env_clear().env("HOME", sandbox.path()).env("TOMBOLO_API", node.api().unwrap());
+    let done = doctor.env("TOMBOLO_TOKEN", &ana.token).args(["doctor", "--all"]).output().await.unwrap();
+    let report = String::from_utf8_lossy(&done.stdout);
+    assert!(report.contains("data-directory") && !report.contains("tombolo init"), "{report}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_smaller_size_that_exceeds_a_lowered_limit_is_refused_before_anything_stops() {
+    let sandbox = support::sandbox();
+    let node = node(&sandbox).await;
+    let ana = User::new(&node, "ana").await;
+    let id = ana.submit(&sandbox).await.unwrap();
+    running(&node, &id).await;
+    node.expect(&["user", "limit", "ana", "--cpu", "200m"]).await.unwrap();
+    let resize = async |cpu| {
+        let file = page(&sandbox, "app");
+        std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("500m", cpu)).unwrap();
+        ana.run(&["submit", "--replace", file.to_str().unwrap()]).await
+    };
+    assert!(resize("400m").await.unwrap_err().contains("ana's limit"));
+    for cpu in ["500m", "200m"] {
+        assert_eq!(resize(cpu).await.unwrap(), id);
+    }
 }

@@ -38,8 +38,9 @@ pub(crate) async fn limit(state: State, Path(name): Path<String>, Json(change): 
 async fn rows(state: &State, extra: Option<UserName>) -> Result<Vec<User>, Problem> {
     let tokens = state.0.tokens.users();
     let intents = state.0.reader.intents().await?;
-    let intents: Vec<_> = intents.views().filter(|it| !it.phase.has_ended()).filter_map(|it| it.user).collect();
+    let intents: Vec<_> = intents.views().filter(|it| !it.phase.has_ended()).map(|it| it.user).collect();
     let read = move |managers: &Managers, _| {
+        let intents: Vec<_> = intents.iter().filter_map(|user| managers.federation.node_user().or(*user)).collect();
         let limits = managers.federation.effective_limits();
         let mut members = managers.federation.member_users();
         members.retain(|node, _| !managers.federation.is_revoked(node));

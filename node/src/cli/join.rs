@@ -8,7 +8,7 @@ use std::{
 use anyhow::{bail, ensure};
 use clap::Args;
 use daemon::{
-    api::schema::{BorrowBody, DiscoverBody, Discovered, Flavour, Partner},
+    api::schema::{BorrowBody, DiscoverBody, Discovered, Flavour, Member, Partner},
     clock,
     config::RUNTIME,
     init::Domain,
@@ -153,10 +153,23 @@ fn wants_to_offer(global: &Global, domain: &str, args: &JoinArgs) -> anyhow::Res
     Ok(terminal::confirm("Let its other members run workloads on this machine?")?)
 }
 
+/// Tells a member that another invitation changes nothing, since that one may be for a different user.
+async fn note_unused_invitation(node: &ReadyNode<'_>) -> anyhow::Result<()> {
+    let members: Vec<Member> = node.client()?.read("/v1/domain/members").await?;
+    let user = members.first().and_then(|own| own.user);
+    let owner = user.map(|user| format!(", and its workloads still belong to {user}")).unwrap_or_default();
+    terminal::eprint_line(&format!(
+        "note: this node is already a member, so the invitation wasn't used{owner}. To join as another user, choose \
+         another --data-dir"
+    ));
+    Ok(())
+}
+
 /// Creates a node in the domain of a token, and starts it.
 async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow::Result<()> {
     let domain = token.domain.clone();
     let offers = token.role != Role::Catalogue && wants_to_offer(global, &domain.name.cell(), args)?;
+    let is_new = ReadyNode::would_create(global)?;
     let mut node = ReadyNode::provide(global, &args.new, Domain::Join(token), offers).await?;
     node.apply(None).await?;
     let name = domain.name.cell();
@@ -165,6 +178,9 @@ async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow
         "this machine has a node of another domain already, and a node can't change its domain: choose another --data-dir for a \
          member of {name}, or ask for an invitation from `tombolo lend`"
     );
+    if !is_new {
+        note_unused_invitation(&node).await?;
+    }
     if global.json() {
         return terminal::print_json(&node.status);
     }

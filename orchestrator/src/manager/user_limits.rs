@@ -68,11 +68,18 @@ impl Manager {
     pub(super) fn check_growth_limit(&self, id: IntentId, next: &Revision) -> Result<(), Refusal> {
         let Some(state) = self.intents.get(&id).filter(|_| !self.line.shares.limits.is_empty()) else { return Ok(()) };
         let user = state.intent().user;
-        let before = least_need(&state.intent().workloads);
-        let growth = least_need(&next.intent.clone().without_services(&next.stopped).workloads).saturating_sub(&before);
+        let wanted = next.intent.clone().without_services(&next.stopped).workloads;
+        // A replica whose size changes gives up its place. It must fit anew even if it shrinks, since the limit may have been lowered.
+        let staying = |new: &Component| {
+            let old = state.intent().component(&new.workload.name)?;
+            let replicas = new.replicas.min(old.replicas);
+            (old.workload.resources == new.workload.resources).then(|| Component { replicas, ..new.clone() })
+        };
+        let kept = least_need(&Vec::from_iter(wanted.iter().filter_map(staying)));
+        let growth = least_need(&wanted).saturating_sub(&kept);
         let others = self.known().filter(|(other, it)| *other != id && it.intent().user == user);
         let held = others.map(|(_, other)| sum(&other.set, |it| it.on().is_some() && !it.is_slot()));
-        let held = held.fold(before, |all, it| all.saturating_add(&it));
+        let held = held.fold(kept, |all, it| all.saturating_add(&it));
         let Some(limit) = self.line.shares.exceeded(user, &held, &growth) else { return Ok(()) };
         Err(Refusal::new(Code::QuotaExceeded, format!("this change would exceed {limit}: {REMEDY}")))
     }

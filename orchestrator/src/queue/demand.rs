@@ -105,7 +105,8 @@ pub(crate) fn held(set: &ReplicaSet) -> Held {
 
 /// Describes the user's limit, if it keeps a replica from searching. Before their first start, all replicas must fit.
 pub(crate) fn exceeded_limit(shares: &Shares, set: &ReplicaSet, index: usize) -> Option<String> {
-    let user = Some(set.intent().user?);
+    let user = set.intent().user;
+    shares.node_user.or(user)?;
     let is_wanted = |it: &Replica| it.origin() == set[index].origin() || !set.was_placed() && !it.is_slot();
     let held = shares.beside(set.id(), user).saturating_add(&sum(set, |it| it.may_get_capacity() && !is_wanted(it)));
     shares.exceeded(user, &held, &sum(set, |it| is_wanted(it) && !it.is_collector()))

@@ -24,6 +24,10 @@ const MAX_LEDGER: u64 = 256 * MIB;
 
 /// Runs the checks, and returns the configuration if it is valid.
 pub(super) fn checks(global: &Global) -> (Vec<Check>, Option<Config>) {
+    if global.fallback_api().is_some() {
+        let found = "TOMBOLO_API names the node, so only its owner can check its files and its machine";
+        return (vec![Check::skipped("data-directory", found)], None);
+    }
     let Ok(data) = global.files("doctor") else {
         let found = "`sudo tombolo doctor` also checks the files and the machine of the system's node";
         return (vec![Check::skipped("data-directory", found)], None);
