@@ -46,8 +46,8 @@ pub(crate) async fn evict(state: State, Json(body): Json<EvictBody>) -> Answer<V
     let earlier = named(&state, &body.workload).await?;
     if earlier.is_empty() {
         return Err(Problem::not_found(format!(
-            "no other node runs a workload '{}' on this machine: `tombolo ps` lists the workloads, and `tombolo stop` \
-             stops your own",
+            "no other node runs a workload '{}' on this machine: use its full name from `tombolo ps`, or `tombolo stop` \
+             for your own workloads",
             body.workload
         )));
     }
@@ -104,6 +104,7 @@ async fn stop(
     workloads: Vec<RunningWorkload>,
     reason: Option<String>,
 ) -> Result<Vec<Eviction>, Problem> {
+    let workloads = state.0.agent.read(move |managers, _| as_services(managers, workloads)).await?;
     let by_allocation: BTreeMap<_, _> = workloads.iter().filter_map(|it| Some((it.allocation?, it.clone()))).collect();
     let calls = by_allocation.into_iter().map(|(allocation, RunningWorkload { owner, name, .. })| {
         let reason = reason.clone();
@@ -121,6 +122,23 @@ async fn stop(
     refusals.pop().map_or(Ok(evicted), |refusal| Err(refusal.into()))
 }
 
+/// Names each replica after its service if it has siblings here, because its eviction stops them too.
+fn as_services(managers: &Managers, mut workloads: Vec<RunningWorkload>) -> Vec<RunningWorkload> {
+    for row in &mut workloads {
+        let key = row.allocation.and_then(|id| managers.rear.allocation(&id)?.workload);
+        let is_replica = |it: &&rear::Allocation| it.workload == key && it.status != rear::Status::Kept;
+        if key.is_some() && managers.rear.living().filter(is_replica).count() > 1 {
+            row.name = daemon_views::ps::name(row.application.as_deref(), without_number(&row.workload));
+        }
+    }
+    workloads
+}
+
+/// Removes the number from the name of a replica.
+fn without_number(name: &str) -> &str {
+    name.rsplit_once('-').filter(|(_, number)| number.parse::<u32>().is_ok()).map_or(name, |(stem, _)| stem)
+}
+
 async fn all(state: &State) -> Result<Vec<Eviction>, Problem> {
     let read = |managers: &Managers, _| managers.rear.evictions().map(Eviction::from).collect::<Vec<_>>();
     let mut evictions = state.0.agent.read(read).await?;
@@ -134,7 +152,8 @@ async fn named(state: &State, wanted: &str) -> Result<Vec<Eviction>, Problem> {
 
 /// Returns the rows of the workload or application that a user means.
 fn select<T>(mut rows: Vec<T>, wanted: &str, label: fn(&T) -> Label<'_>) -> Result<Vec<T>, Problem> {
-    rows.retain(|row| label(row).matches(wanted));
+    let is_exact = rows.iter().any(|row| label(row).matches(wanted));
+    rows.retain(|row| if is_exact { label(row) } else { label(row).of_service() }.matches(wanted));
     let names: BTreeSet<_> = rows.iter().map(label).map(|it| (it.owner, it.name)).collect();
     let owners: BTreeSet<_> = names.iter().map(|(owner, _)| owner).collect();
     if owners.len() > 1 || names.len() < rows.len() {
@@ -149,6 +168,11 @@ fn select<T>(mut rows: Vec<T>, wanted: &str, label: fn(&T) -> Label<'_>) -> Resu
 }
 
 impl Label<'_> {
+    /// Returns the label of the service, if this is one of several replicas.
+    fn of_service(self) -> Self {
+        Self { name: if self.name.contains('/') { without_number(self.name) } else { self.name }, ..self }
+    }
+
     fn matches(&self, wanted: &str) -> bool {
         let application = self.name.rsplit_once('/').map(|(application, _)| application);
         let is_name = |text| text == self.name || Some(text) == application;
@@ -169,6 +193,9 @@ mod tests {
             ["carla", "shop/web", "33333333a"],
             ["carla", "web", "44444444a"],
             ["carla", "web", "55555555a"],
+            ["dana", "blog/front-1", "66666666a"],
+            ["dana", "blog/front-2", "77777777a"],
+            ["dana", "run-1", "88888888a"],
         ];
         select(rows, wanted, |[owner, name, id]| Label { owner, name, id: (*id).to_owned() })
             .ok()
@@ -180,5 +207,10 @@ mod tests {
         assert_eq!(["shop/db", "carla/shop/web", "44444444", "mira/shop"].map(count), [1, 1, 1, 2].map(Some));
         assert_eq!(["shop", "shop/web", "carla/web"].map(count), [None; 3]);
         assert_eq!(["", "mira", "mira/", "sho", "4"].map(count), [Some(0); 5]);
+    }
+
+    #[test]
+    fn name_of_a_service_selects_its_replicas() {
+        assert_eq!(["blog/front", "dana/blog/front", "blog/front-2", "run"].map(count), [2, 2, 1, 0].map(Some));
     }
 }
