@@ -90,13 +90,19 @@ pub(super) fn gpus(text: &str) -> anyhow::Result<u16> {
     count(text, "GPUs")?.to_units().try_into().ok().context("no machine has that many GPUs")
 }
 
+/// Reads the accelerators of a reservation, which an offer may sell in fractions.
+pub(super) fn accelerators(text: &str) -> anyhow::Result<Quantity> {
+    number(text, "GPUs")
+}
+
 pub(super) fn pods(text: &str) -> anyhow::Result<Quantity> {
     count(text, "workloads")
 }
 
 fn limit(resource: Resource, text: &str) -> anyhow::Result<Quantity> {
     match resource {
-        _ if text == UNLIMITED => Ok(Quota::UNLIMITED),
+        // `loans` shows a missing limit as "all".
+        _ if text == UNLIMITED || text == "all" => Ok(Quota::UNLIMITED),
         _ if text == "none" => bail!("write 0 to allow none, or {UNLIMITED} for no limit"),
         Resource::Cpu => cores(text),
         Resource::Memory | Resource::Storage => bytes(text),
@@ -105,9 +111,13 @@ fn limit(resource: Resource, text: &str) -> anyhow::Result<Quantity> {
     }
 }
 
+fn number(text: &str, things: &str) -> anyhow::Result<Quantity> {
+    let number = text.parse::<Quantity>().ok().filter(|_| !split(text).1.starts_with(char::is_uppercase));
+    number.with_context(|| format!("give the number of {things}, such as 1"))
+}
+
 fn count(text: &str, things: &str) -> anyhow::Result<Quantity> {
-    let count = text.parse::<Quantity>().ok().filter(|_| !split(text).1.starts_with(char::is_uppercase));
-    let count = count.with_context(|| format!("give the number of {things}, such as 1"))?;
+    let count = number(text, things)?;
     let below = count.to_units();
     ensure!(is_whole(count), "{things} can't be divided: write {below} or {}", below + 1);
     Ok(count)
@@ -130,6 +140,7 @@ fn size(text: &str, least: u64) -> anyhow::Result<Quantity> {
         // Kubernetes prints 1.2Gi as 1288490188800m.
         _ if size.is_zero() || size.to_units() >= least => Ok(size),
         "" => bail!("a number without a unit means bytes: write {number}Mi or {number}Gi"),
+        "b" | "B" => bail!("{number} bytes are too few: write {number}Mi or {number}Gi"),
         "m" | "u" | "n" => bail!("{unit} means a fraction of a byte: write {number}Mi"),
         _ => Ok(size),
     }

@@ -87,7 +87,7 @@ pub(crate) struct ReserveArgs {
     #[arg(long, value_parser = amounts::few_bytes)]
     storage: Option<Quantity>,
     /// Number of accelerators
-    #[arg(long)]
+    #[arg(long, value_parser = amounts::accelerators)]
     gpu: Option<Quantity>,
     /// Reserve the capacity without buying it; you can buy it later with `purchase`
     #[arg(long)]
