@@ -8,7 +8,7 @@ use daemon_host::clock;
 use daemon_views::{providers::Names, ps};
 use kernel::{AllocationId, DomainKey, Rng, Time};
 use ledger::LEDGER;
-use rear_proto::{Table, local::NodeIdentity, membership::Role};
+use rear_proto::{Table, application::ApplicationName, local::NodeIdentity, membership::Role};
 
 use crate::archive::read_tables;
 
@@ -58,8 +58,9 @@ impl Holdings {
         for sale in managers.rear.living().filter(|it| it.role.buyer().is_some()) {
             hosted.entry(owner(sale.id)).or_default();
         }
-        for instance in managers.vfabric.stored() {
-            hosted.entry(owner(instance.allocation)).or_default().workloads.push(instance.workload);
+        for vfabric::Occupant { instance, application, .. } in managers.vfabric.occupants() {
+            let name = ps::name(application.as_ref().map(ApplicationName::as_str), &instance.workload);
+            hosted.entry(owner(instance.allocation)).or_default().workloads.push(name);
         }
         for volume in managers.vfabric.volumes() {
             hosted.entry(owner(volume.instance.allocation)).or_default().volumes += 1;

@@ -277,7 +277,7 @@ enum Command {
     Release {
         /// The id, or a prefix of it
         id: String,
-        /// Delete the customer's data that this node keeps for the allocation
+        /// Also delete the customer's data on this machine; `tombolo ps --disk` lists it with its id
         #[arg(long)]
         delete_data: bool,
         /// Let a borrower's workload get a new contract on this machine
@@ -305,7 +305,13 @@ enum Command {
     /// Shows each workload's owner, image and age, and the cores and memory that it is using right now. Usage is left
     /// out if a provider doesn't report it within a few seconds. For workloads that are queued, stopped or finished,
     /// see `tombolo intents`.
-    Ps(TableArgs),
+    Ps {
+        /// Show the disk space of each workload on this machine instead, including the data of stopped ones
+        #[arg(long)]
+        disk: bool,
+        #[command(flatten)]
+        table: TableArgs,
+    },
     /// Write an archive for a bug report
     ///
     /// The archive contains no keys, tokens or workload data.
@@ -534,7 +540,8 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Ui(args) => ui::ui(&global, &args).await,
         Command::Intent(IntentCommand::New) => Ok(std::io::stdout().lock().write_all(EXAMPLE.as_bytes())?),
         Command::Intents(args) => intents::intents(&global, args).await,
-        Command::Ps(args) => tables::show(&global, &tables::PS, &args).await,
+        Command::Ps { disk: false, table } => tables::show(&global, &tables::PS, &table).await,
+        Command::Ps { disk: true, table } => tables::show(&global, &tables::DISK, &table).await,
         Command::Debug(args) => debug::debug(&global, &args).await,
         Command::Doctor(args) => doctor::doctor(&global, &args).await,
         Command::Explain { id } => explain::explain(&global, &id).await,

@@ -1,5 +1,6 @@
 //! `lend` and `join` on machines without a node, and with one. Without Docker and a static busybox, the first test only says so.
 
+mod data;
 mod limits;
 
 use std::{

@@ -53,5 +53,5 @@ mod view;
 pub use config::Config;
 pub use manager::Manager;
 pub use messages::{Effect, Input};
-pub use programs::{Program, ProgramState};
+pub use programs::{Occupant, Program, ProgramState};
 pub use view::{HostedVolume, PeeringState, PeeringView, UnclearedView, WorkloadView};

@@ -19,6 +19,15 @@ pub struct Program {
     pub since: Option<Time>,
 }
 
+/// A workload that runs on this node, or has left data here.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Occupant {
+    pub instance: Instance,
+    pub application: Option<ApplicationName>,
+    /// The size of its volumes and other files when they were last measured.
+    pub bytes: u64,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProgramState {
     Starting,
@@ -53,6 +62,22 @@ impl ProgramState {
 }
 
 impl Manager {
+    /// Returns the workloads that may have files on this machine.
+    pub fn occupants(&self) -> impl Iterator<Item = Occupant> {
+        let hosted = self.hosted_allocations.iter().flat_map(|(&allocation, all)| {
+            all.workloads.iter().map(move |(name, hosted)| Occupant {
+                instance: Instance { allocation, workload: name.clone() },
+                application: hosted.data.options.application,
+                bytes: hosted.data.bytes,
+            })
+        });
+        hosted.chain(self.dormant.iter().map(|(instance, it)| Occupant {
+            instance: instance.clone(),
+            application: it.record.application,
+            bytes: it.record.data.unwrap_or_default(),
+        }))
+    }
+
     /// Returns the workloads that may be running here. An account at a service has no program.
     pub fn programs(&self) -> impl Iterator<Item = Program> {
         let hosted = self.hosted_allocations.iter().flat_map(|(&allocation, all)| {

@@ -39,6 +39,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         )
         .list(Read, "/v1/lending", overview::lending, "The capacity that each customer has had in the last 30 days")
         .list(Read, "/v1/ps", super::ps::list, "The workloads here and this node's workloads elsewhere, with their usage")
+        .list(Read, "/v1/hosted/data", super::ps::stored, "The disk space of the workloads on this machine, including kept data")
         .list(Read, "/v1/usage", accounting::report, "Hours and costs by month, day, partner and user")
         .list(Read, "/v1/hosted", overview::hosted, "Workloads of other nodes that run here")
         .list(Read, "/v1/virtual-nodes", overview::virtual_nodes, "The virtual nodes in this node's Kubernetes cluster")

@@ -9,10 +9,10 @@ use federation::{
     commands::{CommandResult, OperatorCommand},
     interconnect::Obstacle,
 };
-use futures::future::join_all;
-use kernel::{NodeId, Resource, Time};
+use futures::future::{join_all, try_join_all};
+use kernel::{AllocationId, NodeId, Resource, Time};
 use rear_proto::{
-    Code, Extensions, limits,
+    Code, Extensions, Refusal, limits,
     operator::{Nodes, Quota, Zone, ZoneId, ZoneInfo},
     partner::PartnerToken,
 };
@@ -87,9 +87,21 @@ pub(crate) async fn limit(state: State, UrlQuery(LimitQuery { node, to }): UrlQu
 /// Ends a loan, and the borrower's contracts on the machine.
 pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<LoanEnded> {
     let (node, zone) = machine(&state, body.node.as_deref()).await?;
+    let doomed = match (body.delete_data, &body.to) {
+        (false, _) => Vec::new(),
+        (true, Some(to)) if node == state.0.id => sales(&state, to, &zone).await?,
+        (true, _) => {
+            return Err(Problem::malformed("deleteData needs `to`, and only works for this node's own machine"));
+        }
+    };
     let (loan, _) = find(&state, &zone, body.to.as_deref()).await?;
-    let CommandResult::Plan(left) = operate(&state, OperatorCommand::EndLoan { zone, to: body.to }).await? else {
-        return Err(unexpected_result());
+    let ended = OperatorCommand::EndLoan { zone: zone.clone(), to: body.to.clone() };
+    let left = match state.0.agent.command(Command::Operate(ended)).await {
+        Ok(CommandResponse::Operated(CommandResult::Plan(left))) => left,
+        Ok(other) => return Err(unexpected(&other)),
+        // Only the data of an earlier loan is left.
+        Err(refusal) if refusal.code() == Code::NotFound && !doomed.is_empty() => Vec::new(),
+        Err(refusal) => return Err(refusal.into()),
     };
     let left = left.into_iter().filter_map(|obstacle| {
         let Obstacle::Contract { partner, contract, .. } = obstacle else { return None };
@@ -97,7 +109,7 @@ pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<L
     });
     let (mut users, left): (Vec<_>, Vec<_>) = left.unzip();
     // An interrupted call has left only contracts.
-    let to = users.pop().or(loan.map(|loan| loan.to)).ok_or_else(unexpected_result)?;
+    let to = users.pop().or(loan.map(|loan| loan.to)).or(body.to).ok_or_else(unexpected_result)?;
     let mut contracts = 0;
     // All at once: each release waits for the end of its workloads.
     for released in join_all(left.iter().map(|contract| state.0.agent.command(Command::Release(contract.0)))).await {
@@ -108,13 +120,44 @@ pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<L
             Err(refusal) => return Err(refusal.into()),
         }
     }
+    let doomed = if body.delete_data { sales(&state, &to, &zone).await? } else { Vec::new() };
+    try_join_all(doomed.iter().map(|id| delete_data(&state, *id))).await?;
     let borrower = to.clone();
     let count = move |managers: &Managers, _: Time| {
         let partner = managers.federation.interconnect().named(&borrower);
         managers.rear.kept().filter(|it| it.share().is_some_and(|share| Some(share.partner) == partner)).count()
     };
     let kept = if node == state.0.id { Some(state.0.agent.read(count).await?) } else { None };
-    Ok(axum::Json(LoanEnded { other_zones: shared_zones(&state, node, to.clone()).await?, to, contracts, kept }))
+    let other_zones = shared_zones(&state, node, to.clone()).await?;
+    Ok(axum::Json(LoanEnded { to, contracts, kept, deleted: doomed.len(), other_zones }))
+}
+
+/// Returns what a borrower occupies on this machine under a loan, including kept data.
+async fn sales(state: &State, borrower: &str, zone: &ZoneId) -> Result<Vec<AllocationId>, Problem> {
+    let (borrower, zone) = (borrower.to_owned(), zone.clone());
+    let query = move |managers: &Managers, _: Time| {
+        let partner = managers.federation.interconnect().named(&borrower);
+        let is_meant =
+            |it: &&rear::Allocation| it.share().is_some_and(|it| Some(it.partner) == partner && it.zone == zone);
+        managers.rear.living().filter(is_meant).map(|it| it.id).collect()
+    };
+    Ok(state.0.agent.read(query).await?)
+}
+
+/// Ends a sale of this machine's capacity, and deletes its data.
+pub(crate) async fn delete_data(state: &State, id: AllocationId) -> Result<(), Problem> {
+    // The first release only stops workloads that are still there.
+    for _ in 0..2 {
+        match state.0.agent.command(Command::ReleaseWithData(id.0)).await {
+            Err(refusal) if refusal.code() != Code::NotFound => return Err(refusal.into()),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    if state.0.agent.read(move |managers, _| managers.rear.allocation(&id).is_some()).await? {
+        let text = "the data wasn't deleted, because its owner is using it again: repeat this command";
+        return Err(Refusal::new(Code::Unavailable, text).into());
+    }
+    Ok(())
 }
 
 /// Accepts an invitation, and registers all zones that its domain shares, also later ones.

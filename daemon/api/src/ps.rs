@@ -16,7 +16,7 @@ use super::{
     State,
     answer::Answer,
     history::Reading,
-    schema::{Row as _, RunningWorkload},
+    schema::{Row as _, RunningWorkload, StoredWorkload},
 };
 
 /// The time for one round of questions. Older engines take up to two seconds to answer.
@@ -55,6 +55,10 @@ pub(super) async fn list(state: State) -> Answer<Vec<RunningWorkload>> {
         }
     }
     Ok(axum::Json(rows))
+}
+
+pub(super) async fn stored(state: State) -> Answer<Vec<StoredWorkload>> {
+    Ok(axum::Json(state.0.agent.read(daemon_views::ps::stored).await?))
 }
 
 fn with_tags(managers: &Managers, now: Time, library: Option<&Library>) -> Vec<RunningWorkload> {

@@ -395,13 +395,20 @@ pub(crate) async fn release(
 ) -> Answer<Deal> {
     let Key(id) = resolve::released(&state, &body.id).await?;
     check_deletion(&state, &caller, Some(id), body.delete_data).await?;
-    if !body.allow_return
-        && let Some(evicted) = super::evictions::evict_borrower(&state, id).await?
-    {
-        return Ok(axum::Json(Deal::Released { released: true, evicted }));
+    // The data outlasts the contract, by whose id the caller may have named it.
+    let sale = move |managers: &agent::Managers, _| {
+        let mut sales = managers.rear.living().filter(|it| matches!(it.role, rear::Role::Node { .. }));
+        sales.find(|it| it.id.0 == id || it.contract.is_some_and(|it| it.0 == id)).map(|it| it.id)
+    };
+    let doomed = if body.delete_data { state.0.agent.read(sale).await? } else { None };
+    let evicted = if body.allow_return { None } else { super::evictions::evict_borrower(&state, id).await? };
+    if let Some(sale) = doomed {
+        super::loans::delete_data(&state, sale).await?;
+    } else if evicted.is_none() {
+        let command = if body.delete_data { Command::ReleaseWithData(id) } else { Command::Release(id) };
+        return deal(state.0.agent.command(command).await?);
     }
-    let command = if body.delete_data { Command::ReleaseWithData(id) } else { Command::Release(id) };
-    deal(state.0.agent.command(command).await?)
+    Ok(axum::Json(Deal::Released { released: true, evicted: evicted.unwrap_or_default() }))
 }
 
 pub(crate) async fn drain(

@@ -24,7 +24,7 @@ const READ: &str = "
     GET    /v1/intents /v1/intents/{id} /v1/intents/{id}/explain /v1/intents/{id}/events /v1/intents/{id}/usage
     GET    /v1/intents/{id}/gpus /v1/intents/{id}/scale /v1/intents/{id}/services
     GET    /v1/usage
-    GET    /v1/volumes /v1/hosted/volumes /v1/backups /v1/backups/{name}
+    GET    /v1/volumes /v1/hosted/volumes /v1/hosted/data /v1/backups /v1/backups/{name}
     GET    /v1/flavours /v1/candidates /v1/reservations /v1/contracts /v1/allocations /v1/routers /v1/ratings
     GET    /v1/domain /v1/domain/members /v1/domain/names /v1/users /v1/ps /v1/loans /v1/evictions
     GET    /v1/partners /v1/partners/requests /v1/partners/known /v1/partners/{name}/leave-plan

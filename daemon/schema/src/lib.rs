@@ -123,7 +123,7 @@ pub use partners::{
 };
 pub use peers::{Connection, Peer, Reachability};
 pub use problem::{ApiError, STOPPING};
-pub use ps::RunningWorkload;
+pub use ps::{RunningWorkload, StoredWorkload};
 pub use ratings::Rating;
 pub use reservations::{Reservation, ReserveBody};
 pub use routers::Router;

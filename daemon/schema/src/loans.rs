@@ -79,6 +79,10 @@ pub struct EndLoanBody {
     pub node: Option<String>,
     /// Your name for the borrower. You can omit it if the machine has only one borrower.
     pub to: Option<String>,
+    /// Whether to delete the data that the borrower has stored under this loan, even if the loan has already ended. This
+    /// needs `to`, and only works for this node's own machine.
+    #[serde(default, rename = "deleteData", skip_serializing_if = "std::ops::Not::not")]
+    pub delete_data: bool,
 }
 
 /// An ended loan.
@@ -93,6 +97,9 @@ pub struct LoanEnded {
     /// node.
     #[serde(default)]
     pub kept: Option<usize>,
+    /// Number of the borrower's allocations whose data this call has deleted.
+    #[serde(default)]
+    pub deleted: usize,
     /// Zones through which the borrower can still use the machine.
     pub other_zones: Vec<String>,
 }

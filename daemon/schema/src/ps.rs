@@ -48,6 +48,27 @@ pub struct RunningWorkload {
     pub memory_bytes: Option<u64>,
 }
 
+/// A workload that runs on this machine or has left data here, with the disk space that it uses.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct StoredWorkload {
+    /// The id with which `POST /v1/release` deletes the data. The pods of a virtual node share one id.
+    pub id: AllocationId,
+    /// The workload's name, as in `GET /v1/ps`.
+    pub name: String,
+    /// Who submitted the workload; `null` if this node has no record of it.
+    pub owner: Option<String>,
+    /// Whether the workload was submitted to this node.
+    pub own: bool,
+    /// `active` while the workload has its place on this machine, then `kept`, and `overdue` after the retention period.
+    pub state: EnumValue,
+    /// The size of the workload's volumes and other files when they were last measured, without its images.
+    pub bytes: u64,
+    /// Seconds until kept data is deleted; `null` if it stays until somebody deletes it.
+    #[schemars(transform = crate::volatile::mark)]
+    pub expires_in_s: Option<u64>,
+}
+
 impl RunningWorkload {
     /// Returns the id of its contract, or else of its allocation or intent. Its workload's name is unique within that.
     pub(crate) fn scope(&self) -> String {

@@ -4,7 +4,7 @@ use super::{
     Allocation, ApplicationBackups, Candidate, Contract, Eviction, Federation, Flavour, HostedVolume, HostedWorkload,
     Intent, IntentEvent, IntroducedDomain, Lending, LibrarySubscription, ListedPartner, LoanStatus, Member, NodePoint,
     Obstacle, PartnershipRequest, Peer, Rating, Reachability, ReplicaGpu, Reservation, Revision, Router,
-    RunningWorkload, Status, Subscription, Token, UsageSum, User, VirtualNode, Volume, Zone,
+    RunningWorkload, Status, StoredWorkload, Subscription, Token, UsageSum, User, VirtualNode, Volume, Zone,
 };
 
 /// A row of a list.
@@ -87,6 +87,8 @@ rows! {
     RunningWorkload, |it| "contract/workload" => ("{}/{}", it.scope(), it.workload), short: Some(it.name.clone()),
         "state" => Some(&it.state);
     Status, |it| "id" => ("{}", it.id);
+    StoredWorkload, |it| "id/name" => ("{}/{}", it.id, it.name), short: Some(it.name.clone()),
+        "state" => Some(&it.state);
     Subscription, |it| "id" => ("{}", it.id);
     Token, |it| "name" => ("{}", it.name);
     VirtualNode, |it| "id" => ("{}", it.id), "phase" => Some(&it.phase);

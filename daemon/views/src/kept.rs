@@ -7,7 +7,7 @@ use rear::{Allocation, Excess, Expiry, KeptData};
 
 use crate::providers::{Names, partner_names};
 
-const LIST: &str = "`tombolo allocations --state kept`";
+const LIST: &str = "`tombolo ps --disk`";
 
 /// Returns the warnings about overdue data, data that the ledger doesn't explain, and too much data.
 pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = Warning> {
@@ -59,8 +59,8 @@ fn excess(excess: Excess) -> Warning {
         ),
         Excess::Number(most) => (
             format!(
-                "data kept from ended contracts has reached the limit of {most} allocations, so the customers \
-                 with the most data can't create new ones"
+                "data kept from ended contracts has reached the limit of {most} entries, so the customers \
+                 with the most data can't add more"
             ),
             delete,
         ),

@@ -1,17 +1,21 @@
 //! The workloads on this machine and those that this node runs elsewhere, without their measured usage.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use agent::Managers;
-use daemon_schema::{Amounts, RunningWorkload};
+use daemon_schema::{Amounts, RunningWorkload, StoredWorkload};
 use kernel::{AllocationId, IntentId, NodeId, Time};
 use orchestrator::view::Condition;
 use rear_proto::{
+    application::ApplicationName,
     local::Placement,
     pod::Pod,
     workload::{Image, Workload},
 };
-use vfabric::{Program, ProgramState, messages::Instance};
+use vfabric::{Occupant, Program, ProgramState, messages::Instance};
 
 use crate::providers::Names;
 
@@ -57,6 +61,29 @@ pub fn here(managers: &Managers, now: Time) -> Vec<RunningWorkload> {
         })
     });
     rows.collect()
+}
+
+/// Returns the workloads that run on this machine or have left data here: by owner, the largest first.
+pub fn stored(managers: &Managers, now: Time) -> Vec<StoredWorkload> {
+    let names = Names::new(managers, now);
+    let rows = managers.vfabric.occupants().filter_map(|Occupant { instance, application, bytes }| {
+        let allocation = managers.rear.allocation(&instance.allocation)?;
+        let kept =
+            allocation.kept.filter(|_| allocation.status == rear::Status::Kept || allocation.resources.is_zero());
+        let is_known = !matches!(allocation.role, rear::Role::Found { .. });
+        Some(StoredWorkload {
+            id: allocation.id,
+            name: name(application.as_ref().map(ApplicationName::as_str), &instance.workload),
+            owner: user(managers, &instance).or_else(|| owner(managers, &names, allocation.id)).filter(|_| is_known),
+            own: allocation.is_local(),
+            state: kept.map_or("active", |it| if it.is_overdue() { "overdue" } else { "kept" }).into(),
+            bytes,
+            expires_in_s: kept.filter(|it| it.expiry == rear::Expiry::Deletion).map(|it| it.left.as_secs()),
+        })
+    });
+    let mut rows: Vec<_> = rows.collect();
+    rows.sort_by_cached_key(|it| (it.own, it.owner.clone(), Reverse(it.bytes), it.name.clone()));
+    rows
 }
 
 /// Returns a row without a name for each contract whose customer hasn't connected since this node started. It may have containers
@@ -123,18 +150,22 @@ fn elsewhere(managers: &Managers, names: &Names<'_>, me: &str, id: IntentId) -> 
 
 /// Returns a row with the fields that don't depend on where the workload runs.
 pub fn described(application: Option<String>, workload: &Workload) -> RunningWorkload {
-    let name = match &application {
-        Some(application) if *application != workload.name => format!("{application}/{}", workload.name),
-        _ => workload.name.clone(),
-    };
     RunningWorkload {
-        name,
+        name: name(application.as_deref(), &workload.name),
         application,
         workload: workload.name.clone(),
         images: images(&workload.image),
         has_containers: matches!(workload.image, Image::Oci(_) | Image::Pod(_)),
         reserved: Amounts(workload.resources),
         ..RunningWorkload::default()
+    }
+}
+
+/// Returns the name by which the machine's owner knows a workload.
+pub fn name(application: Option<&str>, workload: &str) -> String {
+    match application {
+        Some(application) if application != workload => format!("{application}/{workload}"),
+        Some(_) | None => workload.to_owned(),
     }
 }
 

@@ -39,7 +39,7 @@ pub(crate) async fn drain(global: &Global, DrainArgs { end, delete_data, timeout
         }
     };
     let Ok(response) = tokio::time::timeout(timeout.to_std(), ended).await else {
-        bail!("workloads still run on this node after {timeout}: 'tombolo allocations' lists them");
+        bail!("workloads still run on this node after {timeout}: `tombolo ps` lists them");
     };
     if global.json() {
         return terminal::print_json(&response?);

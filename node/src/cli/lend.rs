@@ -60,6 +60,9 @@ pub(crate) struct LendArgs {
     /// End the loan: withdraw its invitation, and stop the borrower's workloads
     #[arg(long, conflicts_with_all = ["limit", "cpu", "memory", "gpu", "storage", "ttl", "price", "reach", "registry", "address", "domain", "listen"])]
     stop: bool,
+    /// With --stop, also delete the borrower's data on this machine, even if the loan has already ended
+    #[arg(long, requires_all = ["stop", "to"], conflicts_with = "node")]
+    delete_data: bool,
     #[command(flatten)]
     availability: availability::AvailabilityArgs,
     #[command(flatten)]
@@ -203,6 +206,9 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     for (label, text) in terms::describe(&lent, config.as_ref(), status, &command, args.to.is_some()) {
         setup::print_fact(label, &text);
     }
+    if lent.loan.joined && !lent.loan.limit.is_empty() {
+        limit::warn_of_excess(&node.client()?, &lent).await;
+    }
     print_invitation(lent, args.ttl)
 }
 
@@ -316,11 +322,11 @@ fn option(name: &str, value: Option<&str>) -> String {
     value.map(|value| format!(" {name} {}", worker::command::quoted(value))).unwrap_or_default()
 }
 
-async fn stop(global: &Global, LendArgs { node, to, .. }: LendArgs) -> anyhow::Result<()> {
+async fn stop(global: &Global, LendArgs { node, to, delete_data, .. }: LendArgs) -> anyhow::Result<()> {
     let client = Client::find(global)?;
-    let response = client.post("/v1/loans/end", &EndLoanBody { node, to }).await?;
+    let response = client.post("/v1/loans/end", &EndLoanBody { node, to, delete_data }).await?;
     let zones: Vec<Zone> = client.read("/v1/zones").await?;
-    response::print_response(global, &response, |LoanEnded { to, contracts, kept, other_zones }| {
+    response::print_response(global, &response, |LoanEnded { to, contracts, kept, deleted, other_zones }| {
         let is_shared = |zone: &&Zone| {
             let mut users = zone.own.iter().flat_map(|own| &own.partners);
             users.any(|user| user.name == to) && !other_zones.contains(&zone.zone)
@@ -334,15 +340,16 @@ async fn stop(global: &Global, LendArgs { node, to, .. }: LendArgs) -> anyhow::R
             [] => ended,
             zones => format!("{ended}; the borrower can still use this machine through {}", terms::zones(zones)),
         };
-        let list = "`tombolo allocations --state kept`";
         let ended = match kept {
-            Some(kept @ 1..) => {
-                format!(
-                    "{ended}\nthe borrower's data stays here, in {}: {list} shows for how long",
-                    count(kept, "allocation")
-                )
+            _ if deleted > 0 => format!("{ended}\ndeleted the borrower's data"),
+            Some(1..) => format!(
+                "{ended}\nthe borrower's data stays here: `{}` lists it\nto delete it, run `{}`",
+                global.command("tombolo ps --disk"),
+                global.command(&format!("tombolo lend --stop{} --delete-data", option("--to", Some(&to)))).cell(),
+            ),
+            None if contracts > 0 => {
+                format!("{ended}\n`tombolo ps --disk` on that machine lists the data that stays there")
             }
-            None if contracts > 0 => format!("{ended}\n{list} on that machine shows the data that stays there"),
             Some(0) | None => ended,
         };
         match &elsewhere[..] {

@@ -28,7 +28,7 @@ pub(crate) use self::{
         DECISIONS, FEDERATIONS, FEDERATOR, FELLOWS, KNOWN, NETWORKS, PARTNERS, PROPOSALS, REQUESTS, SUBSCRIPTIONS,
         ZONES,
     },
-    ps::PS,
+    ps::{DISK, PS},
     users::USERS,
     volumes::{HOSTED_VOLUMES, VOLUMES},
 };

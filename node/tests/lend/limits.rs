@@ -21,6 +21,7 @@ async fn each_option_changes_one_amount_and_a_whole_limit_names_what_it_lifts() 
     assert_eq!(limit(&["--gpu", "0"]).await, json!({ "cpu": "1", "memory": "1Gi", "gpu": "0" }));
     ben.run(&["lend", "--stop"]).await;
     assert_eq!(limit(&["--cpu", "unlimited"]).await, json!({ "memory": "1Gi", "gpu": "0" }));
+    assert_eq!(limit(&["--storage", "all"]).await, json!({ "memory": "1Gi", "gpu": "0" }));
     let replaced = ben.0.command(&["lend", "--limit", "gpu=1"]).await.unwrap();
     assert!(replaced.stderr.contains("lifts memory 1Gi\n"), "{replaced:?}");
     assert_eq!(limit(&[]).await, json!({ "gpu": "1" }));
@@ -38,6 +39,8 @@ async fn every_command_refuses_amounts_that_cannot_have_been_meant() {
         ("job run --cpu 4Gi true", "whole cores"),
         ("job retry a --disk 20", "20Gi"),
         ("reserve a --memory 8", "8Gi"),
+        ("reserve a --gpu 24Gi", "number of GPUs"),
+        ("submit --image a --memory 8B", "8Gi"),
         ("volume resize a 20", "20Gi"),
     ] {
         let output = node.command(&command.split(' ').collect::<Vec<_>>()).await.unwrap();
@@ -90,4 +93,12 @@ async fn storage_limit_on_a_member_covers_images_and_files_and_deletes_nothing()
     for image in images.lines().filter(|it| it.starts_with("library.internal/") && it.contains("limited")) {
         docker(&["rmi", image]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn limit_below_the_current_use_gets_a_warning() {
+    let sandbox = support::sandbox();
+    let [ben, _mira] = super::loan_with_a_page(&sandbox).await;
+    let terms = ben.0.command(&["lend", "--cpu", "1m", "--memory", "4Gi"]).await.unwrap().stderr;
+    assert!(terms.contains("over the limit on cpu") && !terms.contains("over the limit on memory"), "{terms}");
 }

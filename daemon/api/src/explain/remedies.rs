@@ -265,7 +265,7 @@ fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<Str
     }
     if !offer.is_lent && offer.terms.lacks_storage_despite_preemption(selector) {
         return Some(format!(
-            "free storage on {}, since borrowers' volumes can't be preempted: `tombolo allocations` there shows what uses \
+            "free storage on {}, since borrowers' volumes can't be preempted: `tombolo ps --disk` there shows what uses \
              it. Ask a borrower to shrink, move or delete a volume, or raise the offer's `storage` in config.toml and \
              restart the node",
             offer.place

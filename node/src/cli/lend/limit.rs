@@ -1,11 +1,17 @@
-//! Keeps `lend --limit` from lifting a limit unnoticed.
+//! Keeps a new limit from having effects that the lender doesn't notice.
 
 use std::io::{self, IsTerminal as _};
 
 use anyhow::ensure;
-use daemon::api::schema::{ApiError, LoanBody, LoanLimit};
+use daemon::api::schema::{ApiError, Lent, LoanBody, LoanLimit, LoanStatus};
+use kernel::Resource;
 
-use crate::cli::{api_path::ApiPath, cells, client::Client, terminal};
+use crate::cli::{
+    api_path::ApiPath,
+    cells::{self, Cell as _},
+    client::Client,
+    terminal,
+};
 
 /// Names the limits that a request would lift by leaving them out, and asks on a terminal.
 pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) -> anyhow::Result<()> {
@@ -40,4 +46,26 @@ pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) 
         ensure!(terminal::confirm("Replace the whole limit?")?, "the loan was not changed");
     }
     Ok(())
+}
+
+/// Warns if the borrower already has more than its limit.
+pub(super) async fn warn_of_excess(client: &Client, lent: &Lent) {
+    // The loan has changed even if the list isn't available.
+    let loans: Vec<LoanStatus> = client.read("/v1/loans").await.unwrap_or_default();
+    let is_meant = |it: &&LoanStatus| it.direction == "lent" && it.partner == lent.loan.to && it.zone == lent.zone;
+    let Some(loan) = loans.iter().find(is_meant) else { return };
+    let is_exceeded = |it: &Resource| loan.limit.get(it.name()).is_some_and(|limit| loan.used.0.of(*it) > *limit);
+    for resource in Resource::ALL.into_iter().filter(is_exceeded) {
+        let effect = match resource {
+            Resource::Storage => "its data stays, but a workload that writes beyond the limit is stopped",
+            Resource::Cpu | Resource::Memory | Resource::Gpu | Resource::Pods => {
+                "its workloads keep running until they end or you evict them"
+            }
+        };
+        terminal::eprint_line(&format!(
+            "warning: {} is already over the limit on {} (see `tombolo loans`): {effect}",
+            loan.partner.cell(),
+            resource.name()
+        ));
+    }
 }

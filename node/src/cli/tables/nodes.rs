@@ -5,7 +5,7 @@ use kernel::NodeId;
 
 use super::{NOTHING, Table};
 use crate::{
-    cells::{Cell, ago, connected_count, count, duration, federation_names, short_node_id, size},
+    cells::{Cell, ago, connected_count, duration, federation_names, short_node_id, size},
     cli::{
         empty::{EmptyTable, EntriesAt},
         gpus, guests,
@@ -31,10 +31,8 @@ pub(crate) const STATUS: Table<Status> = Table {
     ],
     warning: |it| it.warning.as_deref(),
     note: |it| {
-        let size = if it.kept_bytes > 0 { format!(", {}", size(it.kept_bytes)) } else { String::new() };
-        let kept = count(it.kept, "ended allocation");
-        let kept =
-            (it.kept > 0).then(|| format!("keeps the data of {kept}{size}: see `tombolo allocations --state kept`"));
+        let size = if it.kept_bytes > 0 { format!("{} of ", size(it.kept_bytes)) } else { String::new() };
+        let kept = (it.kept > 0).then(|| format!("keeps {size}data from stopped workloads: see `tombolo ps --disk`"));
         let lending = it.lending.iter().flat_map(guests::summary);
         let lines = it.gpus.iter().enumerate().map(gpus::own).chain(lending).chain(kept).chain(jobs(it));
         lines.reduce(|above, line| format!("{above}\n{line}"))

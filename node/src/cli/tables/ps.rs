@@ -1,12 +1,15 @@
 //! The table of running workloads.
 
-use daemon::{api::schema::RunningWorkload, clock};
+use daemon::{
+    api::schema::{RunningWorkload, StoredWorkload},
+    clock,
+};
 
 use super::Table;
 use crate::{
     cells::{self, Cell, duration, short_size},
     cli::empty::{EmptyTable, EntriesAt},
-    terminal::Narrowing::{Abbreviate, Cut, HideUsual},
+    terminal::Narrowing::{Abbreviate, Cut, HideUsual, Shorten},
 };
 
 pub(crate) const PS: Table<RunningWorkload> = Table {
@@ -36,6 +39,22 @@ pub(crate) const PS: Table<RunningWorkload> = Table {
         Cut("OWNER", 8),
         Cut("NAME", 12),
     ],
+    ..Table::PLAIN
+};
+
+pub(crate) const DISK: Table<StoredWorkload> = Table {
+    path: "/v1/hosted/data",
+    empty: EmptyTable { text: "no workload has data on this machine", remedy: None, kept: EntriesAt::Everywhere },
+    columns: &[
+        ("OWNER", |it| if it.own { "(self)" } else { it.owner.as_deref().unwrap_or("?") }.cell()),
+        ("NAME", |it| it.name.cell()),
+        ("STATE", |it| it.state.cell()),
+        ("SIZE", |it| short_size(it.bytes)),
+        ("EXPIRES", |it| it.expires_in_s.map(|seconds| format!("in {}", duration(seconds))).cell()),
+        ("ID", |it| it.id.cell()),
+    ],
+    optional: &["EXPIRES"],
+    narrowings: &[Shorten("ID"), Cut("OWNER", 8), Cut("NAME", 12)],
     ..Table::PLAIN
 };
 
