@@ -6,11 +6,19 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use std::{fs, io};
 
 use parking_lot::Mutex;
 use wasmtime::component::Component;
 use wasmtime::{CacheConfig, Engine};
+
+/// The folder in which wasmtime keeps its entries.
+const ENTRIES: &str = "modules";
+/// While this file is younger than its cleanup interval, wasmtime assumes that the cache has been cleaned up.
+const CLEANUP_MARK: &str = ".cleanup.wip-0";
+/// Longer than any node runs, but short enough for wasmtime to add it to the current time.
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 pub(super) struct Loader {
     directory: PathBuf,
@@ -29,10 +37,10 @@ struct StandIn {
 }
 
 impl Loader {
-    /// Empties `directory`, and makes it the cache of the engines with `config`.
+    /// Removes the entries in `directory`, and makes it the cache of the engines with `config`.
     pub(super) fn open(directory: PathBuf, config: &mut wasmtime::Config) -> wasmtime::Result<Self> {
         // The directories stay, since a full disk has no space for new ones.
-        for file in files(&directory) {
+        for file in files(&directory.join(ENTRIES)) {
             // The cache of an earlier engine in this process may still be renaming its temporary files.
             fs::remove_file(file)
                 .or_else(|error| (error.kind() == io::ErrorKind::NotFound).then_some(()).ok_or(error))?;
@@ -40,6 +48,9 @@ impl Loader {
         let mut cache = CacheConfig::new();
         // Otherwise wasmtime would replace the link of a much used entry by a copy.
         cache.with_directory(&directory).with_optimized_compression_usage_counter_threshold(u64::MAX);
+        // A cleanup runs on another thread, and could delete the link of a load. The code would then seem to be damaged.
+        cache.with_cleanup_interval(CLEANUP_INTERVAL).with_allowed_clock_drift_for_files_from_future(CLEANUP_INTERVAL);
+        let _ = fs::File::create(directory.join(CLEANUP_MARK));
         config.cache(Some(wasmtime::Cache::new(cache)?));
         Ok(Self { directory, stand_ins: Mutex::default() })
     }
@@ -70,8 +81,8 @@ impl Loader {
         let number = stand_ins.entries.len() as u64;
         let component = [b"\0asm\x0d\0\x01\0\0\x09\0".as_slice(), &number.to_le_bytes()].concat();
         Component::from_binary(engine, &component).map_err(io::Error::other)?;
-        // Its entry has the only new name. Files beside an entry have that name, too, with an extension.
-        let mut names = files(&self.directory.join("modules")).into_iter().map(|file| file.with_extension(""));
+        // Its entry has the only new name. Files with an extension are statistics, which an earlier engine may still be writing.
+        let mut names = files(&self.directory.join(ENTRIES)).into_iter().filter(|file| file.extension().is_none());
         let entry = names.find(|name| !stand_ins.entries.contains(name));
         let entry = entry.ok_or_else(|| io::Error::other("cannot add entries to the WebAssembly engine's cache"))?;
         stand_ins.entries.insert(entry.clone());

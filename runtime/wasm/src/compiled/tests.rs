@@ -134,6 +134,22 @@ async fn a_restart_loads_compiled_code_without_a_compiler() {
 }
 
 #[tokio::test]
+async fn statistics_that_an_earlier_engine_writes_late_do_not_cause_a_compilation() {
+    let bench = Bench::new();
+    let digest = bench.cache.put(&command(0)).unwrap();
+    program(&bench.start(|_| {}), "ada", digest).await.unwrap();
+
+    let compiler = bench.start(without_program);
+    let mut versions = fs::read_dir(bench.directory.path().join("compiled/loading/modules")).unwrap();
+    let entries = versions.next().unwrap().unwrap().path();
+    // So many that a directory listing hardly ever begins with the real entry.
+    for number in 0..200 {
+        fs::write(entries.join(format!("{number}.stats")), "").unwrap();
+    }
+    program(&compiler, "ada", digest).await.unwrap();
+}
+
+#[tokio::test]
 async fn damaged_code_is_compiled_again() {
     let bench = Bench::new();
     let [digest, other] = [0, 1].map(|code| bench.cache.put(&command(code)).unwrap());
