@@ -206,6 +206,23 @@ async fn containers_run_on_while_their_node_restarts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_is_not_removed_through_an_engine_that_lacks_its_containers() {
+    let Some(mut pair) = containers().await else { return };
+    submit_page(&pair).await;
+    pair.provider.stop().await.unwrap();
+    // The engine now looks like one that the node has never used.
+    for container in containers_of(pair.provider.id()).lines() {
+        docker(&["rm", "--force", container]).unwrap();
+    }
+    let refused = pair.provider.command(&["node", "remove", "--yes"]).await.unwrap();
+    assert!(refused.stderr.contains("set DOCKER_HOST"), "{refused:?}");
+    let key = pair.provider.dir().join("node.key");
+    assert!(key.exists());
+    pair.provider.expect(&["node", "remove", "--yes", "--skip-containers"]).await.unwrap();
+    assert!(!key.exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn containers_that_others_restart_are_reachable_again() {
     let Some(mut pair) = containers().await else { return };
     let id = submit_page(&pair).await;

@@ -71,6 +71,12 @@ pub(super) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
     };
     if let Some(footprint) = &footprint {
         check_copies(id, footprint, is_running)?;
+        ensure!(
+            !footprint.is_missing,
+            "the node's containers aren't in the engine at {}: set DOCKER_HOST to the engine that its daemon used, or add \
+             --skip-containers if they no longer exist",
+            footprint.socket.display()
+        );
     }
     print_plan(&data, &holdings, footprint.as_ref(), is_running);
     if !args.yes {

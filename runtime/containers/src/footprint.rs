@@ -10,6 +10,7 @@ use futures::future::{BoxFuture, try_join_all};
 
 use super::engine::Engine;
 use super::errors::{is_missing, message};
+use super::pod_folder::DIGEST;
 use super::responses::read;
 use super::settings::EMPTY_IMAGE;
 use super::{EngineError, find_engine};
@@ -31,6 +32,8 @@ pub struct Footprint {
     pub images: Vec<String>,
     /// Another driver's folder that these containers use. It belongs to a copy of the node, which has the same key.
     pub other_folder: Option<PathBuf>,
+    /// Whether the node has started containers, but the engine has none of them. It is then probably another engine than the node's.
+    pub is_missing: bool,
 }
 
 impl Footprint {
@@ -69,7 +72,10 @@ impl Engine {
     async fn footprint(&self) -> Result<Footprint, Error> {
         let socket = self.socket().map(Path::to_owned).unwrap_or_default();
         let mut found = Footprint { socket, images: self.own_images().await?, ..Footprint::default() };
-        for (id, parts) in self.pods().await? {
+        let pods = self.pods().await?;
+        let mut folders = std::fs::read_dir(&self.folder).into_iter().flatten().flatten();
+        found.is_missing = pods.is_empty() && folders.any(|it| it.path().join(DIGEST).exists());
+        for (id, parts) in pods {
             for name in parts.members.iter().chain(&parts.namespace) {
                 found.other_folder = self.other_folder(&id, name).await?.or(found.other_folder);
             }
