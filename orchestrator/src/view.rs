@@ -323,6 +323,8 @@ pub struct Need {
 pub enum Tie {
     /// This node has its data.
     Data(NodeId),
+    /// This node has preempted it, and has the files of its container. It has no volumes.
+    Files(NodeId),
     /// This node may have its result, and it must not run twice.
     Result(NodeId),
     /// Its provider no longer has its data.

@@ -98,7 +98,8 @@ impl Replica {
         }
         let data = self.needed_data().filter(|_| self.awaits_data())?;
         if self.is_tied() {
-            Some(if data.is_gone { Tie::MissingData } else { Tie::Data(data.node) })
+            let at = if self.has_data_to_find() { Tie::Data } else { Tie::Files };
+            Some(if data.is_gone { Tie::MissingData } else { at(data.node) })
         } else {
             self.awaits_result().then_some(Tie::Result(data.node))
         }

@@ -105,6 +105,13 @@ pub(super) fn tied(tie: Tie) -> Vec<String> {
         "discard the intent's data and start with empty volumes: submit it again with --delete-data".to_owned();
     match tie {
         Tie::Data(node) => vec![wait(node, "data"), start_empty],
+        // --delete-data would also delete the volumes of the application's other services.
+        Tie::Files(node) => vec![
+            wait(node, "files"),
+            "start it elsewhere without its files: submit it again with --replace, and with --ephemeral or, in a compose file, \
+             'x-tombolo: { ephemeral: true }'"
+                .to_owned(),
+        ],
         Tie::Result(node) => vec![wait(node, "result")],
         Tie::MissingData => vec![start_empty],
     }

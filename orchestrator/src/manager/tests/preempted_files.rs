@@ -38,6 +38,7 @@ fn servers_and_jobs_wait_for_their_files_even_after_a_restart() {
         assert!(harness.manager.waiting_hint(&ID, Some("db")).unwrap().contains("has its data"));
         assert_eq!(asked(&harness.restart()), Some((RequestId(1), 5)));
         refuse(&mut harness, 1, None);
+        assert!(matches!(harness.manager.needs(&ID)[0].tie, Some(crate::view::Tie::Files(_))));
         assert_waits(&mut harness);
     }
 }
