@@ -6,10 +6,12 @@ use daemon::api::schema::AmountsBody;
 use kernel::{Quantity, Resource};
 use rear_proto::{gpu::is_whole, operator::Quota};
 
-use crate::exit::WrongUsage;
+use crate::{exit::WrongUsage, terminal};
 
 /// A smaller number without a unit is too little for any program, and probably means megabytes, as in Slurm.
 const LEAST_BYTES: u64 = 1_000_000;
+/// More cores than the largest machines have.
+const MOST_CORES: u64 = 2048;
 const UNLIMITED: &str = "unlimited";
 
 /// Options that each change one amount of a limit.
@@ -63,7 +65,7 @@ pub(super) fn list(text: &str) -> Result<AmountsBody, WrongUsage> {
     Ok(amounts)
 }
 
-/// Reads `2`, `0.5` or `500m`.
+/// Reads `2`, `0.5` or `500m`. Warns of `500`, which a large machine or a limit for many could mean.
 pub(super) fn cores(text: &str) -> anyhow::Result<Quantity> {
     let (number, unit) = split(text);
     let cores: Quantity = text.parse().ok().context("use a number of cores such as 2, 0.5 or 500m")?;
@@ -72,7 +74,17 @@ pub(super) fn cores(text: &str) -> anyhow::Result<Quantity> {
         "{unit} is a unit for bytes: write {number} for whole cores, or {number}m for thousandths of a core"
     );
     ensure!(cores.is_zero() || unit != "m" || cores.to_millis() > 0, "m means thousandths of a core: write {number}");
+    if looks_like_thousandths(text) {
+        terminal::eprint_line(&format!(
+            "warning: cpu {text} means {text} cores: for thousandths of a core, write {text}m"
+        ));
+    }
     Ok(cores)
+}
+
+/// Machines have 128 or 192 cores, whereas people ask for 100m or 250m.
+fn looks_like_thousandths(text: &str) -> bool {
+    text.parse::<u64>().is_ok_and(|cores| cores > MOST_CORES || cores >= 100 && cores.is_multiple_of(50))
 }
 
 /// Reads `2Gi`, `2GiB`, `300M`, `300MB`, or Docker's `2g`.
@@ -181,6 +193,12 @@ mod tests {
         ] {
             assert!(list(typed).unwrap_err().to_string().contains(suggestion), "{typed}");
         }
+    }
+
+    #[test]
+    fn the_cores_of_a_large_machine_get_no_warning() {
+        assert!(["100", "250", "1500", "4001"].into_iter().all(looks_like_thousandths));
+        assert!(!["0", "50", "128", "192", "500m", "500.0"].into_iter().any(looks_like_thousandths));
     }
 
     #[test]
