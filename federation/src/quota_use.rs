@@ -120,15 +120,14 @@ impl QuotaTable {
         let taken = self.kept(partner, &zone);
         let left = quota.limit.saturating_sub(&taken);
         let refusal = if left.holds(&checked).is_err() && !planted::is(Bug::ExceedQuota) {
-            let text = format!("quota exceeded in zone {zone}: the limit is {}, and {taken} is in use", quota.limits());
+            let text = format!("quota exceeded: the limit is {}, and {taken} is in use", quota.limits());
             Some(Refusal::new(Code::QuotaExceeded, text))
         } else {
             let lately = self.recently_taken(overlaps);
             let guaranteed = quota.guaranteed.saturating_sub(&taken);
             free.filter(|free| !fits(&checked, &guaranteed, free, &lately)).map(|free| {
                 let left = free.saturating_sub(&lately);
-                let text =
-                    format!("not enough free capacity in zone {zone}: {left} is left after other partners' guarantees");
+                let text = format!("not enough free capacity: {left} is left after other partners' guarantees");
                 Refusal::new(Code::Unavailable, text)
             })
         };

@@ -18,7 +18,7 @@ fn lend(net: &mut Net, to: Option<&str>, cpu: Option<u64>) -> Result<Option<Part
     let OperatorCommand::CreateZone(zone) = zone(1) else { unreachable!() };
     let to = to.map(str::to_owned);
     let limit = Vec::from_iter(cpu.map(|cpu| (Resource::Cpu, quota(cpu, 0).limit.cpu)));
-    net.lend(BETA, OperatorCommand::Lend { zone, to, limit, ttl: DAY })
+    net.lend(BETA, OperatorCommand::Lend { zone, to, limit, ttl: DAY, keeps_invitations: false })
 }
 
 fn join(net: &mut Net, n: u8, token: &PartnerToken) -> Result<(), Refusal> {
@@ -134,8 +134,22 @@ fn the_loan_of_a_second_machine_does_not_replace_the_invitation_to_the_first() {
     let mut net = Net::two();
     let token = lend(&mut net, Some("mira"), Some(4)).unwrap().unwrap();
     let OperatorCommand::CreateZone(zone) = zone(2) else { unreachable!() };
-    let second = OperatorCommand::Lend { zone, to: Some("mira".to_owned()), limit: Vec::new(), ttl: DAY };
+    let second = OperatorCommand::Lend {
+        zone,
+        to: Some("mira".to_owned()),
+        limit: Vec::new(),
+        ttl: DAY,
+        keeps_invitations: false,
+    };
     assert_eq!(net.refused(BETA, second.clone()).code(), Code::Closed);
     join(&mut net, ALPHA, &token).unwrap();
     assert_eq!((granted(&net, ALPHA), net.lend(BETA, second).unwrap().is_none()), (Some(4), true));
+}
+
+#[test]
+fn an_order_beyond_the_limit_is_refused_without_naming_the_zone() {
+    let mut net = Net::two();
+    let token = lend(&mut net, None, Some(4)).unwrap().unwrap();
+    join(&mut net, ALPHA, &token).unwrap();
+    assert!(net.order(1, 1, 5).unwrap_err().text().starts_with("quota exceeded: the limit is"));
 }

@@ -14,7 +14,7 @@ use rear_proto::{
     Flavour, Kind,
     lending::{Closed, LendingTerms},
     local::Side,
-    operator::{Nodes, ZoneId},
+    operator::{Nodes, Quota, ZoneId},
     partner::PartnerState,
 };
 
@@ -68,7 +68,9 @@ fn lent(managers: &Managers, now: Time, me: NodeId, partners: &Partners) -> Vec<
                 None if loan.is_partner => "pending",
                 None => continue,
             };
-            let used = federation.interconnect().named(&loan.borrower).map(|key| zones::used(managers, &key, id));
+            let key = federation.interconnect().named(&loan.borrower);
+            let used = key.map(|key| zones::used(managers, &key, id));
+            let is_measured = machine == Some(me) && loan.limit.storage != Quota::UNLIMITED;
             rows.push(LoanStatus {
                 direction: "lent".into(),
                 partner: loan.borrower,
@@ -77,6 +79,7 @@ fn lent(managers: &Managers, now: Time, me: NodeId, partners: &Partners) -> Vec<
                 state: state.into(),
                 limit: limits(&loan.limit),
                 used: Amounts(used.unwrap_or_default()),
+                stored_bytes: key.filter(|_| is_measured).map(|key| managers.rear.filled_by(key, id)),
                 invited_until,
                 resumes_at: closed.and_then(|closed| closed.until),
             });
@@ -109,6 +112,7 @@ fn borrowed(managers: &Managers, now: Time, lender: &PartnerView) -> Vec<LoanSta
             state: state(Some(lender), lender.grants_access != Some(false), closed).into(),
             limit: limits(&grant.quota.limit),
             used: Amounts(contracts.fold(Resources::default(), |sum, it| sum.saturating_add(&it.partition))),
+            stored_bytes: None,
             invited_until: None,
             resumes_at: closed.and_then(|closed| closed.until),
         }

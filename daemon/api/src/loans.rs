@@ -39,7 +39,9 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
     let whole = body.limit.map(|limit| limit.or(Quota::UNLIMITED));
     let replaced = whole.into_iter().flat_map(|limit| Resource::ALL.map(|resource| (resource, limit.of(resource))));
     let limit = replaced.chain(body.change.unwrap_or_default().given()).collect();
-    let command = OperatorCommand::Lend { zone: Zone { info, nodes }, to: body.to.clone(), limit, ttl: body.ttl() };
+    let (before, _) = find(&state, &id, body.to.as_deref()).await?;
+    let (to, ttl, keeps_invitations) = (body.to.clone(), body.ttl(), body.keep_invitations);
+    let command = OperatorCommand::Lend { zone: Zone { info, nodes }, to, limit, ttl, keeps_invitations };
     let mut token = match state.0.agent.command(Command::Operate(command)).await? {
         CommandResponse::PartnerInvited(token) => Some(*token),
         CommandResponse::Operated(_) => None,
@@ -63,6 +65,7 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
         other_zones,
         warning: token.as_ref().and_then(|token| invitations::warning(&token.inviter.addresses)),
         token: token.map(|token| token.to_string()),
+        was_invited: before.is_some_and(|loan| loan.invited_until.is_some()),
         zone: id.to_string(),
         offers,
         others,

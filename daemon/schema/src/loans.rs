@@ -24,6 +24,10 @@ pub struct LoanBody {
     pub change: Option<AmountsBody>,
     /// How long the invitation is valid; an hour by default.
     pub ttl: Option<Span>,
+    /// Whether the borrower's unused invitations stay valid, with the new limit, until one of them is used. By default, the
+    /// new invitation replaces them.
+    #[serde(default, rename = "keepInvitations", skip_serializing_if = "std::ops::Not::not")]
+    pub keep_invitations: bool,
 }
 
 impl LoanBody {
@@ -59,6 +63,9 @@ pub struct Lent {
     pub loan: Loan,
     /// The invitation, for `tombolo join`; `null` if the borrower has joined.
     pub token: Option<String>,
+    /// Whether the borrower already had an unused invitation.
+    #[serde(default)]
+    pub was_invited: bool,
     /// Why the borrower might be unable to reach this node.
     pub warning: Option<String>,
     /// The zone that contains the lent machine.
@@ -134,6 +141,10 @@ pub struct LoanStatus {
     pub limit: Limits,
     /// The resources that count towards the limit. A borrower only knows what its contracts reserve.
     pub used: Amounts,
+    /// The bytes that the borrower's data and images really take. Only known for a loan of this node's own machine that has a
+    /// storage limit.
+    #[serde(default)]
+    pub stored_bytes: Option<u64>,
     /// When the unused invitation expires, in milliseconds since 1970.
     pub invited_until: Option<Time>,
     /// When a paused loan resumes, if that is known, in milliseconds since 1970.

@@ -102,3 +102,49 @@ async fn limit_below_the_current_use_gets_a_warning() {
     let terms = ben.0.command(&["lend", "--cpu", "1m", "--memory", "4Gi"]).await.unwrap().stderr;
     assert!(terms.contains("over the limit on cpu") && !terms.contains("over the limit on memory"), "{terms}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_command_warns_of_cores_that_look_like_thousandths() {
+    let sandbox = support::sandbox();
+    let node = sandbox.node("none");
+    let warns = async |command: &str| {
+        node.command(&command.split(' ').collect::<Vec<_>>()).await.unwrap().stderr.matches("write 500m").count()
+    };
+    for command in
+        ["submit --image a --cpu 500", "job run --cpu 500 true", "reserve a --cpu 500", "user limit a --cpu 500"]
+    {
+        assert_eq!(warns(command).await, 1, "{command}");
+    }
+    assert_eq!(warns("submit --image a --cpu 500m").await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn invitation_survives_a_change_of_the_loan_and_still_admits_one_borrower() {
+    let sandbox = support::sandbox();
+    let [ben, mira, carla] = ["ben", "mira", "carla"].map(|name| Machine::new(&sandbox, name));
+    let (lost, _) = ben.first(&["lend", "--cpu", "1"]).await;
+    let sent = ben.0.command(&["lend"]).await.unwrap();
+    let changed = ben.0.command(&["lend", "--cpu", "700m"]).await.unwrap();
+    ben.run(&["lend", "--reach", "example.org"]).await;
+
+    mira.first(&["join", sent.stdout.trim()]).await;
+    assert_eq!(mira.0.json(&["loans"]).await.unwrap()[0]["limit"], json!({ "cpu": "700m" }));
+    assert!(sent.stderr.contains("no longer works") && changed.stderr.contains("still works"), "{sent:?} {changed:?}");
+    for token in [&lost, &changed.stdout] {
+        let joined = carla.0.command(&[&["join", token.trim()][..], &super::LOOPBACK].concat()).await.unwrap();
+        assert_eq!(joined.code, Some(1), "{joined:?}");
+    }
+    assert_eq!(support::rows(&ben.0.json(&["loans"]).await.unwrap()).len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn loans_tell_stored_data_from_reserved_storage() {
+    let sandbox = support::sandbox();
+    let [ben, mira] = super::loan_with_a_page(&sandbox).await;
+    ben.run(&["lend", "--storage", "1Gi"]).await;
+    let spec =
+        "  workloads: [{ name: web, wasm: ./hello.wasm, resources: { cpu: 100m, memory: 64Mi, storage: 500Mi } }]\n";
+    mira.run(&["submit", "--wait", support::intent(&sandbox, "large", spec).to_str().unwrap()]).await;
+    let listed = ben.run(&["loans"]).await;
+    assert!(listed.contains("/1Gi") && listed.contains("mira really stores 0"), "{listed}");
+}

@@ -59,6 +59,14 @@ impl Capacity {
         Quantity::bytes(own().map(|it| self.occupied(it)).fold(shared, u64::saturating_add))
     }
 
+    /// Returns the bytes that a partner's data and images really take.
+    pub(crate) fn filled_by(&self, partner: DomainKey, zone: &ZoneId) -> u64 {
+        let uses =
+            || self.of_partner(partner, zone).filter(|it| it.status != Status::Released).map(|it| self.disk_use(it));
+        let shared = uses().map(|it| it.shared).max().unwrap_or_default();
+        uses().flat_map(|it| [it.running, it.stopped]).fold(shared, u64::saturating_add)
+    }
+
     /// Returns the bytes of its partner's limit that everything else leaves for an allocation.
     pub(super) fn left_for(&self, allocation: &Allocation) -> u64 {
         let Some(share) = limited_share(allocation) else { return u64::MAX };

@@ -83,9 +83,9 @@ impl Capacity {
             let limit = Quantity::bytes(share.storage);
             let used = self.used_by(share).max(self.occupied_by(share.partner, &share.zone)).saturating_sub(own);
             if wanted > limit.saturating_sub(used) {
-                let (zone, used) = (&share.zone, used.to_units().div_ceil(1 << 20));
+                let used = used.to_units().div_ceil(1 << 20);
                 let text = format!(
-                    "quota exceeded in zone {zone}: the limit is storage {limit}, and {used}Mi is in use, including kept data and images"
+                    "quota exceeded: the limit is storage {limit}, and {used}Mi is in use, including kept data and images"
                 );
                 return Err(Refusal::new(Code::QuotaExceeded, text));
             }

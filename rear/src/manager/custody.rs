@@ -64,6 +64,11 @@ impl Manager {
         self.capacity.occupied_by(partner, zone)
     }
 
+    /// Returns the filled part of that storage, in bytes.
+    pub fn filled_by(&self, partner: DomainKey, zone: &ZoneId) -> u64 {
+        self.capacity.filled_by(partner, zone)
+    }
+
     /// Returns whether the data of an allocation stays after its end.
     pub fn keeps_data(&self, id: &AllocationId) -> bool {
         self.capacity.allocation(id).is_none_or(|it| it.custody.kept_for > Span::ZERO || it.kept.is_some())
@@ -211,7 +216,7 @@ impl Manager {
         deletes_data: bool,
     ) {
         if !deletes_data {
-            let text = format!("allocation {id} has the data of a customer: add --delete-data to remove it");
+            let text = format!("{id} is a customer's data: add --delete-data to remove it");
             return cx.emit(Effect::Respond { ticket, result: Err(Refusal::new(Code::Unavailable, text)) });
         }
         self.evicting.entry(id).or_default().push(ticket);

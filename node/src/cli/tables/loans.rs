@@ -50,6 +50,23 @@ fn bytes(amount: Quantity) -> String {
 }
 
 fn note(loan: &LoanStatus) -> Option<String> {
+    [deadline(loan), storage(loan)].into_iter().flatten().reduce(|first, second| format!("{first}\n{second}"))
+}
+
+/// Reserved storage counts in full, so the column may show far more than is on the disk.
+fn storage(loan: &LoanStatus) -> Option<String> {
+    let counted = loan.used.0.storage;
+    let stored =
+        loan.stored_bytes.filter(|stored| *stored < counted.to_units() && short_size(*stored) != bytes(counted))?;
+    Some(format!(
+        "{} really stores {}; the rest of the {} is reserved",
+        loan.partner.cell(),
+        short_size(stored),
+        bytes(counted)
+    ))
+}
+
+fn deadline(loan: &LoanStatus) -> Option<String> {
     match loan.invited_until {
         Some(until) => Some(format!("the invitation {} is valid until {}", name(loan), time_of_day(until))),
         None if loan.state != "paused" => None,
