@@ -41,6 +41,8 @@ async fn each_change_of_an_intent_lets_it_run() {
     for (at, (waits, remedy, runs)) in CASES.into_iter().enumerate() {
         let id = submit(&pair.consumer, &intent(&pair.sandbox, &format!("intent-{at}"), &spec(waits))).await;
         assert_eq!(remedies(&pair.consumer, &id).await[0], remedy, "{waits}");
+        let explanation = pair.consumer.expect(&["explain", &id]).await.unwrap();
+        assert!(["K8Slice", "waste", "doubt"].iter().all(|word| !explanation.contains(word)), "{explanation}");
         let changed = intent(&pair.sandbox, &format!("intent-{at}"), &spec(runs));
         let same = pair.consumer.expect(&["submit", "--replace", changed.to_str().unwrap()]).await.unwrap();
         assert_eq!(same.trim(), id, "{waits}");
@@ -56,6 +58,7 @@ async fn remedies_outside_of_the_intent_are_named() {
     running(&pair.consumer, &first).await;
     let explanation = pair.consumer.expect(&["explain", &first]).await.unwrap();
     assert!(explanation.contains("runs on home"), "{explanation}");
+    assert!(explanation.contains("needs runtime=wasm, cpu>="), "{explanation}");
 
     let second = submit(&pair.consumer, &pages(&pair.sandbox, "second", 1)).await;
     let wait = "wait: the intent starts when other workloads have released enough capacity of home";

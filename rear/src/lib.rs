@@ -46,6 +46,7 @@
 mod allocation;
 mod attempt;
 mod capacity;
+mod conditions;
 mod config;
 mod eviction;
 pub mod gpus;
@@ -69,6 +70,7 @@ mod tests;
 
 pub use allocation::{Allocation, Custody, Expiry, Guest, KeptData, Role, Status, Tenure};
 pub use capacity::{Account, Excess, StandbyOrder, configured_offers};
+pub use conditions::conditions;
 pub use config::{Config, Weights};
 pub use eviction::{EVICTION_PREFIX, Eviction};
 pub use hours::{BadHours, Hours};

@@ -393,7 +393,10 @@ impl Search {
                     "no node offers a service '{service}' with a free seat (room for another user): check the \
                      name, or ask its operator for more seats{silent}"
                 ),
-                None => format!("no offer found for '{}'{silent}", self.selector),
+                None => match crate::conditions(&self.selector) {
+                    conditions if conditions.is_empty() => format!("no offer found{silent}"),
+                    conditions => format!("no offer found for '{conditions}'{silent}"),
+                },
             };
             return Refusal::new(Code::Unavailable, text);
         }

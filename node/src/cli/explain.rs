@@ -22,11 +22,11 @@ pub(crate) async fn explain(global: &Global, id: &str) -> anyhow::Result<()> {
         return terminal::print_json(&response);
     }
     client.learn_names().await;
-    lines(&read(&response)?).iter().try_for_each(|line| terminal::print_line(line))?;
+    lines(&read(&response)?, global.is_verbose()).iter().try_for_each(|line| terminal::print_line(line))?;
     Ok(())
 }
 
-fn lines(explanation: &Explanation) -> Vec<String> {
+fn lines(explanation: &Explanation, is_verbose: bool) -> Vec<String> {
     let Explanation { name, phase, reason, waited_s, remaining_s, position, workloads, .. } = explanation;
     let mut lines = vec![format!("{HEADING}{}{HEADING:#} is {}", name.cell(), phase.cell())];
     if let Some(waited) = waited_s.map(Span::secs) {
@@ -41,7 +41,7 @@ fn lines(explanation: &Explanation) -> Vec<String> {
     let has_ended = matches!(&**phase, "Succeeded" | "Failed" | "Deleted");
     for workload in workloads {
         lines.push(String::new());
-        lines.extend(workload_lines(workload, has_ended));
+        lines.extend(workload_lines(workload, has_ended, is_verbose));
     }
     if !has_ended && workloads.iter().any(|workload| !workload.remedies.is_empty()) {
         lines.push(
@@ -52,7 +52,7 @@ fn lines(explanation: &Explanation) -> Vec<String> {
     lines
 }
 
-fn workload_lines(workload: &ExplainedWorkload, has_ended: bool) -> Vec<String> {
+fn workload_lines(workload: &ExplainedWorkload, has_ended: bool, is_verbose: bool) -> Vec<String> {
     let ExplainedWorkload { replicas, nodes, disconnected, paths, selector, offers, matching, failed, remedies } =
         workload;
     let name_of = |node: &kernel::NodeId| names::of(&node.to_string()).unwrap_or_else(|| node.to_string());
@@ -61,7 +61,8 @@ fn workload_lines(workload: &ExplainedWorkload, has_ended: bool) -> Vec<String> 
         [first, .., last] => (format!("{} to {}", first.cell(), last.cell()), "need"),
         all => (all.iter().map(Cell::cell).collect(), "needs"),
     };
-    let mut lines = vec![format!("{HEADING}{replicas}{HEADING:#} {verb} {}", selector.cell())];
+    let needs = selector.parse().map_or_else(|_| selector.clone(), |selector| rear::conditions(&selector));
+    let mut lines = vec![format!("{HEADING}{replicas}{HEADING:#} {verb} {}", needs.cell())];
     if !nodes.is_empty() {
         let mut nodes: Vec<_> = nodes.iter().map(name_of).collect();
         nodes.dedup();
@@ -87,7 +88,8 @@ fn workload_lines(workload: &ExplainedWorkload, has_ended: bool) -> Vec<String> 
         _ => "  offers that match now, best first:".to_owned(),
     });
     for offer in matching {
-        lines.push(format!("    {} for {} ({})", name_of(&offer.node), offer.price.cell(), offer.why.cell()));
+        let rank = if is_verbose { format!(" ({})", offer.why.cell()) } else { String::new() };
+        lines.push(format!("    {} for {}{rank}", name_of(&offer.node), offer.price.cell()));
     }
     if is_placed {
         return lines;

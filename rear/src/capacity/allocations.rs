@@ -147,7 +147,7 @@ impl Capacity {
         }
         let mut offered = self
             .unpaused(&flavour)
-            .ok_or_else(|| Refusal::new(Code::NotFound, format!("flavour {flavour} is not offered here")))?;
+            .ok_or_else(|| Refusal::new(Code::NotFound, format!("offer {flavour} is not offered here")))?;
         let is_extra = is_storage_only(part) && kept.is_some_and(|it| it.is_slot);
         if is_extra {
             self.check_extra_collector(&offered)?;
@@ -175,7 +175,7 @@ impl Capacity {
         if let Err(shortage) = available.holds(part)
             && !planted::is(Bug::SkipHoldCheck)
         {
-            let mut refusal = Refusal::new(Code::Unavailable, format!("flavour {flavour}: {shortage}"));
+            let mut refusal = Refusal::new(Code::Unavailable, format!("offer {flavour}: {shortage}"));
             if available.holds(&wanted).is_err() {
                 refusal.retry_after = self.queue_order(cx, flavour, wanted, consumer);
             }
@@ -313,7 +313,7 @@ pub(crate) fn report_step(cx: &mut Context<'_>, trace: Trace, action: Action) {
 /// Checks the ceiling, and returns the price.
 fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer<'_>) -> Result<Rate, Refusal> {
     let price = flavour.price_of(part).ok_or_else(|| {
-        Refusal::new(Code::TooLarge, format!("flavour {}: the price of {part} is too large", flavour.id))
+        Refusal::new(Code::TooLarge, format!("offer {}: the price of {part} is too large", flavour.id))
     })?;
     let Consumer::Remote { ceiling, .. } = consumer else { return Ok(price) };
     match price.within(&ceiling) {
@@ -321,11 +321,11 @@ fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer<'_>) -> Res
         Some(false) if planted::is(Bug::IgnoreCeiling) => Ok(price),
         Some(false) => Err(Refusal::new(
             Code::PriceTooLow,
-            format!("flavour {}: {price} for {part} exceeds the maximum price of {ceiling}", flavour.id),
+            format!("offer {}: {price} for {part} exceeds the maximum price of {ceiling}", flavour.id),
         )),
         None => Err(Refusal::new(
             Code::CurrencyMismatch,
-            format!("flavour {} is priced in {}, not in {}", flavour.id, price.currency, ceiling.currency),
+            format!("offer {} is priced in {}, not in {}", flavour.id, price.currency, ceiling.currency),
         )),
     }
 }

@@ -81,7 +81,7 @@ impl Capacity {
             Some(Pause::Unusable) => "its container engine is unavailable",
             Some(Pause::FullDisk) => "its disk is nearly full",
         };
-        Err(Refusal::new(Code::Unavailable, format!("flavour {id}: {reason}")))
+        Err(Refusal::new(Code::Unavailable, format!("offer {id}: {reason}")))
     }
 
     fn runs_components(&self, id: &FlavourId) -> bool {

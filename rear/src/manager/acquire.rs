@@ -262,7 +262,7 @@ impl Manager {
                 Some((within, ceiling)) if search.is_worth_trying(&attempt) => {
                     let code = if within.is_some() { Code::PriceTooLow } else { Code::CurrencyMismatch };
                     let text = format!(
-                        "flavour {}: the price of {price} is not within the maximum price of {ceiling}",
+                        "offer {}: the price of {price} is not within the maximum price of {ceiling}",
                         attempt.flavour
                     );
                     search.note_refusal(attempt.seller.node, Refusal::new(code, text));

@@ -98,7 +98,7 @@ pub(super) fn tied(tie: Tie) -> Vec<String> {
         format!(
             "wait for node {node}, which has its {what}: it must be online and offer you enough capacity. Its operator can end \
              a pause with `tombolo lend --resume`, an eviction with `tombolo evict --undo`, or a drain with \
-             `tombolo node drain --end`"
+             `tombolo node drain --end`, and can renew a loan with `tombolo lend --to NAME`"
         )
     };
     let start_empty =

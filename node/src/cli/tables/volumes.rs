@@ -33,14 +33,14 @@ pub(crate) const HOSTED_VOLUMES: Table<HostedVolume> = Table {
     path: "/v1/hosted/volumes",
     empty: EmptyTable { text: "this node stores no volumes", remedy: None, kept: EntriesAt::Everywhere },
     columns: &[
-        ("ALLOCATION", |it| it.allocation.cell()),
+        ("ID", |it| it.allocation.cell()),
         ("CUSTOMER", |it| it.customer.cell()),
         ("WORKLOAD", |it| it.workload.cell()),
         ("VOLUME", |it| it.name.cell()),
         ("STATE", |it| it.state.cell()),
         ("USED", |it| size(it.used_bytes)),
     ],
-    narrowings: &[Shorten("ALLOCATION"), Cut("VOLUME", 12), Cut("WORKLOAD", 12)],
+    narrowings: &[Shorten("ID"), Cut("VOLUME", 12), Cut("WORKLOAD", 12)],
     ..Table::PLAIN
 };
 
