@@ -1,10 +1,13 @@
 //! Replicas that the owner of their machine has evicted. They search as after any other loss, and that provider refuses them.
 
-use kernel::Key;
-use rear_proto::Refusal;
+use kernel::{Key, Span, Time};
+use rear_proto::{Code, Refusal};
 
 use super::{set::ReplicaSet, state::Replica};
 use crate::{context::Context, intent::Intent, view::Change};
+
+/// How long the known offer may still count an evicted replica's capacity as taken. Until then, its provider may not be asked.
+const OUTDATED_OFFER: Span = Span::secs(30);
 
 /// Returns the id by which providers recognise a workload, also in a resubmitted application or the next run of a schedule.
 pub(super) fn workload_key(intent: &Intent, component: &str) -> Key {
@@ -17,6 +20,13 @@ impl Replica {
     /// Returns the provider's explanation, if it has been evicted from its present place.
     pub(super) fn eviction(&self) -> Option<String> {
         self.course.eviction.as_ref().filter(|(of, _)| Some(*of) == self.request()).map(|(_, text)| text.clone())
+    }
+
+    /// Returns the eviction that has just happened, if a search has merely found no free capacity.
+    pub(super) fn eviction_behind(&self, refusal: &Refusal, now: Time) -> Option<Refusal> {
+        let is_recent = self.course.evicted_at.is_some_and(|at| now.since(at) < OUTDATED_OFFER);
+        let is_full = refusal.code() == Code::Unavailable && refusal.retry_after.is_none() && !refusal.is_eviction();
+        self.course.eviction.as_ref().filter(|_| is_recent && is_full).map(|(_, text)| Refusal::eviction(text))
     }
 }
 

@@ -285,6 +285,7 @@ impl Placer {
         // This node may have missed the notice.
         let is_taken_back = reason == EndReason::Released && set[index].place().is_some_and(|it| it.notice.is_some());
         set[index].course.is_preempted |= is_taken_back;
+        set[index].course.evicted_at = set[index].eviction().map(|_| cx.now);
         let text = set[index].eviction().or_else(|| cause.map(|cause| cause.sentence().to_owned())).unwrap_or(text);
         // A provider that has ended the contract on purpose won't sell another one soon.
         let replica = &mut set.replicas[index];

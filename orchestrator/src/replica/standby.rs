@@ -71,6 +71,8 @@ impl Placer {
         index: usize,
         refusal: &Refusal,
     ) {
+        let eviction = set[index].eviction_behind(refusal, cx.now);
+        let refusal = eviction.as_ref().unwrap_or(refusal);
         let request = set[index].request();
         set[index].course.is_barred = refusal.is_eviction();
         set[index].course.outlook.take_if(|(of, _)| Some(*of) != request);

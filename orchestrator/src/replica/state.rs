@@ -79,7 +79,8 @@ pub(crate) struct Replica {
     pub(super) slot: Option<Slot>,
 }
 
-kernel::rebase!(Replica: state, silence, data, slot);
+kernel::rebase!(Replica: state, silence, data, slot, course);
+kernel::rebase!(Course: evicted_at);
 
 /// The failures that count towards a replica's `retries`, at all its providers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -243,6 +244,8 @@ pub(crate) struct Course {
     pub(super) notice: Option<(RequestId, NoticeCause)>,
     /// The request whose provider has evicted it, with the explanation.
     pub(super) eviction: Option<(RequestId, String)>,
+    /// When its latest eviction took its place, until it has another one.
+    pub(super) evicted_at: Option<Time>,
     /// Whether its latest search was refused because of an eviction, so that free capacity wouldn't help.
     pub(super) is_barred: bool,
     /// Whether it has yet to run again after a preemption.
@@ -338,6 +341,7 @@ impl Course {
     /// Notes that the replica has found capacity.
     pub(super) fn end_search(&mut self) {
         self.is_returning = false;
+        self.evicted_at = None;
         self.outlook = None;
         self.trouble.take_if(|trouble| !matches!(trouble, Trouble::Ended(_)));
     }

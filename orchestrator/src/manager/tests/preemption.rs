@@ -232,6 +232,23 @@ fn an_evicted_database_takes_no_slot_of_a_job() {
 }
 
 #[test]
+fn an_eviction_explains_the_wait_while_the_known_offer_still_looks_full() {
+    for intent in [database(), server(1)] {
+        let mut harness = running(intent);
+        send(&mut harness, ToOrchestrator::Evicted { request: RequestId(1), refusal: Refusal::eviction("too loud") });
+        let (request, reason) = (RequestId(1), EndReason::Released);
+        send(&mut harness, ToOrchestrator::Ended { request, reason, text: "released".to_owned() });
+        refuse(&mut harness, 2, None);
+        assert!(harness.view().standing.problem.unwrap().contains("too loud"));
+
+        harness.now = harness.now + Span::secs(40);
+        assert_eq!(requests_in(&harness.wake()).len(), 1);
+        refuse(&mut harness, 3, None);
+        assert!(!harness.view().standing.problem.unwrap().contains("too loud"), "it may have been undone");
+    }
+}
+
+#[test]
 fn the_wait_for_a_lender_survives_a_restart() {
     let mut harness = Harness::new();
     harness.submit_intent(server(1));
