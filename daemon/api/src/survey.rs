@@ -2,8 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use agent::Command;
+use agent::{Command, Managers};
 use daemon_http::problem::Problem;
+use kernel::Time;
 use orchestrator::{messages::Control, survey::Provider};
 use rear_proto::{Selector, limits::MAX_LIST};
 use tokio::time::{sleep, timeout};
@@ -14,6 +15,8 @@ use super::State;
 const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
 /// The shortest time between two checks for new jobs, so that a burst of submissions shares a survey.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How soon the reason for a wait follows the end of a loan, which changes no intent.
+const ACCESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Asks other nodes for all their offers, including full ones.
 pub(super) async fn take(state: &State) -> Result<Vec<Provider>, Problem> {
@@ -24,22 +27,28 @@ pub(super) async fn take(state: &State) -> Result<Vec<Provider>, Problem> {
 
 /// Runs until it is aborted.
 pub(super) async fn follow(state: State) {
+    let mut lost = 0;
     loop {
-        let _ = timeout(SURVEY_INTERVAL, wait_for_new_job(&state)).await;
+        let _ = timeout(SURVEY_INTERVAL, wait_for_news(&state, &mut lost)).await;
         // The next round makes up for a failed one.
         let _ = report(&state).await;
         sleep(CHECK_INTERVAL).await;
     }
 }
 
-async fn wait_for_new_job(state: &State) -> Result<(), Problem> {
+/// Waits for a new job, or until a partner takes away or restores access while jobs are waiting. `lost` counts those partners.
+async fn wait_for_news(state: &State, lost: &mut usize) -> Result<(), Problem> {
     let mut changes = state.0.seen.subscribe();
+    let read = |managers: &Managers, now: Time| {
+        (managers.orchestrator.jobs_to_survey(), daemon_views::lost_access::warnings(managers, now).count())
+    };
     loop {
-        let jobs = state.0.agent.read(|managers, _| managers.orchestrator.jobs_to_survey()).await?;
-        if jobs.iter().any(|(_, is_new)| *is_new) {
+        let (jobs, now_lost) = state.0.agent.read(read).await?;
+        if std::mem::replace(lost, now_lost) != now_lost || jobs.iter().any(|(_, is_new)| *is_new) {
             return Ok(());
         }
-        let _ = tokio::join!(changes.changed(), sleep(CHECK_INTERVAL));
+        let longest = if jobs.is_empty() { SURVEY_INTERVAL } else { ACCESS_INTERVAL };
+        let _ = tokio::join!(timeout(longest, changes.changed()), sleep(CHECK_INTERVAL));
     }
 }
 
