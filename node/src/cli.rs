@@ -490,7 +490,10 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
     match command {
         Command::Demo(args) => crate::demo::run(&args, global.json(), global.is_verbose()).await,
         Command::Lend(args) => lend::lend(&global, *args).await,
-        Command::Loans(args) => tables::show(&global, &tables::LOANS, &args).await,
+        Command::Loans(args) => {
+            intents::warn_of_lost_access(&global).await?;
+            tables::show(&global, &tables::LOANS, &args).await
+        }
         Command::Evict(args) => evict::evict(&global, args).await,
         Command::Join(args) => join::join(&global, args).await,
         Command::Init(args) => node::init(&global, args).await,

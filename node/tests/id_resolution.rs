@@ -106,3 +106,14 @@ async fn name_means_the_newest_live_intent() {
     assert!(node.expect(&["delete", "hello", "--wait"]).await.unwrap().contains(&third));
     assert_eq!(node.json(&["intents", "show", "hello"]).await.unwrap()["id"], second.as_str());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hint_names_the_user_of_an_intent() {
+    let sandbox = support::sandbox();
+    let node = sandbox.create_domain("node", "test", &offer("4", "4Gi", 8)).await.unwrap();
+    let token = node.expect(&["token", "create", "ana", "--user", "ana", "--scope", "operate"]).await.unwrap();
+    let mut as_ana = node.program();
+    let submitted = as_ana.env("TOMBOLO_TOKEN", token.trim()).arg("submit").arg(page(&sandbox, "app")).output();
+    assert!(submitted.await.unwrap().status.success());
+    refused(&node.command(&["job", "show", "app@ana"]).await.unwrap(), 1, &["`tombolo intents show app@ana`"]);
+}

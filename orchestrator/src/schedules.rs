@@ -82,12 +82,12 @@ impl Manager {
             Some((name, run)) => {
                 format!(
                     "each run of schedule '{name}' has its own log: `tombolo logs {}` shows the latest",
-                    self.name(&run.id)?
+                    self.full_name(&run.id)?
                 )
             }
             None => format!(
                 "schedule '{name}' has no runs yet, so there is no log: `tombolo intents show {}` shows the next run",
-                state.intent().name
+                state.intent().full_name()
             ),
         })
     }

@@ -107,7 +107,7 @@ impl Status {
 pub struct UnfinishedJob {
     /// The id of the job's intent.
     pub id: IntentId,
-    /// The job's name.
+    /// The job's name, followed by `@USER` if a user has submitted it.
     pub name: String,
     /// The job's state, with the same values as an intent's `state`.
     pub state: EnumValue,

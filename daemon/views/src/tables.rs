@@ -55,7 +55,7 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
     warnings.extend(host.warnings.clone());
     let jobs = managers.orchestrator.unfinished_jobs();
     let job = |id| {
-        let (name, standing) = (managers.orchestrator.name(&id)?.to_owned(), managers.orchestrator.standing(&id)?);
+        let (name, standing) = (managers.orchestrator.full_name(&id)?, managers.orchestrator.standing(&id)?);
         Some(schema::UnfinishedJob { id, name, state: standing.condition.name().into(), problem: standing.problem })
     };
     let (engine, isolation) = match managers.rear.engine() {

@@ -68,9 +68,7 @@ pub(crate) async fn intents(global: &Global, args: IntentsArgs) -> anyhow::Resul
 
 /// Prints the intents. People see deleted ones only while these have data, or on request.
 async fn list(global: &Global, args: &TableArgs) -> anyhow::Result<()> {
-    if !global.json() {
-        warn_of_lost_access(&Client::find(global)?).await;
-    }
+    warn_of_lost_access(global).await?;
     if global.json() || args.state.is_some() || args.limit.is_some() || terminal::width() == usize::MAX {
         return tables::show(global, &tables::INTENTS, args).await;
     }
@@ -81,12 +79,16 @@ async fn list(global: &Global, args: &TableArgs) -> anyhow::Result<()> {
 }
 
 /// Prints the warnings that explain why intents find no capacity where they used to.
-async fn warn_of_lost_access(client: &Client) {
+pub(super) async fn warn_of_lost_access(global: &Global) -> anyhow::Result<()> {
+    if global.json() {
+        return Ok(());
+    }
     let kinds = [WarningKind::Access, WarningKind::Removed].map(WarningKind::name);
-    let status: Vec<Status> = client.read("/v1/status").await.unwrap_or_default();
+    let status: Vec<Status> = Client::find(global)?.read("/v1/status").await.unwrap_or_default();
     for warning in status.iter().flat_map(|it| &it.warnings).filter(|it| kinds.contains(&&*it.kind)) {
         terminal::eprint_line(&format!("warning: {}; see `tombolo status`", warning.text.cell()));
     }
+    Ok(())
 }
 
 /// Returns the intent when its version exceeds `after`, or after a timeout.
@@ -98,6 +100,11 @@ pub(super) async fn wait_for_change(
 ) -> anyhow::Result<Value> {
     let wait = remaining.min(LONG_POLL).as_millis().to_string();
     client.get(path(&id.to_string())?.with_query("after", &after.to_string())?.with_query("waitMs", &wait)?).await
+}
+
+/// Returns the name for a suggested command. It includes the user, since the node's owner may have an intent of the same name.
+pub(super) fn full_name(intent: &Intent) -> String {
+    orchestrator::intent::full_name(&intent.name, intent.user).cell()
 }
 
 /// Returns the API path of an intent, by its id, the start of it, or its name.

@@ -7,7 +7,7 @@ use kernel::Span;
 
 use super::{
     cells::{Cell, problem, short_node_id, silence, waiting},
-    names,
+    intents, names,
 };
 
 /// The most failed tasks that the summary names.
@@ -48,7 +48,7 @@ pub(super) fn obstacle(job: &Intent, tasks: &Tasks) -> Option<String> {
 }
 
 fn outcome(job: &Intent, tasks: &Tasks) -> String {
-    let (left, name) = (tasks.count.saturating_sub(tasks.succeeded + tasks.failed), job.name.cell());
+    let (left, name) = (tasks.count.saturating_sub(tasks.succeeded + tasks.failed), intents::full_name(job));
     let mut text = format!("{} succeeded", tasks.succeeded);
     if let Some(first) = tasks.failures.first() {
         let alike = tasks.failures.iter().filter(|other| other.failure == first.failure).take(NAMED_FAILURES);
@@ -71,7 +71,7 @@ fn outcome(job: &Intent, tasks: &Tasks) -> String {
     }
     match (tasks.succeeded == tasks.count, tasks.count) {
         (true, 1) => "succeeded".to_owned(),
-        (false, 2..) => format!("{text}; `tombolo job retry {name}` runs them again"),
+        (false, 2..) if job.phase != "Deleted" => format!("{text}; `tombolo job retry {name}` runs them again"),
         _ => text,
     }
 }

@@ -36,7 +36,7 @@ impl IntentState {
         let Some(number) = self.relocation.as_ref().and_then(|it| it.backup()) else { return Ok(()) };
         let text = format!(
             "'{0}' is being restored from backup {number}: wait for that, or cancel it with `tombolo delete {0}`",
-            self.intent().name
+            self.intent().full_name()
         );
         Err(Refusal::new(Code::Unavailable, text))
     }

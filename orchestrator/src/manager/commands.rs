@@ -39,7 +39,7 @@ impl Manager {
         if backup.is_some() && self.intents.values().any(is_in_the_way) {
             let text = format!(
                 "'{0}' already exists: use `tombolo volume restore`, or run `tombolo delete {0}` first",
-                intent.name
+                intent.full_name()
             );
             return Err(Refusal::new(Code::Closed, text));
         }

@@ -151,7 +151,7 @@ impl ReplicaSet {
         let holding = self.holding(place)?;
         if writes && holding.replica.is_some_and(|index| self[index].on().is_some() || self.is_silent(index)) {
             let services = self.user_of(&holding).map(|it| it.service_names().join(" ")).unwrap_or_default();
-            let text = format!("the volume is in use: run `tombolo stop {} {services}` first", self.intent.name);
+            let text = format!("the volume is in use: run `tombolo stop {} {services}` first", self.intent.full_name());
             return Err(Refusal::new(Code::Closed, text));
         }
         Ok(holding)

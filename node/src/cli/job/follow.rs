@@ -109,7 +109,7 @@ impl Follow {
             let job: Intent = read(&client.get(intents::path(&self.selection.name)?).await?)?;
             client.now().learn_names().await;
             let (name, stop, interrupt) =
-                (job.name.cell(), intents::path(&job.id.to_string())?.push("stop"), self.interrupt);
+                (intents::full_name(&job), intents::path(&job.id.to_string())?.push("stop"), self.interrupt);
             let mut signals = Signals::watch(interrupt, Client::find(global)?, stop.clone())?;
             let mut follower = Follower::new(self, global.json(), client, job, &signals)?;
             let mut has_reader = true;
@@ -400,7 +400,7 @@ impl<'a> Follower<'a> {
     fn note_partial_output(&mut self) {
         let note = format!(
             "tasks that resumed on an older version of Tombolo lack their earlier output; `tombolo job logs {}/TASK` shows it",
-            self.job.name.cell()
+            intents::full_name(&self.job)
         );
         if self.notes.insert(note.clone()) {
             self.progress.note(&self.job, &note);
@@ -414,7 +414,7 @@ impl<'a> Follower<'a> {
             has_any |= std::mem::take(&mut uses.files);
         }
         if has_any {
-            let name = self.job.name.cell();
+            let name = intents::full_name(&self.job);
             let note = format!(
                 "interrupted tasks will run again; to fetch their partial files, run `tombolo job stop {name}` first"
             );
