@@ -46,7 +46,7 @@ async fn commands_report_a_missing_node_or_daemon() {
     refused(&node.command(&["run"]).await.unwrap(), 1, &["there is no node in", dir, "tombolo init"]);
     refused(&node.command(&["audit"]).await.unwrap(), 1, &["there is no node in", dir]);
     refused(&node.command(&["repair"]).await.unwrap(), 1, &["there is no node in", dir]);
-    refused(&node.command(&["status"]).await.unwrap(), 3, &["no daemon", dir, "tombolo run"]);
+    refused(&node.command(&["status"]).await.unwrap(), 3, &["no daemon", dir, "tombolo node start"]);
 
     let mut node = at_rest(&sandbox, "").await;
     for args in [&["status"][..], &["intents"], &["delete", "x"], &["discover"], &["domain", "invite"]] {

@@ -42,7 +42,7 @@ async fn faults_of_a_machine_are_found_without_a_daemon() {
     let mut node = sandbox.create_domain("node", "test", "").await.unwrap();
     assert_eq!(problems(&node), (Vec::new(), true));
     node.stop().await.unwrap();
-    assert!(has(&node, "daemon", "tombolo run"));
+    assert!(has(&node, "daemon", "tombolo node start"));
 
     let config = node.dir().join("config.toml");
     let before = fs::read_to_string(&config).unwrap();

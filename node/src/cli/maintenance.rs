@@ -109,7 +109,7 @@ pub(crate) fn restore(global: &Global, from: &Path, to_system: bool) -> anyhow::
     terminal::print_line(
         "never run the restored node while the original is running: both would sell the same capacity",
     )?;
-    Ok(terminal::print_line(&format!("next    tombolo run --data-dir {}", copied.dir.display()))?)
+    Ok(terminal::print_line(&format!("next    tombolo node start --data-dir {}", copied.dir.display()))?)
 }
 
 fn print_copied(global: &Global, copied: &CopyReport) -> anyhow::Result<()> {

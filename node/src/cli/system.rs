@@ -84,7 +84,7 @@ pub(crate) fn start_command(global: &Global) -> String {
     match has_user_service(global) {
         true if is_active() => "systemctl --user restart tombolo".to_owned(),
         true => "systemctl --user enable --now tombolo".to_owned(),
-        false => global.command("tombolo run"),
+        false => global.command("tombolo node start"),
     }
 }
 
