@@ -3,8 +3,8 @@
 use std::fs;
 
 use crate::{
-    containers::{IMAGE, container_offer, create_image, docker},
-    support::{FAST, borders::TwoDomains, refused, rows},
+    containers::{IMAGE, SETTINGS, container_offer, create_image, docker, import},
+    support::{self, FAST, borders::TwoDomains, refused, rows, text},
 };
 
 const NAME: &str = "tombolo-built-web";
@@ -58,4 +58,30 @@ async fn built_image_runs_in_another_domain_and_a_rebuild_keeps_the_volume() {
     assert_eq!(library[0]["digest"].as_str().unwrap(), library[1]["digest"]);
     docker(&["rmi", NAME]);
     domains.audited().await;
+}
+
+/// Two users' `submit` can interleave like this, if their images have the same name.
+#[tokio::test(flavor = "multi_thread")]
+async fn image_still_runs_if_another_import_takes_its_tag_before_the_submission() {
+    if !create_image() {
+        return;
+    }
+    let sandbox = support::sandbox();
+    let offer = container_offer("2", 4).replace("architecture", "storage = \"1Gi\", architecture");
+    let node = sandbox.create_domain("node", "test", &format!("{SETTINGS}\n{offer}")).await.unwrap();
+    let (name, mut digests) = ("tombolo-namesake:1", Vec::new());
+    for page in ["first", "second"] {
+        import(name, page);
+        node.expect(&["library", "import", name, "--as", "imported/namesake:1"]).await.unwrap();
+        docker(&["rmi", name]);
+        digests.push(text(&node.get("/v1/library").await.unwrap()[0], "digest").to_owned());
+    }
+    let run = async |digest: &str| {
+        let image = format!("library.internal/imported/namesake@sha256:{digest}");
+        let job = format!("job run --rm --memory 128Mi --disk 64Mi --image {image} busybox cat /www/index.html");
+        node.command(&job.split(' ').collect::<Vec<_>>()).await.unwrap()
+    };
+    let first = run(&digests[0]).await;
+    assert_eq!(first.stdout.trim(), "first", "{first:?}");
+    assert!(run(&"0".repeat(64)).await.stderr.contains("the library has no"));
 }

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use blob_store::manifest::Kind;
 use kernel::Digest;
 use library::Command;
+use orchestrator::local_images::IMPORTED;
 use rear_proto::{
     Code, Refusal,
-    library::{Blob, ItemName, MAX_BLOBS, RevisionName},
+    library::{Blob, ItemName, MAX_BLOBS, Reference, RevisionName},
 };
 
 use super::{Library, copy::parse, on_disk, with_contents};
@@ -18,6 +19,18 @@ impl Library {
     /// # Errors
     /// If a blob is missing, the manifest doesn't describe an image, or the revision is released.
     pub async fn import(&self, item: ItemName, revision: RevisionName, manifest: Digest) -> Result<(), Refusal> {
+        let blobs = self.image_blobs(manifest).await?;
+        self.store_draft(Command::Store { item, revision, blobs }).await
+    }
+
+    /// Returns the manifest of an image that `submit` has just imported, even if another import has taken its tag since.
+    pub(super) async fn replaced_import(&self, reference: &Reference) -> Option<Digest> {
+        let manifest = reference.manifest().filter(|_| reference.item.as_ref().starts_with(IMPORTED))?;
+        self.image_blobs(manifest).await.ok().map(|_| manifest)
+    }
+
+    /// Returns all blobs of an image, starting with its manifest, and keeps them for whatever is about to name them.
+    async fn image_blobs(&self, manifest: Digest) -> Result<Vec<Blob>, Refusal> {
         let missing = |digest| Refusal::new(Code::NotFound, format!("blob {digest} is missing: upload it first"));
         let kind = parse(&self.manifest(manifest).await.ok_or_else(|| missing(manifest))?)?.kind;
         let store = self.store().clone();
@@ -33,7 +46,6 @@ impl Library {
         }
         let digests = [manifest].into_iter().chain(contents.into_iter().filter(|digest| *digest != manifest));
         let blob = |digest| self.touch(digest).map(|size| Blob { digest, size }).ok_or_else(|| missing(digest));
-        let blobs = digests.map(blob).collect::<Result<_, _>>()?;
-        self.store_draft(Command::Store { item, revision, blobs }).await
+        digests.map(blob).collect()
     }
 }

@@ -114,8 +114,12 @@ impl Library {
         if !Reference::is_one(reference) {
             return Ok(None);
         }
-        let Reference { item, target } = reference.parse()?;
-        let digest = self.locate(&Reference { item: item.clone(), target }).await?;
+        let wanted: Reference = reference.parse()?;
+        let digest = match self.locate(&wanted).await {
+            Err(refusal) if refusal.code() == Code::NotFound => self.replaced_import(&wanted).await.ok_or(refusal)?,
+            found => found?,
+        };
+        let item = wanted.item;
         let manifest = self.manifest_of(&item, digest).await?;
         let malformed = |text: String| Refusal::new(Code::Malformed, format!("{reference}: {text}"));
         match purpose {
