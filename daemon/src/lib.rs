@@ -6,7 +6,7 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `daemon.rs` | a node on a real machine, with its API |
+//! | `daemon.rs`, `shutdown.rs` | a node on a real machine, with its API; what it waits for before it stops |
 //! | `machine.rs`, `storage.rs` | the platform of a real machine; its ledger and tables |
 //! | `node.rs` | a node without a machine: host, agent and executors on a given platform |
 //! | `executors.rs` | hands each output to its executor |
@@ -51,6 +51,7 @@ pub mod node;
 pub mod old_files;
 mod outside_use;
 pub mod recreate;
+pub mod shutdown;
 mod storage;
 pub mod workloads;
 

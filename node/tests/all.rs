@@ -62,6 +62,7 @@ mod rights;
 mod secrets;
 mod service_names;
 mod services;
+mod shutdown;
 mod start;
 mod states;
 mod story;

@@ -29,6 +29,8 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 /// Longest wait for the list of workloads before a stop, which must also work if the daemon hangs.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time between two lists of the workloads that a stopping daemon waits for. Most daemons have ended before the first.
+const SHUTDOWN_INTERVAL: Duration = Duration::from_secs(1);
 /// Size from which a log replaces the previous one: weeks of a busy node.
 const MAX_LOG: u64 = 16 << 20;
 /// Time between two checks of that size.
@@ -73,15 +75,13 @@ pub(super) async fn stop_command(global: &Global) -> anyhow::Result<()> {
     let Some(process) = find(&own_node(global, "stop")?)? else {
         return Ok(terminal::print_line("the daemon is not running")?);
     };
-    let workloads = timeout(STATUS_TIMEOUT, async { Client::find(global)?.read("/v1/ps").await }).await;
+    let workloads = workloads(global).await;
     let data = global.own_data_dir();
-    stop(&data, process).await?;
+    stop(global, &data, process).await?;
     terminal::print_line("the daemon has stopped")?;
     let survivors = match workloads {
-        Ok(Ok(workloads)) => survivors(workloads),
-        Ok(Err(_)) | Err(_) => {
-            data.containers().exists().then(|| "any containers of this node keep running".to_owned())
-        }
+        Some(workloads) => survivors(workloads),
+        None => data.containers().exists().then(|| "any containers of this node keep running".to_owned()),
     };
     if let Some(survivors) = survivors {
         let [start, drain, remove] =
@@ -96,7 +96,9 @@ pub(super) async fn stop_command(global: &Global) -> anyhow::Result<()> {
 /// Names the workloads on this machine that outlive the daemon.
 fn survivors(workloads: Vec<RunningWorkload>) -> Option<String> {
     let mut by_owner = BTreeMap::<_, Vec<_>>::new();
-    for workload in workloads.into_iter().filter(|it| it.allocation.is_some() && it.has_containers) {
+    for workload in
+        workloads.into_iter().filter(|it| it.allocation.is_some() && it.has_containers && it.state != "stopping")
+    {
         by_owner
             .entry(if workload.own { "your own".to_owned() } else { workload.owner })
             .or_default()
@@ -138,7 +140,7 @@ pub(super) async fn restart(global: &Global, data: &DataDir) -> anyhow::Result<S
              this command"
         );
         options = repeated_options(&fs::read_to_string(about(process, "cmdline")).unwrap_or_default());
-        stop(data, process).await?;
+        stop(global, data, process).await?;
     }
     start(global, data, options).await
 }
@@ -195,7 +197,7 @@ async fn wait_until_ready(global: &Global, data: &DataDir, mut child: Option<Chi
     timeout(CHANGE_TIMEOUT, ready).await.ok().with_context(late)?
 }
 
-pub(super) async fn stop(data: &DataDir, process: Pid) -> anyhow::Result<()> {
+pub(super) async fn stop(global: &Global, data: &DataDir, process: Pid) -> anyhow::Result<()> {
     kill_process(process, Signal::TERM).context("cannot stop the daemon")?;
     let ended = async {
         while matches!(DirLock::take(data.path()), Err(LockError::InUse { .. })) {
@@ -203,8 +205,38 @@ pub(super) async fn stop(data: &DataDir, process: Pid) -> anyhow::Result<()> {
         }
     };
     let (seconds, number) = (CHANGE_TIMEOUT.as_secs(), process.as_raw_pid());
-    let late = || format!("the daemon did not stop within {seconds} s: run `kill -9 {number}` to force it to stop");
-    timeout(CHANGE_TIMEOUT, ended).await.ok().with_context(late)
+    let late = async {
+        follow_shutdowns(global, number).await;
+        sleep(CHANGE_TIMEOUT).await;
+    };
+    tokio::select! {
+        () = ended => Ok(()),
+        () = late => bail!("the daemon did not stop within {seconds} s: run `kill -9 {number}` to force it to stop"),
+    }
+}
+
+/// Completes once the daemon no longer waits for workloads to shut down, and names those that it waits for.
+async fn follow_shutdowns(global: &Global, process: i32) {
+    let mut is_first = true;
+    loop {
+        sleep(SHUTDOWN_INTERVAL).await;
+        let Some(workloads) = workloads(global).await else { return };
+        let stopping = workloads.into_iter().filter(|it| it.allocation.is_some() && it.state == "stopping");
+        let names: Vec<_> = stopping.map(|it| it.name).collect();
+        if names.is_empty() {
+            return;
+        }
+        if std::mem::take(&mut is_first) {
+            terminal::eprint_line(&format!(
+                "waiting for {} to shut down; to stop the daemon at once, run `kill {process}`",
+                listed(&names)
+            ));
+        }
+    }
+}
+
+async fn workloads(global: &Global) -> Option<Vec<RunningWorkload>> {
+    timeout(STATUS_TIMEOUT, async { Client::find(global)?.read("/v1/ps").await }).await.ok()?.ok()
 }
 
 /// Returns the daemon that has locked the data directory.

@@ -15,6 +15,7 @@ use daemon::{
     config::ContainerEngine,
     containers,
     data_dir::DataDir,
+    host::AgentHandle,
     init::{self, Domain, Programs},
     last_config::LastConfig,
     measure, open_files,
@@ -29,6 +30,7 @@ use rear_proto::{
 };
 use runtime::{MachineGpus, TrialStep};
 use serde_json::json;
+use tokio::signal::unix::SignalKind;
 
 use super::{
     Global, RoleArg, background, domain, drain::DrainArgs, exit::WrongUsage, greeting, paths, presence,
@@ -276,7 +278,7 @@ async fn add_containers(global: &Global, data: &DataDir) -> anyhow::Result<()> {
 pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> anyhow::Result<()> {
     let RunArgs { config, role: configured, listen, detached } = args;
     // Handle signals from here on, so that even an early one ends the daemon cleanly.
-    let shutdown = crate::signals::termination()?.map(drop).boxed();
+    let signal = crate::signals::termination()?;
     let data = global.own_data_dir();
     // Check for a node first: without one, that is the error to report, not its missing configuration.
     system::as_owner(&data)?;
@@ -337,7 +339,18 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
         terminal::print_line(&format!("ready {node} api http://{} listening {}", daemon.api, addresses.join(" ")))?;
     }
     daemon::system::notify_ready();
+    let shutdown = shutdown_after(signal, daemon.agent_handle.clone()).boxed();
     daemon.serve(shutdown).await
+}
+
+/// Completes when the daemon should stop: after a signal, once no workload is still saving its work, or after a second signal.
+async fn shutdown_after(signal: impl Future<Output = SignalKind>, agent: AgentHandle) {
+    signal.await;
+    let Ok(second) = crate::signals::termination() else { return };
+    tokio::select! {
+        () = daemon::shutdown::let_workloads_finish(agent) => {}
+        _ = second => {}
+    }
 }
 
 /// Returns whether a person reads the output of the daemon, who needs a greeting and the warnings, but not the whole log.

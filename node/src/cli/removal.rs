@@ -102,7 +102,7 @@ pub(super) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
         system::remove_service(&data)?;
     }
     if let Some(process) = background::find(&data)? {
-        background::stop(&data, process).await?;
+        background::stop(global, &data, process).await?;
     }
     let _lock = DirLock::take(data.path())?;
     let unfinished = "the node is only partly removed (fix the cause, and repeat this command)";

@@ -69,6 +69,15 @@ impl Manager {
         self.find(instance).is_some_and(|it| it.stopping.is_some())
     }
 
+    /// Returns the workloads that are shutting down, with the longest time that each may take. Their connections pass through this
+    /// node. Workers are left out, because their results wait on the disk.
+    pub fn shutting_down(&self) -> Vec<(Instance, Span)> {
+        let all = self.hosted_allocations.keys().flat_map(|id| self.workloads_on(*id));
+        all.filter(|(_, it)| it.stopping.is_some() && !it.workload.image.has_worker())
+            .map(|(instance, it)| (instance, self.time_to_stop(it)))
+            .collect()
+    }
+
     fn find(&self, instance: &Instance) -> Option<&HostedWorkload> {
         self.hosted_allocations.get(&instance.allocation)?.workloads.get(&instance.workload)
     }
