@@ -31,9 +31,11 @@ use crate::{
 const PATIENCE: Span = Span::secs(600);
 /// The longest turn, and the pause after one that didn't help.
 const TURN: Span = Span::secs(3600);
-/// That pause for a replica that can only run where its data is, since the lender may merely have paused. It also applies between
-/// users, since a third one may have taken the place.
+/// That pause for a replica that can only run where its data is, since the lender may merely have paused.
 const SHORT_RETRY_PAUSE: Span = Span::secs(120);
+/// Between users, the pause is the intent's wait so far divided by this, up to the short pause. The first turns often fail
+/// because another borrower has taken the place, or because the provider was slow to clear it.
+const WAIT_PER_PAUSE: u64 = 8;
 /// A turn ends after this many refusals for the places that were given up. News of them takes a moment to arrive.
 const MAX_MISSES: u32 = 3;
 /// The most intents that search first, when the pause of a later one is over.
@@ -107,7 +109,13 @@ impl Manager {
             let is_between_users =
                 turn.donors.iter().filter_map(|id| self.intents.get(id)).any(|it| it.intent().user != turn.rank.user);
             self.with(cx, turn.rank.intent, |state, cx| {
-                let pause = if is_between_users || state.set.stranded().is_some() { SHORT_RETRY_PAUSE } else { TURN };
+                let pause = if is_between_users {
+                    state.placer.queue.searched_for(cx.now).divided(WAIT_PER_PAUSE).min(SHORT_RETRY_PAUSE)
+                } else if state.set.stranded().is_some() {
+                    SHORT_RETRY_PAUSE
+                } else {
+                    TURN
+                };
                 state.placer.queue.postpone_turn(cx.now + pause);
             });
         }

@@ -42,6 +42,8 @@ pub(crate) struct TestControls {
     submitted: u32,
     /// The time within which a component must reach the provider, if the test has changed it.
     pub(super) ship_within: Option<Span>,
+    /// The longest time until a stopped workload is gone, if the test has changed it.
+    pub(super) stop_time: Option<Span>,
     /// The number of channels that did not open because their ends have different keys.
     pub(super) wrong_keys: u32,
 }
@@ -141,6 +143,11 @@ impl World {
     /// time.
     pub const fn set_ship_within(&mut self, within: Span) {
         self.controls.ship_within = Some(within);
+    }
+
+    /// Sets the longest time until a stopped workload is gone. Containers take seconds on a busy machine.
+    pub const fn set_stop_time(&mut self, longest: Span) {
+        self.controls.stop_time = Some(longest);
     }
 
     /// Ends all faults. Disconnected nodes dial each other at once.

@@ -1,9 +1,11 @@
 //! The members of a domain take turns, on a loan and on their own machines.
 
-use kernel::Span;
+use agent::Command;
+use federation::commands::OperatorCommand;
+use kernel::{Resources, Span};
 use orchestrator::{Intent, Phase, intent::Priority};
 use rear::offer::Offer;
-use rear_proto::price::Money;
+use rear_proto::{operator::Quota, price::Money};
 use simulations::plan::NodeNo;
 
 use crate::agents::{
@@ -11,7 +13,7 @@ use crate::agents::{
     world::{
         Faults, World,
         domains::{Member, alike, node, supernode},
-        make::{fast_with_workers, id, offer_for_workers},
+        make::{fast_with_workers, id, intent, offer_for_workers},
     },
 };
 
@@ -127,4 +129,49 @@ fn a_member_who_pays_keeps_its_slots() {
     start_batch(&mut world, 1, None);
     start_batch(&mut world, 2, None);
     assert_eq!(slots(&world), [0, 2, 0]);
+}
+
+#[test]
+fn a_member_at_its_limit_can_update_a_server() {
+    let mut world = loan(vec![supernode().offering(free("8"))], "3");
+    let limit = Resources { cpu: "500m".parse().unwrap(), ..Quota::whole().limit };
+    world.command(HEAD, Command::Operate(OperatorCommand::LimitUser("ana".parse().unwrap(), limit)));
+    let mut server = Intent { user: "ana".parse().ok(), ..intent("server", 1, TERM) };
+    world.submit(1, id(1), server.clone());
+    world.run(SETTLING);
+    let contract = |world: &World| world.managers_of(1).orchestrator.workloads(&id(1))[0].contract.unwrap();
+    let before = contract(&world);
+    server.workloads[0].workload.resources.memory = "32Mi".parse().unwrap();
+    world.command(1, Command::Update { id: id(1), intent: server });
+    world.run(SETTLING);
+    assert_eq!(slots(&world), [0, 1, 0]);
+    assert_ne!(contract(&world), before);
+}
+
+#[test]
+fn a_user_soon_gets_a_slot_beside_another_borrower_at_a_slow_lender() {
+    const RIVAL: NodeNo = LENDER + 1;
+    let mut config = fast_with_workers(TERM);
+    config.rear.lending.notice = Some(Span::secs(60));
+    for delay in [0, 3, 6] {
+        let domains = [vec![supernode(), node(), node()], vec![supernode().offering(free("2"))], vec![supernode()]];
+        let mut world = World::of_domains(1, Faults::default(), alike(&config, domains));
+        world.engine().set_stop_time(Span::secs(6));
+        world.settle_in();
+        for (borrower, zone) in [(HEAD, "zone0001"), (RIVAL, "zone0002")] {
+            world.partner(borrower, LENDER);
+            world.open_zone((LENDER, borrower), zone, &[LENDER], "2");
+        }
+        world.settle_in();
+        start_batch(&mut world, HEAD, Some("ana"));
+        world.submit(RIVAL, id(8), batch(6, Priority::Normal));
+        world.run(Span::secs(delay));
+        world.submit(HEAD, id(9), Intent { user: "ben".parse().ok(), ..batch(6, Priority::Normal) });
+        world.run(Span::secs(60));
+        let running = |node, number| {
+            let workloads = world.managers_of(node).orchestrator.workloads(&id(number));
+            workloads.iter().filter(|it| it.status == "Running").count()
+        };
+        assert_eq!([running(HEAD, 0), running(HEAD, 9), running(RIVAL, 8)], [1, 1, 2], "after {delay} s");
+    }
 }
