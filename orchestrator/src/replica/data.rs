@@ -14,7 +14,7 @@ use kernel::{
     NodeId, Span, Time,
     planted::{self, Bug},
 };
-use manager_messages::{DataPlace, DataTerms};
+use manager_messages::{DataPlace, DataTerms, Outlook};
 use rear_proto::{
     Code, Refusal,
     data::{DataOptions, VolumeState},
@@ -423,7 +423,8 @@ impl Placer {
         if data.is_overdue(cx.now) {
             waits += ". The data's retention period has ended, so the provider may delete it";
         }
-        if has_own_data && is_explained && !data.is_claimed {
+        let is_closed = matches!(replica.course.outlook, Some((_, Outlook::Closed { .. })));
+        if has_own_data && is_explained && (is_closed || !data.is_claimed) {
             why += &format!(". To run it elsewhere, use `tombolo move {} --to DOMAIN`", set.intent.name);
         } else if has_own_data && data.is_claimed && refusal.code() != Code::NotShared {
             let remedy = format!(

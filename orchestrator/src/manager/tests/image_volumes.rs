@@ -61,6 +61,10 @@ fn other_resources_get_a_new_contract_at_the_same_place() {
     let problem = harness.view().standing.problem.unwrap();
     assert!(problem.contains("with fewer resources") && problem.contains("which deletes"), "{problem}");
     assert_eq!(asked(&update(&mut harness, service())), Some((RequestId(4), 5)));
+    // Fewer resources don't help while the lender has paused.
+    super::preemption::refuse(&mut harness, 4, Some(manager_messages::Outlook::Closed { left: None }));
+    let reason = harness.view().reason.unwrap();
+    assert!(!reason.contains("with fewer resources") && reason.contains("tombolo move"), "{reason}");
 }
 
 #[test]
