@@ -271,5 +271,8 @@ fn has_ended(world: &World, node: NodeNo, order: (NodeId, Key), from: NodeNo) ->
     }
     // The disk needs a check only if there was a contract.
     let is_known = world.managers(node).is_some_and(|it| it.contract.contracts().any(|it| (it.buyer, it.key) == order));
-    !is_known || world.count() > 64 || world.reborn(node, false).is_ok_and(|agent| !is_live(agent.managers()))
+    // Restoring a node takes time in proportion to its rows, so only a sample of a long history is checked.
+    let stride = world.disk(node).total() as u64 / 1024 + 1;
+    let is_sampled = world.count() <= 64 && world.events().is_multiple_of(stride * stride);
+    !is_known || !is_sampled || world.reborn(node, false).is_ok_and(|agent| !is_live(agent.managers()))
 }

@@ -61,6 +61,11 @@ impl Rows {
         })
     }
 
+    /// Returns the number of rows in all tables.
+    pub(crate) const fn total(&self) -> usize {
+        self.0.len()
+    }
+
     /// Returns the number of rows of a table whose keys have this prefix.
     pub fn count(&self, table: Table, prefix: &[u8]) -> usize {
         let first = self.position(table, prefix).unwrap_or_else(|at| at);
