@@ -171,6 +171,8 @@ pub struct TasksView {
     pub remaining: Option<Span>,
     /// Whether no task runs or will run, without a retry.
     pub has_ended: bool,
+    /// Whether it has ended early because its user stopped it.
+    pub is_stopped: bool,
     /// The parts of the working folder that come back.
     pub out: Vec<Out>,
     /// The library reference of its input.

@@ -27,6 +27,10 @@ pub struct Tasks {
     pub remaining_ms: Option<u64>,
     /// Whether the job has ended, so that no more tasks run unless it is retried.
     pub ended: bool,
+    /// Whether the job has ended early because its user stopped it; left out if not. The intent's `phase` is then
+    /// `Failed`, because some tasks haven't succeeded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopped: bool,
     /// The parts of the working folder that are copied back, each as `PATH` or `PATH:DIR`.
     pub out: Vec<String>,
     /// Additional files that are copied back. These are exact names, not patterns.

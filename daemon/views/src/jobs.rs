@@ -40,6 +40,7 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         failures: failures.collect(),
         remaining_ms: remaining.map(|span| span.0),
         ended: has_ended,
+        stopped: view.is_stopped,
         input,
         sources,
         imported: view.has_imported_image,

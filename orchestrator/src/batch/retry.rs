@@ -42,6 +42,7 @@ impl Batch {
         self.table.retry();
         self.providers = Providers::default();
         self.end = None;
+        self.is_stopped_by_user = false;
         self.began = None;
         self.failed_attempts = 0;
         self.unstarted = 0;

@@ -34,6 +34,7 @@ struct JobRecord {
     /// Its final status, while it collects its last results.
     stopping: Option<(stored::Status, Option<Cause>)>,
     interruptions: u32,
+    is_stopped_by_user: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +69,7 @@ impl Batch {
             failed_attempts: self.failed_attempts,
             began: self.began,
             interruptions: self.interruptions,
+            is_stopped_by_user: self.is_stopped_by_user,
             stopping: self.stopping.as_ref().map(|it| (Status::Failed { reason: it.clone() }.into(), it.cause)),
             end: self.end.clone().map(|(at, status)| (at, status.clone().into(), status.cause())),
             slots: slots.filter(|it| it.task.is_some() || it.instance.is_some() || it.only_collects).collect(),
@@ -94,11 +96,12 @@ impl Batch {
             self.table.restore(number, record::decode(Table::Tasks, bytes)?);
             return Ok(());
         }
-        let JobRecord { failed_attempts, began, end, slots, stopping, interruptions } =
+        let JobRecord { failed_attempts, began, end, slots, stopping, interruptions, is_stopped_by_user } =
             record::decode(Table::Tasks, bytes)?;
         self.failed_attempts = failed_attempts;
         self.began = began;
         self.interruptions = interruptions;
+        self.is_stopped_by_user = is_stopped_by_user;
         self.end = end.map(|(at, status, cause)| (at, Status::from(status).with_cause(cause)));
         if let Some(Status::Failed { reason }) = stopping.map(|(status, cause)| Status::from(status).with_cause(cause))
         {
@@ -144,12 +147,13 @@ impl Batch {
 }
 
 impl Record for JobRecord {
-    const VERSION: u16 = 3;
+    const VERSION: u16 = 4;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         let added = match version {
-            1 => codec::encode(&(None::<()>, 0_u32)),
-            2 => codec::encode(&0_u32),
+            1 => codec::encode(&(None::<()>, 0_u32, false)),
+            2 => codec::encode(&(0_u32, false)),
+            3 => codec::encode(&false),
             _ => return Err(format!("unknown version {version}")),
         };
         codec::decode(&[bytes, &added].concat()).map_err(|error| error.to_string())
@@ -179,6 +183,7 @@ mod tests {
     fn rows_of_earlier_versions_are_neither_stopping_nor_interrupted() {
         let read = record::decode(Table::Tasks, &[1, 0, 7, 0, 0, 0]).ok();
         assert_eq!(read, record::decode(Table::Tasks, &[2, 0, 7, 0, 0, 0, 0]).ok());
+        assert_eq!(read, record::decode(Table::Tasks, &[3, 0, 7, 0, 0, 0, 0, 0]).ok());
         assert_eq!(
             read,
             Some(JobRecord {
@@ -187,7 +192,8 @@ mod tests {
                 end: None,
                 slots: Vec::new(),
                 stopping: None,
-                interruptions: 0
+                interruptions: 0,
+                is_stopped_by_user: false
             })
         );
     }

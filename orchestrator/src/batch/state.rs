@@ -62,6 +62,8 @@ pub(crate) struct Batch {
     pub(super) providers: Providers,
     /// The reason for its early end, while it collects its last results.
     pub(super) stopping: Option<Reason>,
+    /// Whether its user has stopped it since its start, or since the last retry.
+    pub(super) is_stopped_by_user: bool,
     /// What its slots are waiting for, as a sentence.
     pub(super) wait: Option<String>,
     /// When and how it has ended.
@@ -97,6 +99,7 @@ impl Batch {
             began: None,
             providers: Providers::default(),
             stopping: None,
+            is_stopped_by_user: false,
             wait: None,
             end: None,
             unstarted: 0,
@@ -306,6 +309,7 @@ impl Batch {
                 .map(|(task, cause)| FailedTask { task, cause, is_result_lost: self.table.is_result_lost(task) })
                 .collect(),
             has_ended: self.end.is_some() || set.is_deleting(),
+            is_stopped: self.has_ended_by_stop(set),
             out: self.limits.worker.iter().flat_map(|worker| worker.out.clone()).collect(),
             input: self.limits.worker.as_ref().and_then(|worker| worker.input.clone()),
             sources: self.limits.worker.iter().flat_map(|worker| worker.sources.clone()).collect(),

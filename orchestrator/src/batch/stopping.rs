@@ -46,7 +46,16 @@ impl Slot {
 impl Batch {
     /// Stops the job at its user's command. Its results stay.
     pub(crate) fn stop_tasks(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
+        self.is_stopped_by_user |= self.end.is_none() && !self.is_stopping();
         self.begin_stop(cx, set, "it was stopped by the user".into());
+    }
+
+    /// Returns whether only its user's stop has ended it. The last task may have ended first, or another workload may have failed.
+    pub(super) fn has_ended_by_stop(&self, set: &ReplicaSet) -> bool {
+        self.is_stopped_by_user
+            && self.end.is_some()
+            && self.table.left() > 0
+            && set.replicas().iter().all(|it| it.is_slot() || it.failure().is_none())
     }
 
     pub(super) fn is_stopping(&self) -> bool {

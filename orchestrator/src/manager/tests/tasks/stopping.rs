@@ -6,6 +6,10 @@ fn interrupt(batch: &mut Batch, slot: usize, task: u32) {
     batch.report(slot, SlotNews::Interrupted(Attempt::first(task)));
 }
 
+fn is_stopped(batch: &Batch) -> bool {
+    batch.harness.view().tasks.unwrap().is_stopped
+}
+
 fn stopped_while_running() -> Batch {
     let mut batch = Batch::new("count: 9, atOnce: 1");
     batch.connect(0);
@@ -43,8 +47,9 @@ fn limits_interrupt_the_running_tasks() {
         batch.end(0, (1, 1), 1);
         batch.pass(30);
         assert!(!batch.has_ended() && batch.plan(1).is_empty());
+        batch.control(Control::StopTasks);
         interrupt(&mut batch, 1, 2);
-        assert!(batch.has_ended() && batch.reason().contains("limit"));
+        assert!(batch.has_ended() && batch.reason().contains("limit") && !is_stopped(&batch));
     }
 }
 
@@ -59,6 +64,17 @@ fn stop_goes_on_after_a_restart() {
     assert!(!batch.has_ended() && batch.plan(1).is_empty());
     interrupt(&mut batch, 1, 1);
     assert_eq!(batch.reason(), "workload 'a' failed: it was stopped by the user");
+}
+
+#[test]
+fn job_counts_as_stopped_from_its_end_until_a_retry() {
+    let mut batch = stopped_while_running();
+    assert!(!is_stopped(&batch));
+    interrupt(&mut batch, 0, 1);
+    batch.harness.restart();
+    assert!(is_stopped(&batch));
+    batch.control(Control::RetryTasks(Repair::default()));
+    assert!(!is_stopped(&batch));
 }
 
 #[test]
