@@ -1,6 +1,7 @@
 //! `/v1/sessions`: how the dashboard logs in.
 
 use kernel::{Span, Time};
+use rear_proto::user::UserName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -55,6 +56,9 @@ pub struct Session {
     pub token: String,
     /// The session's permissions, which are those of the token that created the login code.
     pub scope: Scope,
+    /// The user whose workloads the session is limited to; left out if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<UserName>,
     /// When the session ends, in milliseconds since 1970.
     pub expires_at: Time,
     /// A key that lets the browser log in again for the next 30 days. Left out if the browser didn't ask for a key, or

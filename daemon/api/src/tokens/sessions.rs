@@ -95,7 +95,7 @@ impl Tokens {
             return Err(Refusal::new(Code::Closed, text).into());
         };
         drop(codes);
-        let scope = opener.scope;
+        let Caller { scope, user, .. } = opener;
         let (token, expires_at) = self.add(if remember { Kind::Key } else { Kind::Session }, opener, hash)?;
         if remember {
             // The browser forgets its previous key, so it could never end that one.
@@ -108,7 +108,7 @@ impl Tokens {
             let session = self.resume(&token)?;
             return Ok(Session { key: Some(token), ..session });
         }
-        Ok(Session { token, scope, expires_at, key: None, reduced: false })
+        Ok(Session { token, scope, user, expires_at, key: None, reduced: false })
     }
 
     /// Opens a session for the key of a browser.
@@ -122,7 +122,7 @@ impl Tokens {
         };
         let scope = if is_of_this_run { login } else { Scope::Read };
         let (token, expires_at) = self.add(Kind::Session, Caller { name: Some(name), scope, user, hash }, code)?;
-        Ok(Session { token, scope, expires_at, key: None, reduced: scope < login })
+        Ok(Session { token, scope, user, expires_at, key: None, reduced: scope < login })
     }
 
     /// Returns the name of the first token that a code has opened. A key has the same code as its sessions, and comes before them.
@@ -313,6 +313,18 @@ mod tests {
             tokens.once(&code(&guest)).unwrap();
         }
         assert!(tokens.once(&code("admin")).is_ok(), "sessions of one token don't stop those of others");
+    }
+
+    #[test]
+    fn session_names_its_user() {
+        let folder = tempfile::tempdir().unwrap();
+        let tokens = start(folder.path(), &Arc::default());
+        let user = "ana".parse().ok();
+        let body = TokenBody { name: "laptop".to_owned(), user, scope: Scope::Operate, ttl: None };
+        let token = tokens.create(body, None).unwrap().token;
+        let first = tokens.click(&tokens.link(&token), None).unwrap();
+        let (later, single) = (tokens.resume(&first.key.unwrap()).unwrap(), tokens.once(&tokens.link(&token)).unwrap());
+        assert_eq!([first.user, later.user, single.user], [user; 3]);
     }
 
     #[test]
