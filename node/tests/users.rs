@@ -4,7 +4,10 @@ use reqwest::{Client, Method, StatusCode};
 use serde_json::{Value, json};
 use tombolo::sandbox::{Node, Sandbox};
 
-use crate::support::{self, offer, page, rows, running, text};
+use crate::{
+    containers::{SETTINGS, container_offer, create_image, leftovers},
+    support::{self, FAST, Pair, fetch, offer, page, rows, running, text},
+};
 
 struct User<'a> {
     node: &'a Node,
@@ -205,4 +208,76 @@ async fn a_smaller_size_that_exceeds_a_lowered_limit_is_refused_before_anything_
     for cpu in ["500m", "200m"] {
         assert_eq!(resize(cpu).await.unwrap(), id);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn users_can_read_evictions_and_the_library_but_not_change_them() {
+    let sandbox = support::sandbox();
+    let node = node(&sandbox).await;
+    let ana = User::new(&node, "ana").await;
+    let file = page(&sandbox, "data").display().to_string();
+    node.expect(&["library", "publish", "data:1", &file]).await.unwrap();
+    ana.run(&["evict", "--list"]).await.unwrap();
+    let changes: [&[&str]; 5] = [
+        &["evict", "shop"],
+        &["evict", "--undo", "shop"],
+        &["library", "publish", "data:1", &file],
+        &["library", "publish", "other:1", &file],
+        &["library", "remove", "data:1"],
+    ];
+    for change in changes {
+        assert!(ana.run(change).await.unwrap_err().contains("only for ana's workloads"), "{change:?}");
+    }
+    assert_eq!(ana.call("get", "/v1/library", json!({})).await.1[0]["item"], "data");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn users_have_their_own_schedules() {
+    let sandbox = support::sandbox();
+    let node = node(&sandbox).await;
+    let (ana, ben) = (User::new(&node, "ana").await, User::new(&node, "ben").await);
+    let file = sandbox.path().join("report.yaml");
+    let pod =
+        json!({ "restartPolicy": "Never", "containers": [{ "name": "report", "image": "example.org/report:1" }] });
+    let spec = json!({ "schedule": "* * * * *", "jobTemplate": { "spec": { "template": { "spec": pod } } } });
+    let schedule =
+        json!({ "apiVersion": "batch/v1", "kind": "CronJob", "metadata": { "name": "report" }, "spec": spec });
+    std::fs::write(&file, schedule.to_string()).unwrap();
+    let hers = ana.run(&["submit", file.to_str().unwrap()]).await.unwrap();
+    assert_ne!(ben.run(&["submit", file.to_str().unwrap()]).await.unwrap(), hers);
+    assert!(ben.run(&["stop", "report@ana"]).await.unwrap_err().contains("belongs to ana"));
+    ben.run(&["delete", "report", "--wait"]).await.unwrap();
+    assert_eq!(node.get(&format!("/v1/intents/{hers}")).await.unwrap()["phase"], "Running");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_that_the_owner_restores_belongs_to_its_user_again() {
+    if !create_image() {
+        return;
+    }
+    let offer = container_offer("2", 8).replace("architecture", "storage = \"1Gi\", architecture");
+    let pair = Pair::new(&offer, &FAST.replace("[vfabric]\n", SETTINGS)).await;
+    let node = &pair.consumer;
+    let (ana, ben) = (User::new(node, "ana").await, User::new(node, "ben").await);
+    let file = pair.sandbox.path().join("notes.yaml").display().to_string();
+    std::fs::write(&file, include_str!("data/notes.yaml")).unwrap();
+    // The container runs before its program listens.
+    let notes = async |id: &str| loop {
+        if let Ok(page) = fetch(&running(node, id).await).await {
+            break page;
+        }
+    };
+    let written = notes(&ana.run(&["submit", &file]).await.unwrap()).await;
+    ana.run(&["volume", "backup", "notes"]).await.unwrap();
+    ana.run(&["delete", "notes", "--delete-data", "--wait"]).await.unwrap();
+
+    let restore = ["submit", "--from-backup", "1", "--user", "ana", &file];
+    assert!(ben.run(&restore).await.unwrap_err().contains("belongs to ana"));
+    let without_user = node.expect(&["submit", "--from-backup", "1", &file]).await;
+    assert!(without_user.unwrap_err().to_string().contains("add `--user ana`"));
+    let id = node.expect(&restore).await.unwrap();
+    assert_eq!(notes(id.trim()).await, written);
+    assert_eq!(running(node, id.trim()).await["user"], "ana");
+    ana.run(&["delete", "notes", "--delete-data", "--wait"]).await.unwrap();
+    pair.provider.until("/v1/status", |_| leftovers(pair.provider.id()).is_empty()).await.unwrap();
 }

@@ -63,9 +63,14 @@ pub(crate) async fn submit(
     Path((name, number)): Path<(String, u64)>,
     Json(body): Json<SubmitBody>,
 ) -> Answer<Submitted> {
-    let contents = backups(&state)?.contents(&state.full_name(&name), number)?;
-    let intent = posted_intent::read(&state, body.intent).await?;
-    if !intent.is_named(&state.full_name(&name)) || body.contract.is_some() {
+    let application = state.full_name(&name);
+    suggest_user(&state, &name)?;
+    let contents = backups(&state)?.contents(&application, number)?;
+    let mut intent = posted_intent::read(&state, body.intent).await?;
+    // The data returns to its owner, whoever restores it.
+    let (name, owner) = split_name(&application);
+    intent.user = owner;
+    if intent.name != name || body.contract.is_some() {
         return Err(Problem::malformed(format!(
             "to restore this backup, the intent must be named '{name}', and the request must not set 'contract'"
         )));
@@ -113,6 +118,15 @@ impl Write for Pieces {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Fails if only users' applications of this name have backups, and the caller hasn't named a user.
+fn suggest_user(state: &State, name: &str) -> Result<(), Problem> {
+    let all = visible(state)?;
+    let namesakes = all.iter().map(|it| split_name(&it.application)).filter(|(known, _)| *known == name);
+    let options: Option<Vec<_>> = namesakes.map(|(_, user)| Some(format!("`--user {}`", user?))).collect();
+    let Some(options) = options.filter(|it| !it.is_empty()) else { return Ok(()) };
+    Err(Problem::not_found(format!("the backups of '{name}' belong to a user: add {}", options.join(" or "))))
 }
 
 /// Returns the backups that the caller may see.

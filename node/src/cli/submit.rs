@@ -25,7 +25,8 @@ use daemon::{
 };
 use kernel::{Digest, IntentId, Span};
 use manifests::InvalidManifests;
-use orchestrator::intent::{Component, DEFAULT_WAIT, Image};
+use orchestrator::intent::{Component, DEFAULT_WAIT, Image, full_name};
+use rear_proto::user::UserName;
 use serde_json::Value;
 
 use self::{
@@ -79,6 +80,9 @@ pub(crate) struct SubmitArgs {
     /// Fill the volumes from this backup before any service starts; see `tombolo volume backups`
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["contract", "replace", "delete_data"])]
     from_backup: Option<u64>,
+    /// Restore a backup of this user's application, which then belongs to that user again
+    #[arg(long, value_name = "NAME", requires = "from_backup")]
+    user: Option<UserName>,
     /// Print the workloads and any ignored fields, without running anything. With --image and `-o yaml`, print an
     /// intent that you can save as a file
     #[arg(long)]
@@ -116,7 +120,7 @@ impl SubmitArgs {
 
     fn replaces(&self, origin: &Origin) -> Replaces {
         match origin {
-            _ if self.contract.is_some() => Replaces::Nothing,
+            _ if self.contract.is_some() || self.user.is_some() => Replaces::Nothing,
             Origin::Application { names } => names.clone().map_or(Replaces::SameName, Replaces::OneOf),
             Origin::Intent | Origin::Job { .. } if self.replace || self.delete_data => Replaces::SameName,
             Origin::Intent | Origin::Job { .. } => Replaces::Nothing,
@@ -183,7 +187,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         return intents.iter().zip(&images).try_for_each(|(described, images)| plan::show(global, described, images));
     }
     let client = Client::find(global)?;
-    if document.is_some() && !args.replace && !args.delete_data {
+    if document.is_some() && !args.replace && !args.delete_data && args.user.is_none() {
         refuse_taken_names(&client, &intents).await?;
     }
     if !args.delete_data
@@ -225,7 +229,10 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         let response = match (origin, &args.contract) {
             _ if let Some(number) = args.from_backup => {
                 client
-                    .post(backup::path_of(&intent.name, number)?, &SubmitBody { intent: value, contract: None })
+                    .post(
+                        backup::path_of(&full_name(&intent.name, args.user), number)?,
+                        &SubmitBody { intent: value, contract: None },
+                    )
                     .await?
             }
             (Origin::Application { names }, None) => {
@@ -256,7 +263,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         ids.push(id);
     }
     // Only now, so that no intent waits for it.
-    if !global.json() && !args.replace && args.contract.is_none() {
+    if !global.json() && !args.replace && args.contract.is_none() && args.user.is_none() {
         for described in &intents {
             print_notes(&client, described, &ids, args.waits()).await?;
         }
