@@ -34,6 +34,8 @@ pub fn of_intent(managers: &Managers, now: Time, id: &IntentId) -> Vec<IntentEve
                 ("silent", true, format!("{}, which runs {name}, does not respond", provider(node)))
             }
             Change::Heard => ("heard", false, format!("the provider of {name} is reachable again")),
+            // The text names the workload, which often has the name of its intent.
+            Change::Failed(text) if text.starts_with(&format!("{name} failed")) => ("failed", true, text.clone()),
             Change::Failed(text) => ("failed", true, format!("{name} failed: {text}")),
             Change::Deleted => ("deleted", false, format!("{name} was deleted")),
         };
