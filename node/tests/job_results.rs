@@ -8,6 +8,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use crate::{
     containers::SETTINGS,
     jobs::{Lab, finish},
+    support::{rows, text},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -59,4 +60,26 @@ async fn interrupted_training_delivers_its_files_and_a_retry_replaces_them() {
     assert_eq!(lab.read("checkpoints/batch/1/epoch"), "7\n");
     let output = finish(lab.program(&["job", "retry", "batch"])).await;
     assert_eq!((output.code, &*lab.read("results/model")), (Some(0), "final\n"), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tasks_have_their_values_before_they_have_results() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let script = "[ {x} = a ] || exec busybox sleep 600";
+    finish(lab.run("--detach --each x=a,b,c --each y=1 --at-once 1", script)).await;
+    lab.until(|tasks| tasks["succeeded"] == 1 && tasks["running"][0]["task"] == 2).await;
+    let page = lab.pair.consumer.get("/v1/intents/batch/tasks").await.unwrap();
+    let tasks: Vec<_> = rows(&page["tasks"]).iter().map(|it| (text(it, "state"), text(it, "value"))).collect();
+    assert_eq!(tasks, [("running", "b 1"), ("succeeded", "a 1"), ("pending", "c 1")]);
+    assert_eq!(page["tasks"][1]["result"]["value"], "a 1");
+    lab.pair.consumer.expect(&["delete", "batch", "--wait"]).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn event_of_a_failed_job_names_it_once() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    finish(lab.run("", "exit 3")).await;
+    let events = lab.pair.consumer.get("/v1/intents/batch/events").await.unwrap();
+    let failure = rows(&events).iter().find(|it| it["kind"] == "failed").unwrap();
+    assert_eq!(text(failure, "text").matches("batch").count(), 1, "{failure}");
 }

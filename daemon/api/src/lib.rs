@@ -8,7 +8,7 @@
 //! | tokens, logins and rights | `tokens.rs`, `tokens/sessions.rs`, `caller.rs`, `access.rs`, `user_rights.rs`, `ownership.rs`, `users.rs` |
 //! | reading and watching the agent's tables | `reader.rs`, `list.rs`, `resolve.rs`, `events.rs`, `watched.rs` |
 //! | submitting intents | `posted_intent.rs`, `documents.rs`, `applications.rs`, `manifests.rs`, `submission.rs` |
-//! | running workloads | `services.rs`, `ports.rs`, `logs.rs`, `inside.rs`, `scale.rs`, `lifecycle.rs`, `jobs.rs`, `tasks.rs`, `explain.rs` |
+//! | running workloads | `services.rs`, `ports.rs`, `logs.rs`, `inside.rs`, `scale.rs`, `lifecycle.rs`, `jobs.rs`, `tasks.rs`, `task_values.rs`, `explain.rs` |
 //! | data | `volumes.rs`, `backups.rs` |
 //! | other domains | `partners.rs`, `operators.rs`, `zones.rs`, `loans.rs`, `loan_list.rs`, `federations.rs`, `interconnect.rs` |
 //! | the library | `library.rs`, `local_images.rs` |
@@ -66,6 +66,7 @@ mod services;
 mod submission;
 mod subscriptions;
 mod survey;
+mod task_values;
 mod tasks;
 mod tokens;
 mod ui;
@@ -179,6 +180,7 @@ struct Inner {
     reader: reader::Reader,
     history: parking_lot::Mutex<history::History>,
     meter: ps::Meter,
+    task_values: task_values::Cache,
     /// Held while an application or a job finds its name.
     applying: tokio::sync::Mutex<()>,
     /// Held while `tombolo doctor` runs, so that callers start one process at a time.
@@ -213,6 +215,7 @@ impl State {
                 reader,
                 history: parking_lot::Mutex::default(),
                 meter: ps::Meter::default(),
+                task_values: task_values::Cache::default(),
                 applying: tokio::sync::Mutex::default(),
                 checking: tokio::sync::Mutex::default(),
             }),

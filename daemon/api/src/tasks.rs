@@ -1,13 +1,13 @@
 //! The tasks of a job by their current state: a page of them, or a single one with its output.
 
-use std::fmt::Display;
+use std::{fmt::Display, sync::Arc};
 
 use agent::Managers;
 use daemon_http::{
     body::{Path, UrlQuery, parsed},
     problem::Problem,
 };
-use daemon_jobs::{Entry, Tail};
+use daemon_jobs::{Entry, Tail, Values};
 use kernel::IntentId;
 use orchestrator::view::TasksView;
 use rear_proto::{Code, Refusal};
@@ -20,6 +20,7 @@ use super::{
     jobs::{jobs, result},
     resolve,
     schema::{OutputTail, TaskDetails, TaskPage, TaskStatus},
+    task_values,
 };
 
 /// The most tasks in a response. Each costs a read from the disk.
@@ -48,6 +49,7 @@ struct Snapshot {
     view: TasksView,
     /// The progress of each task, starting with task 1.
     progress: Vec<Progress>,
+    values: Option<Arc<Values>>,
 }
 
 pub(crate) async fn list(
@@ -99,7 +101,11 @@ impl Snapshot {
                 *slot = known;
             }
         }
-        Ok(Self { view, progress })
+        let values = match (&state.0.library, &view.input) {
+            (Some(library), Some(input)) => state.0.task_values.read(library, input).await,
+            _ => None,
+        };
+        Ok(Self { view, progress, values })
     }
 
     fn by_urgency(&self) -> impl Iterator<Item = (u32, Progress)> {
@@ -119,6 +125,8 @@ impl Snapshot {
         let running = self.view.running.iter().find(|it| it.task == task);
         let node = running.map(|it| it.node).or_else(|| entry.as_ref()?.node);
         let needs_reset = self.view.resets_folder && self.view.count > 1;
-        TaskStatus { task, state: state.into(), node, result: entry.map(|entry| result(entry, needs_reset)) }
+        let value = self.values.as_ref().map(|values| task_values::text(values, task));
+        let value = value.or_else(|| Some(entry.as_ref()?.outcome.value.clone())).unwrap_or_default();
+        TaskStatus { task, value, state: state.into(), node, result: entry.map(|entry| result(entry, needs_reset)) }
     }
 }

@@ -49,6 +49,8 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use vfabric::messages::{Instance, Target};
 use worker::messages::{Assignment, Details, Outcome, Packed, new_id};
 
+pub use worker::values::{VALUES_FILE, Values};
+
 pub use self::{
     calls::LiveOutput,
     hold::hold_worker,
@@ -58,7 +60,7 @@ pub use self::{
 use self::{calls::Worker, index::Indexes, job::Job, slot::SlotSession, store::Folder};
 
 /// The files of an input that define its tasks, as opposed to their working folder.
-pub const TASK_FILES: [&str; 2] = [worker::values::VALUES_FILE, worker::values::STDIN_FILE];
+pub const TASK_FILES: [&str; 2] = [VALUES_FILE, worker::values::STDIN_FILE];
 
 /// A result, with the end of its standard output and of its standard error.
 pub type WithOutput = (Entry, [Tail; 2]);

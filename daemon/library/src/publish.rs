@@ -83,6 +83,16 @@ impl Library {
         Ok(Reference { item: JOB_INPUT.parse()?, target: Target::Manifest(manifest) })
     }
 
+    /// Returns the digest of a file in the input of a job, if it has one of that name.
+    ///
+    /// # Errors
+    /// If the input is not stored here.
+    pub async fn input_file(&self, input: &Reference, name: &str) -> Result<Option<Digest>, Refusal> {
+        let digest = input.manifest().ok_or_else(|| malformed(format!("{input} is not the input of a job")))?;
+        let mut files = self.manifest_of(&input.item, digest).await?.files().into_iter();
+        Ok(files.find(|(file, _)| file.as_str() == name).map(|(_, digest)| digest))
+    }
+
     /// Returns the job input `new`, in which the files with the `kept` names are those of `old`.
     ///
     /// # Errors

@@ -18,6 +18,9 @@ pub struct TaskPage {
 pub struct TaskStatus {
     /// The task's number, starting at 1.
     pub task: u32,
+    /// The task's values from `--each`, separated by spaces; empty if it has none. If the job has more than 16 MiB of
+    /// values, this is empty until the task has a result.
+    pub value: String,
     /// `failed` (with no retries left), `running`, `succeeded` or `pending`.
     pub state: EnumValue,
     /// The provider that is running the task, or else the one that ran its latest attempt.
