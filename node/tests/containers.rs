@@ -271,6 +271,19 @@ async fn submit_does_not_report_a_server_that_ends_at_once_as_running() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn submit_does_not_report_a_server_as_running_between_two_crashes() {
+    let Some(pair) = containers().await else { return };
+    // Like a database that is missing a setting, it takes a moment to fail.
+    let script = "busybox sleep 1; exit 3";
+    let submit = ["submit", "--replace", "--name=web", "--image", IMAGE, "--memory=64Mi", "--", "sh", "-c", script];
+    pair.consumer.command(&submit).await.unwrap();
+    // The second command certainly sees a crash, followed by a start.
+    crate::engine_disk::until_it_says(&pair.consumer, "web", "next try in 8 s").await;
+    support::refused(&pair.consumer.command(&submit).await.unwrap(), 1, &["keeps failing", "with code 3"]);
+    pair.consumer.expect(&["delete", "web", "--delete-data", "--wait"]).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_container_without_root_resolves_names_under_the_umask_of_the_system_service() {
     if !create_image() {
         return;

@@ -24,6 +24,8 @@ use crate::{
 
 /// Time for which a started server has to run before it counts as running: most that can't run end at once.
 const SETTLING: Duration = Duration::from_millis(500);
+/// The same for a server that has just crashed, and may merely be on its way to the next crash.
+const SETTLING_AFTER_CRASH: Duration = Duration::from_secs(5);
 
 /// The limits at which the command waits no longer. The intent itself goes on.
 #[derive(Debug, Clone, Copy)]
@@ -70,7 +72,8 @@ pub(crate) async fn wait_until_running(
     let mut expected_capacity = false;
     loop {
         let remaining = deadline.saturating_sub(watch.elapsed());
-        let wait = running.map_or(remaining, |since| (since + SETTLING).saturating_sub(watch.elapsed()));
+        let settling = if first_failure.is_some() { SETTLING_AFTER_CRASH } else { SETTLING };
+        let wait = running.map_or(remaining, |since| (since + settling).saturating_sub(watch.elapsed()));
         let response = wait_for_change(client, id, version, wait).await?;
         let intent: Intent = read(&response)?;
         version = intent.version.unwrap_or(0);
@@ -83,7 +86,7 @@ pub(crate) async fn wait_until_running(
         let phase = &*intent.phase;
         if phase != "Running" {
             running = None;
-        } else if *running.get_or_insert_with(|| watch.elapsed()) + SETTLING > watch.elapsed() {
+        } else if *running.get_or_insert_with(|| watch.elapsed()) + settling > watch.elapsed() {
             // Other changes, such as a further step, don't shorten that time.
             continue;
         }
