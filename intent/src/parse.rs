@@ -342,6 +342,9 @@ fn read_resources(at: &ValueReader<'_>) -> Result<Resources, ParseError> {
     fields.required("cpu")?;
     fields.required("memory")?;
     let (cpu, memory) = (amount("cpu")?, amount("memory")?);
+    if !memory.is_zero() && memory < Quantity::bytes(1 << 10) {
+        return Err(fields.required("memory")?.fail("this is less than a KiB: write a unit such as Mi or Gi"));
+    }
     Ok(Resources { cpu, memory, pods: Quantity::ZERO, storage: amount("storage")?, gpu: amount("gpu")? })
 }
 

@@ -385,7 +385,7 @@ fn sizes_are_limited() {
         let mut text = LEAST.split("    - name").next().unwrap().to_owned();
         for number in 0..count {
             text += &format!(
-                "    - {{name: w{number}, image: a, replicas: {replicas}, resources: {{cpu: 1, memory: 1}}}}\n"
+                "    - {{name: w{number}, image: a, replicas: {replicas}, resources: {{cpu: 1, memory: 1Mi}}}}\n"
             );
         }
         parse(&text).map(|_| ()).map_err(|error| error.why)
@@ -492,5 +492,13 @@ fn wrong_tasks_are_refused() {
     ] {
         let error = parse(&LEAST.replace(RESOURCES, &format!("      {keys}\n{RESOURCES}"))).unwrap_err().to_string();
         assert!(error.contains(expected), "{keys}: {error}");
+    }
+}
+
+#[test]
+fn memory_without_its_unit_is_refused() {
+    for amount in ["1e9", "64", "512m"] {
+        let error = parse(&WHOLE.replace("64Mi", amount)).err().map(|error| error.to_string());
+        assert_eq!(error.is_some_and(|it| it.contains("such as Mi")), amount != "1e9", "{amount}");
     }
 }
