@@ -230,7 +230,7 @@ fn refused_commands_list_all_obstacles() {
     assert_eq!(
         remedies,
         [
-            "tombolo delete INTENT, where it was submitted",
+            "tombolo delete INTENT (on the node that submitted it)",
             "tombolo zone deregister zone-0001 --partner beta",
             "tombolo partner deregister beta",
             "tombolo partner remove beta"

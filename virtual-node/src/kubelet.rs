@@ -113,7 +113,8 @@ impl Kubelet {
                 Err(error) => {
                     tracing::warn!(
                         %error,
-                        "cannot use the new certificate authority for the API server's client certificate"
+                        "the cluster has a new certificate authority, which can't be loaded: `kubectl logs` and `kubectl exec` may fail \
+                         for pods on virtual nodes"
                     )
                 }
             }

@@ -64,7 +64,9 @@ impl Obstacle {
     pub fn remedy(&self) -> Option<String> {
         match self {
             // Deleting only the contract would not help: the intent would get a new one at once.
-            Self::Contract { by: Side::Ours, .. } => Some("tombolo delete INTENT, where it was submitted".to_owned()),
+            Self::Contract { by: Side::Ours, .. } => {
+                Some("tombolo delete INTENT (on the node that submitted it)".to_owned())
+            }
             Self::Registration { is_over: true, .. } | Self::Federation { is_over: true, .. } => None,
             Self::Registration { by: Side::Ours, partner, zone, .. } => {
                 Some(format!("tombolo zone deregister {zone} --partner {partner}"))

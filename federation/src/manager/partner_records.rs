@@ -79,9 +79,10 @@ impl Manager {
             }
             false => "to add a supernode, run `tombolo domain invite --role supernode` on the domain's first node",
         };
-        let role = self.role.name();
-        let text =
-            format!("this node is a {role} of domain {}, and only supernodes manage partners: {remedy}", domain.name);
+        let text = format!(
+            "this node isn't a supernode of domain {}, and only supernodes manage partners: {remedy}",
+            domain.name
+        );
         Err(Refusal::new(Code::NotAMember, text))
     }
 

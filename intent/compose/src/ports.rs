@@ -73,7 +73,9 @@ fn read_entry<'a>(field: &Field<'a>) -> Option<Vec<Published<'a>>> {
         );
     }
     if protocol == Protocol::Udp {
-        field.note("UDP works only at providers that support the runtime udp; at others, the port stays closed");
+        field.note(
+            "this UDP port stays closed on Kubernetes clusters, and on providers with an older version of Tombolo",
+        );
     }
     let mut locals = locals.into_iter().flatten();
     let port = |target| Published { field: field.clone(), target, protocol, local: locals.next(), loopback_only };

@@ -43,13 +43,13 @@ impl EmptyTable {
 
     /// Returns a text that names the supernodes to ask, unless this node is one.
     fn supernode_hint(&self, status: &Status) -> Option<String> {
-        let role = status.role.as_deref().filter(|role| *role != "supernode")?;
+        status.role.as_deref().filter(|role| *role != "supernode")?;
         let domain = status.domain.name.as_deref().unwrap_or_default().cell();
         let what = match self.kept {
             EntriesAt::Everywhere => return None,
             EntriesAt::AddedBySupernodes(why) => format!("domain {domain} {why}"),
             EntriesAt::SupernodesOnly => {
-                format!("this node is a {} of domain {domain}, and only supernodes have this list", role.cell())
+                format!("this node isn't a supernode of domain {domain}, and only supernodes have this list")
             }
         };
         let nodes: Vec<_> = status.supernodes.iter().map(|supernode| supernode.node.to_string()).collect();
@@ -81,7 +81,7 @@ mod tests {
         };
         let table = |kept| EmptyTable { text: "there are none", remedy: None, kept };
         let text = format!(
-            "this node is a node of domain alpha, and only supernodes have this list: run this command at \
+            "this node isn't a supernode of domain alpha, and only supernodes have this list: run this command at \
              {supernode} (`tombolo peers` shows its address)"
         );
         assert_eq!(table(EntriesAt::SupernodesOnly).supernode_hint(&status("node")), Some(text));

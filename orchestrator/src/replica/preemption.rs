@@ -114,19 +114,21 @@ impl ReplicaSet {
             return Some(format!("its provider has given notice, so it will stop soon: {}", cause.sentence()));
         }
         if replica.place().is_none() && !replica.is_slot() && self.is_live() && self.loan_ceiling(replica).is_some() {
-            return Some(format!("it ran on a free loan, so it only accepts free offers: {PAYING_REMEDY}"));
+            return Some(format!(
+                "it ran free of charge before, so it will not move to a paid offer by itself: {PAYING_REMEDY}"
+            ));
         }
         let notice = replica.place()?.notice.filter(|_| self.needs_firm_contract(replica))?;
         let harm = if !replica.policy.may_repeat() {
             ", and 'restart: never' would then make it fail".to_owned()
         } else if replica.has_volumes() && !(replica.has_siblings && replica.has_only_image_volumes()) {
-            ". The workload then stops, and waits there with its data".to_owned()
+            ". The workload then stops until the machine is available again, and keeps its data".to_owned()
         } else if replica.policy.stays_with_files(replica.has_siblings) {
             // Until it has started, nobody knows whether its image has a volume.
             replica.run().filter(|run| run.status != Status::Starting)?;
             return Some(format!(
-                "the lender can take the machine back with {notice} of notice. The workload then stops, and waits there \
-                 with its files. If it doesn't need them, set {} to let it move instead",
+                "the lender can take the machine back with {notice} of notice. The workload then stops until the machine \
+                 is available again, and keeps its files. If it doesn't need them, set {} to let it move instead",
                 replica.ephemeral_key()
             ));
         } else if replica.policy.data.keeps_files() {

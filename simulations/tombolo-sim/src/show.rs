@@ -33,7 +33,7 @@ pub(super) fn list(json: bool) -> anyhow::Result<()> {
     }
     let row = |it: &Scenario| vec![it.name.clone(), it.nodes().to_string(), it.length.to_string(), it.about.clone()];
     terminal::table(
-        &["SCENARIO", "NODES", "LENGTH", "STORY"],
+        &["SCENARIO", "NODES", "LENGTH", "DESCRIPTION"],
         &all.iter().map(row).collect::<Vec<_>>(),
         &[],
         terminal::width(),

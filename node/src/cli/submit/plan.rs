@@ -35,10 +35,14 @@ pub(super) fn show(global: &Global, described: &Described, images: &Plan) -> any
         let ports: Vec<_> = service.ports.iter().map(port).chain(all).collect();
         let workloads =
             if service.workloads.is_empty() { "no workload".to_owned() } else { service.workloads.join(", ") };
-        terminal::print_line(&format!("  {} leads to {}", ports.join(", ").cell(), workloads.cell()))?;
+        terminal::print_line(&format!("  connections to {} go to {}", ports.join(", ").cell(), workloads.cell()))?;
     }
     for UsedService { name, service, .. } in &intent.uses {
-        terminal::print_line(&format!("  {} leads to the offered service {}", name.cell(), service.cell()))?;
+        terminal::print_line(&format!(
+            "  connections to {} go to the offered service {}",
+            name.cell(),
+            service.cell()
+        ))?;
     }
     intent.workloads.iter().try_for_each(print_relations)?;
     super::compose::print_sent(sent)?;
