@@ -24,6 +24,16 @@ export const problems = [];
 export const run = (node, ...args) =>
   execFileSync(program, ["--data-dir", join(folder, node), ...args], { encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] }).trim();
 
+/** Runs the commands in `action` with a new token of a user. */
+export async function asUser(node, user, action) {
+  process.env.TOMBOLO_TOKEN = JSON.parse(run(node, "token", "create", `${user}-${Date.now()}`, "--user", user, "--scope", "operate", "--json")).token;
+  try {
+    return await action();
+  } finally {
+    delete process.env.TOMBOLO_TOKEN;
+  }
+}
+
 /** Submits an intent with one workload, and returns its id. */
 export function submit(node, name, workload) {
   const workloads = [{ name: "web", resources: { cpu: "100m", memory: "64Mi" }, ...workload }];
@@ -51,9 +61,10 @@ async function stop(node) {
   if (daemon.kill()) await once(daemon, "exit");
 }
 
-/** Stops the daemon of a node, and starts it again. */
-export async function restart(node) {
+/** Stops the daemon of a node, and starts it again. `meanwhile` gets its data directory. */
+export async function restart(node, meanwhile) {
   await stop(node);
+  meanwhile?.(join(folder, node));
   rmSync(join(folder, node, "api.address"), { force: true });
   await launch(node);
 }

@@ -1,19 +1,13 @@
-// A loan: the lender sees its guest and evicts it, the borrower sees what is left, and both see the usage.
+// A loan: the lender sees its guest and evicts it, the borrower sees what is left, and both see the usage. A user of the lender can only look.
 
 import assert from "node:assert/strict";
-import { act, go, inspectWidths, MARKUP, open, run, start, submit } from "./browser.mjs";
+import { act, asUser, go, inspectWidths, loaded, MARKUP, open, run, start, submit } from "./browser.mjs";
 
 const BORROWER = "miras-thinkpad-x1-carbon-2026";
 const SERVER = { wasm: "example:hello", ports: [{ name: "http", port: 80 }] };
 
 const guest = (page) => page.getByRole("region", { name: "Guests" }).getByRole("row", { name: /^mira shop\/web wasm@.* running/ });
 const left = (page, text) => page.getByRole("list", { name: "Loans" }).getByText(text).waitFor();
-
-function submitAs(user) {
-  process.env.TOMBOLO_TOKEN = JSON.parse(run(BORROWER, "token", "create", user, "--user", user, "--scope", "operate", "--json")).token;
-  submit(BORROWER, "shop", SERVER);
-  delete process.env.TOMBOLO_TOKEN;
-}
 
 async function overviews(lender, borrower) {
   await guest(lender).waitFor();
@@ -28,6 +22,29 @@ async function overviews(lender, borrower) {
   assert.equal((await banner.textContent()).split(BORROWER).length, 2, "the header has the name once");
   assert.ok((await banner.boundingBox()).height < 60, "the header has one line");
   await inspectWidths(borrower, "borrower");
+}
+
+/** No page offers a user an action, or makes a call, that the node would refuse. */
+async function user() {
+  const page = await asUser("ben", "cem", () => open("ben"));
+  await page.getByRole("banner").getByText("cem", { exact: true }).waitFor();
+  await guest(page).waitFor();
+  await page.getByRole("button", { name: "Run the example" }).click();
+  await page.getByRole("heading", { name: "hello running" }).waitFor();
+  await page.getByRole("button", { name: "Restart" }).waitFor();
+  const buttons = { overview: [], intents: ["New intent"], market: ["Ask all nodes"], partners: [], usage: [], library: ["Copy"], domain: [], node: [] };
+  for (const [name, expected] of Object.entries(buttons)) {
+    await go(page, name);
+    await page.locator(`nav [aria-current][href="#/${name}"]`).waitFor();
+    await loaded(page);
+    assert.deepEqual(await page.getByRole("main").getByRole("button").allTextContents(), expected, name);
+    if (name === "overview") await inspectWidths(page, "user");
+  }
+  await go(page, "intents");
+  await page.getByRole("link", { name: "hello", exact: true }).click();
+  await act(page, "Delete");
+  await page.getByRole("row", { name: /^hello deleted/ }).waitFor();
+  await page.close();
 }
 
 async function evict(lender, borrower) {
@@ -48,6 +65,7 @@ async function pause(lender, borrower) {
     assert.doesNotMatch(await page.getByRole("list", { name: "Loans" }).textContent(), /left/, "a paused loan has nothing left to use");
     await left(page, /of 1 core allocated$/);
   }
+  await inspectWidths(lender, "lender-paused");
   await inspectWidths(borrower, "borrower-paused");
   await act(lender, "Resume lending");
   await left(lender, /left of 1 core$/);
@@ -56,7 +74,7 @@ async function pause(lender, borrower) {
 async function usage(lender, borrower) {
   await go(lender, "usage");
   await lender.getByRole("row", { name: /^lent mira/ }).waitFor();
-  await lender.getByRole("figure", { name: /^lent:/ }).waitFor();
+  await lender.getByRole("figure", { name: /\blent:/ }).waitFor();
   await inspectWidths(lender, "usage");
   await go(borrower, "usage");
   await borrower.getByLabel("Period").selectOption("month");
@@ -81,7 +99,7 @@ export async function loans(offer) {
   run(BORROWER, "join", JSON.parse(run("ben", "lend", "--to", "mira", "--cpu", "1", "--memory", "512Mi", "--json")).token);
   const lender = await open("ben");
   const borrower = await open(BORROWER);
-  submitAs("ana");
-  for (const step of [overviews, evict, pause, usage, names]) await step(lender, borrower);
+  await asUser(BORROWER, "ana", () => submit(BORROWER, "shop", SERVER));
+  for (const step of [overviews, user, evict, pause, usage, names]) await step(lender, borrower);
   await Promise.all([lender.close(), borrower.close()]);
 }

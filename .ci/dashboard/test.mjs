@@ -120,7 +120,7 @@ async function domain(beta, user) {
   run("beta-1", "lend", "--notice", "2m");
   await go(lender, "overview");
   await act(lender, "Pause lending", { Duration: "3h" });
-  await lender.getByText("Lending resumes on").waitFor();
+  await lender.getByText("Lending is paused until").waitFor();
   await inspect(lender, "paused");
   await act(lender, "Resume lending");
   await lender.getByRole("button", { name: "Pause lending" }).waitFor();

@@ -3,7 +3,7 @@
 import { refresh } from "./api.js";
 import { Words } from "./names.js";
 import { Copy } from "./parts.js";
-import { call, may } from "./session.js";
+import { call, may, user } from "./session.js";
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 
 /** A list of choices, of which the user ticks some. A long list has a search. */
@@ -119,10 +119,11 @@ export function OpenDialog() {
 /**
  * A button that asks for what it needs, shows the command that does the same, and then calls the API.
  * `run` returns nothing, or what to show: a text, and a `copy` for the user to take along. `tidy` corrects the values while
- * the user writes.
+ * the user writes. Like the API, it denies users every action that isn't marked `isForUsers`.
  */
 export function Act(action) {
-  const { label, needs = "operate", isDanger, isMain } = action;
+  const { label, needs = "operate", isDanger, isMain, isForUsers } = action;
+  if (user() && !isForUsers) return null;
   const isAllowed = may(needs);
   return html`
     <button type="button" class=${isDanger ? "danger" : isMain ? "main" : ""} disabled=${!isAllowed} onClick=${() => show(action)}

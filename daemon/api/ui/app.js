@@ -12,7 +12,7 @@ import { ThisNode } from "./node.js";
 import { Overview } from "./overview.js";
 import { Partners } from "./partners.js";
 import { useClock } from "./parts.js";
-import { connection, isReduced, isScreen, logIn, logOut } from "./session.js";
+import { connection, isReduced, isScreen, logIn, logOut, user } from "./session.js";
 import { Usage } from "./usage.js";
 import { relative } from "./values.js";
 import { html, render, useEffect, useState } from "./vendor/preact.js";
@@ -100,6 +100,7 @@ function App() {
       }
       <div class="session">
         ${!trouble && html`<p class="live">live</p>`}
+        ${user() && html`<p class="user" title=${`Logged in as ${user()}`}>${user()}</p>`}
         ${isScreen() ? html`<${Clock} />` : html`<button type="button" class="small" onClick=${logOut}>Log out</button>`}
       </div>
     </header>

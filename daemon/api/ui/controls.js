@@ -13,7 +13,7 @@ function Scale({ intent, replicas }) {
   // Fields have numbers as their names: those of workloads come from users.
   const wanted = (values) => names.map((name, at) => [name, Number(values[at])]);
   return html`
-    <${Act} label="Scale" title=${`Scale ${intent.name}`} text="The replicas of a workload share one address."
+    <${Act} label="Scale" isForUsers title=${`Scale ${intent.name}`} text="The replicas of a workload share one address."
       fields=${names.map((name, at) => ({ name: at, label: `Replicas of ${name}`, kind: "number", min: 1, value: replicas[name], required: true, isShort: true }))}
       command=${(values) =>
         `tombolo scale ${intent.id} ${wanted(values)
@@ -23,13 +23,13 @@ function Scale({ intent, replicas }) {
 }
 
 const Restart = ({ intent, names }) => html`
-  <${Act} label="Restart" title=${`Restart ${intent.name}?`} text="Its workloads stop, and start again on the same machines."
+  <${Act} label="Restart" isForUsers title=${`Restart ${intent.name}?`} text="Its workloads stop, and start again on the same machines."
     fields=${names.length > 1 ? [{ name: "workload", label: "Workload", choices: [["", "all"], ...names.map((it) => [it, it])] }] : []}
     command=${(values) => `tombolo restart ${intent.id}${options(values)}`}
     run=${async ({ workload }) => void (await call("POST", `/v1/intents/${intent.id}/restart${workload ? `?${new URLSearchParams({ workload })}` : ""}`))} />`;
 
 const Stop = ({ intent }) => html`
-  <${Act} label="Stop" title=${`Stop ${intent.name}?`} isDanger text="Running tasks are interrupted, and no new ones start. The results so far are kept, and Retry continues the job."
+  <${Act} label="Stop" isForUsers title=${`Stop ${intent.name}?`} isDanger text="Running tasks are interrupted, and no new ones start. The results so far are kept, and Retry continues the job."
     command=${() => `tombolo job stop ${intent.id}`}
     run=${async () => void (await call("POST", `/v1/intents/${intent.id}/stop`))} />`;
 
@@ -47,7 +47,7 @@ const NEW_LIMITS = [
 ];
 
 const Retry = ({ intent }) => html`
-  <${Act} label="Retry" title=${`Retry ${intent.name}?`} text="Failed and unfinished tasks run again. Those that have succeeded keep their results."
+  <${Act} label="Retry" isForUsers title=${`Retry ${intent.name}?`} text="Failed and unfinished tasks run again. Those that have succeeded keep their results."
     fields=${intent.tasks.ended ? NEW_LIMITS : []}
     command=${(values) => `tombolo job retry ${intent.id} --detach${options(values)}`}
     run=${async ({ memory, time }) => void (await call("POST", `/v1/intents/${intent.id}/retry`, { memory: memory || null, time: time || null }))} />`;
@@ -56,7 +56,7 @@ function Delete({ intent }) {
   const contracts = intent.workloads.filter((workload) => workload.contract).length;
   const stops = `This stops ${count(intent.workloads.length, "workload")}${contracts ? ` and ends ${count(contracts, "contract")}` : ""}. By default, providers keep volumes for a week.`;
   return html`
-    <${Act} label="Delete" title=${`Delete ${intent.name}?`} verb="Delete" isDanger
+    <${Act} label="Delete" isForUsers title=${`Delete ${intent.name}?`} verb="Delete" isDanger
       text=${(hasEnded(intent) ? "Its workloads have already stopped. This also deletes its log." : stops) + (intent.tasks ? " Results that you haven't fetched will be lost." : "")}
       command=${() => `tombolo delete ${intent.id}`}
       run=${async () => {

@@ -104,8 +104,7 @@ export function Guests({ lending: { lent, paused, closed, resumesAt, hours, gues
       ${
         closed &&
         html`<p role="status">
-          ${paused ? "Lending is paused. " : "This machine is outside its lending hours. "}
-          ${resumesAt && `Lending resumes on ${dateAndTime(resumesAt)}.`}
+          ${paused ? "Lending is paused" : "This machine is outside its lending hours"}${resumesAt && ` until ${dateAndTime(resumesAt)}`}.
         </p>`
       }
       ${hours && html`<p class="soft">Lending hours: ${hours}</p>`}

@@ -12,7 +12,7 @@ import { useNames, Words } from "./names.js";
 import { Age, Copy, Section, Table } from "./parts.js";
 import { namesOf, OpenPorts, useServices } from "./services.js";
 import { may } from "./session.js";
-import { Badge, fullName, hasEnded, progress, Sign, WARNING } from "./states.js";
+import { Badge, fullName, hasEnded, markStopped, progress, Sign, WARNING } from "./states.js";
 import { Story } from "./story.js";
 import { price, sum } from "./values.js";
 import { html, useState } from "./vendor/preact.js";
@@ -80,7 +80,8 @@ function Events({ id }) {
 const BACK = html`<p class="back"><a href="#/intents"><span aria-hidden="true">← </span>All intents</a></p>`;
 
 export function Intent({ id }) {
-  const { value: intent, error } = useApi(`/v1/intents/${id}`, `intent:${id}`);
+  const { value, error } = useApi(`/v1/intents/${id}`, `intent:${id}`);
+  const intent = markStopped(value);
   const isPlaced = Boolean(intent?.workloads.some((it) => it.node));
   const { value: usage } = useReadings(isPlaced && !hasEnded(intent) && `/v1/intents/${id}/usage`, USAGE_INTERVAL);
   const nameOf = useNames();
@@ -105,7 +106,7 @@ export function Intent({ id }) {
       <${Addresses} intent=${intent} />
       <${OpenPorts} intent=${intent} />
       <${Workloads} intent=${intent} usage=${usage} nameOf=${nameOf} />
-      <${Explanation} intent=${intent} nameOf=${nameOf} />
+      ${!intent.tasks?.stopped && html`<${Explanation} intent=${intent} nameOf=${nameOf} />`}
       ${isJob && hasLog && html`<label class="check"><input type="checkbox" checked=${wantsLog} onChange=${() => setWantsLog(!wantsLog)} /> Show the logs of these workloads</label>`}
     </section>
     <div class="halves">

@@ -4,7 +4,8 @@ import { Links } from "./addresses.js";
 import { useApi } from "./api.js";
 import { Words } from "./names.js";
 import { Age, Section, Table } from "./parts.js";
-import { Badge, byUrgency, fullName, progress, STATES, wordOf } from "./states.js";
+import { user } from "./session.js";
+import { Badge, byUrgency, fullName, markStopped, progress, STATES, wordOf } from "./states.js";
 import { NewIntent } from "./submit.js";
 import { html, useState } from "./vendor/preact.js";
 
@@ -13,19 +14,20 @@ let chosen = "";
 
 export function Intents() {
   const data = useApi("/v1/intents", "intents");
+  const intents = data.value?.map(markStopped);
   const [wanted, setWanted] = useState(chosen);
   chosen = wanted;
-  const states = Map.groupBy(data.value ?? [], (it) => it.state);
+  const states = Map.groupBy(intents ?? [], (it) => it.state);
   const state = states.has(wanted) ? wanted : "";
-  const rows = (state ? states.get(state) : data.value)?.toSorted(byUrgency);
-  const names = Map.groupBy(data.value ?? [], fullName);
+  const rows = (state ? states.get(state) : intents)?.toSorted(byUrgency);
+  const names = Map.groupBy(intents ?? [], fullName);
   const columns = [
     [
       "Name",
       (it) =>
         html`<a href=${`#/intents/${it.id}`}>${it.name}</a>${names.get(fullName(it)).length > 1 && html` <small>${it.id.slice(0, 8)}</small>`}`,
     ],
-    data.value?.some((it) => it.user) && ["User", (it) => it.user],
+    !user() && intents?.some((it) => it.user) && ["User", (it) => it.user],
     ["State", (it) => html`<${Badge} state=${it.state} />`],
     [
       "Details",

@@ -34,11 +34,11 @@ function Position({ label, value, max, set }) {
 }
 
 /** The value that a task got from `--each`. The tooltip has all of a long one. */
-function Value({ task: { task, result } }) {
-  if (!result?.value || result.value === String(task)) return null;
-  const characters = [...result.value];
-  if (characters.length <= MOST_CHARACTERS) return result.value;
-  return html`<span title=${result.value}>${characters.slice(0, MOST_CHARACTERS).join("")}…</span>`;
+function Value({ task: { task, value } }) {
+  if (!value || value === String(task)) return null;
+  const characters = [...value];
+  if (characters.length <= MOST_CHARACTERS) return value;
+  return html`<span title=${value}>${characters.slice(0, MOST_CHARACTERS).join("")}…</span>`;
 }
 
 function details({ state, node, result }, nameOf) {

@@ -15,7 +15,7 @@ function RevisionActions({ it, partners }) {
     ${
       it.presentBytes < it.bytes &&
       html`
-      <${Act} label="Copy" title=${`Copy ${item} to this machine?`} text=${`${bytes(it.bytes - it.presentBytes)} will be downloaded.`} command=${() => `tombolo library fetch ${name}`}
+      <${Act} label="Copy" isForUsers title=${`Copy ${item} to this machine?`} text=${`${bytes(it.bytes - it.presentBytes)} will be downloaded.`} command=${() => `tombolo library fetch ${name}`}
         run=${async () => {
           const { bytes: all, presentBytes } = await call("POST", "/v1/library/fetch", { item, revision });
           return { isDone: presentBytes === all, text: `${bytes(presentBytes)} of ${bytes(all)} are here.` };

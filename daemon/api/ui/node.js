@@ -5,7 +5,7 @@ import { useApi } from "./api.js";
 import { LastHour } from "./capacity.js";
 import { useNames, Words } from "./names.js";
 import { Age, Remedy, Section, State, Table } from "./parts.js";
-import { call, may } from "./session.js";
+import { call, may, user } from "./session.js";
 import { amounts, options, plain, price, word } from "./values.js";
 import { html, useEffect, useState } from "./vendor/preact.js";
 
@@ -96,7 +96,7 @@ export function ThisNode({ node }) {
   return html`
     <p class="soft">${node.id}, version ${node.version}</p>
     <${LastHour} />
-    ${may("operate") && html`<${Checks} warnings=${node.warnings} />`}
+    ${may("operate") && !user() && html`<${Checks} warnings=${node.warnings} />`}
     <${Section} title="Hosted workloads">
       <${Table} data=${hosted} label="Workloads of others" id=${(it) => it.contract + it.workload} empty="This node isn't running any workloads for other nodes."
         columns=${[

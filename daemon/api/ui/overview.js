@@ -1,4 +1,4 @@
-// The first page: guests and problems, then loans, small figures, the intents that run, and the map.
+// The first page: guests and problems, then loans, small figures, the intents that run, and the map. Users see the guests last.
 
 import { Links } from "./addresses.js";
 import { useApi } from "./api.js";
@@ -10,8 +10,8 @@ import { Progress } from "./job.js";
 import { Loans } from "./loans.js";
 import { NodeMap } from "./map.js";
 import { Link, Section } from "./parts.js";
-import { isScreen } from "./session.js";
-import { Badge, byUrgency, fullName, hasTrouble, progress } from "./states.js";
+import { isScreen, user } from "./session.js";
+import { Badge, byUrgency, fullName, hasTrouble, markStopped, progress } from "./states.js";
 import { RunExample } from "./submit.js";
 import { Trouble } from "./trouble.js";
 import { html, useState } from "./vendor/preact.js";
@@ -43,9 +43,11 @@ function NextSteps({ map, node, intents }) {
       html`The example is a page that says hello. To run a container instead, try <code>tombolo submit --image nginx --port 80</code>`,
       html`<${RunExample} />`,
     ],
-    map.nodes.length < 2 &&
+    !user() &&
+      map.nodes.length < 2 &&
       node.issuer && ["Add a second machine", "Nodes of one domain share their capacity.", html`<${InviteNode} />`],
-    !map.domains.length &&
+    !user() &&
+      !map.domains.length &&
       node.role === "supernode" && [
         "Invite a partner",
         html`Each organisation chooses the capacity that it shares. To get started, run <code>tombolo lend</code>`,
@@ -67,11 +69,13 @@ export function Overview({ node }) {
   const tables = [useApi("/v1/map", "map"), useApi("/v1/intents", "intents")];
   const missing = tables.find((it) => !it.value);
   if (missing) return html`<p class=${missing.error ? "problem" : "soft"}>${missing.error ?? "Loading…"}</p>`;
-  const [map, intents] = tables.map((it) => it.value);
+  const [map, intents] = [tables[0].value, tables[1].value.map(markStopped)];
   const live = intents.filter((it) => ["running", "starting"].includes(it.state) && !hasTrouble(it)).sort(byUrgency);
-  const steps = !isScreen() && !node.lending.lent && html`<${NextSteps} map=${map} node=${node} intents=${intents} />`;
+  const steps =
+    !isScreen() && (user() || !node.lending.lent) && html`<${NextSteps} map=${map} node=${node} intents=${intents} />`;
+  const guests = html`<${Guests} lending=${node.lending} />`;
   return html`
-    <${Guests} lending=${node.lending} />
+    ${!user() && guests}
     <${Trouble} node=${node} map=${map} intents=${intents} live=${live} />
     <${Loans} />
     <${Figures} node=${node} />
@@ -80,6 +84,7 @@ export function Overview({ node }) {
       ${live.length > 0 && html`<${Running} live=${live} />`}
       <${Section} key="map" title="Nodes and partners" actions=${!isScreen() && html`<a href="#/domain">Details</a>`}><${NodeMap} map=${map} domain=${node.domain.name} /><//>
     </div>
+    ${user() && guests}
     <${OwnGpus} node=${node} />
     ${intents.length > 0 && steps}`;
 }

@@ -20,6 +20,8 @@ export const connection = { lost: null, hasEnded: false, listeners: new Set() };
 export const token = () => session?.token;
 /** Whether the session has these rights. */
 export const may = (scope) => SCOPES.indexOf(session?.scope) >= SCOPES.indexOf(scope);
+/** The user to whose workloads the session is limited, if any. */
+export const user = () => session?.user;
 /** Whether this page is on a screen that only shows. */
 export const isScreen = () => wasScreen;
 /** Whether the session may only read, because the node has restarted since the log-in. */

@@ -1,5 +1,6 @@
 // The states of intents and workloads, as people say them. Each has a word, a sign and a colour.
 
+import { user } from "./session.js";
 import { count, digits, relative, span } from "./values.js";
 import { html } from "./vendor/preact.js";
 
@@ -38,6 +39,13 @@ export const byUrgency = (one, two) =>
   hasRun(two) - hasRun(one) ||
   (two.createdAt ?? 0) - (one.createdAt ?? 0);
 
+/** The API calls every job with unfinished tasks failed. One that its user has stopped needs no attention. */
+export function markStopped(intent) {
+  if (!intent?.tasks?.stopped) return intent;
+  const mark = (it) => (it.state === "failed" ? { ...it, state: "stopped", problem: null } : it);
+  return { ...mark(intent), workloads: intent.workloads.map(mark) };
+}
+
 /** Whether it should run, and neither runs nor is about to. An intent whose local port is taken stays at its start, with a problem. */
 export const hasTrouble = ({ state, problem }) =>
   ["failed", "silent", "restarting", "waiting"].includes(state) || (state === "starting" && Boolean(problem));
@@ -46,7 +54,7 @@ export const hasTrouble = ({ state, problem }) =>
 export const hasFailedTasks = ({ tasks }) => tasks?.failed > 0 && !tasks.ended;
 
 /** The name of an intent as commands take it: several users may have one of the same name. */
-export const fullName = ({ name, user }) => (user ? `${name}@${user}` : name);
+export const fullName = (intent) => (intent.user === user() ? intent.name : `${intent.name}@${intent.user}`);
 
 export const hasEnded = ({ phase }) => ["Failed", "Succeeded", "Deleted"].includes(phase);
 
@@ -73,8 +81,8 @@ export function progress({ restarts, position, tasks }) {
     position && `number ${position.number} in the queue`,
     position?.startsAt > Date.now() && `starts ${relative(position.startsAt)}`,
     isJob && `${digits(tasks.succeeded)} of ${count(tasks.count, "task")} succeeded`,
-    isJob && tasks.failed > 0 && `${digits(tasks.failed)} failed`,
-    isJob && tasks.running.length > 0 && `${tasks.running.length} running`,
+    isJob && tasks.failed > 0 && `${digits(tasks.failed)}\u00a0failed`,
+    isJob && tasks.running.length > 0 && `${tasks.running.length}\u00a0running`,
     isJob && tasks.remainingMs >= 1000 && `about ${span(tasks.remainingMs / 1000)} left`,
   ]
     .filter(Boolean)

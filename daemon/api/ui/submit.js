@@ -31,7 +31,7 @@ async function submit(text, isCheck) {
 const example = await fetch("ui/example.yaml").then((response) => response.text());
 
 export const NewIntent = () => html`
-  <${Act} label="New intent" verb="Run"
+  <${Act} label="New intent" isForUsers verb="Run"
     text="An intent, a compose file, or the Kubernetes manifests of an application."
     fields=${[{ name: "text", label: "YAML", kind: "long", value: example, required: true }]}
     command=${({ text }) => (text === example ? "tombolo intent new | tombolo submit --wait -" : withText("tombolo submit --wait", text))}

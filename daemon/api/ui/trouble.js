@@ -4,6 +4,7 @@ import { useApi } from "./api.js";
 import { lostNodes } from "./map.js";
 import { Words } from "./names.js";
 import { Link, Remedy } from "./parts.js";
+import { user } from "./session.js";
 import {
   Badge,
   byUrgency,
@@ -24,7 +25,8 @@ const MOST_ROWS = 4;
 
 /** Returns the warnings of the node, and those about nodes that are not there and domains that wait for a decision. */
 function useWarnings(node, map) {
-  const requests = useApi(node.role === "supernode" && "/v1/partners/requests", "requests").value ?? [];
+  const isOwner = !user();
+  const requests = useApi(isOwner && node.role === "supernode" && "/v1/partners/requests", "requests").value ?? [];
   const waiting = requests.filter((it) => it.state === "Waiting").map((it) => it.domain);
   const lost = lostNodes(map);
   // The rows of the intents say more than the warning about them.
@@ -33,7 +35,7 @@ function useWarnings(node, map) {
     ...own.map((it) => ({ text: it.text, remedy: html`<${Remedy} warning=${it} />` })),
     lost.length > 0 && {
       text: `not connected: ${lost.slice(0, 5).join(", ")}${lost.length > 5 ? ` and ${lost.length - 5} more` : ""}`,
-      remedy: html`Start the daemon there, or remove the node under <${Link} to="domain">Domain<//>.`,
+      remedy: isOwner && html`Start the daemon there, or remove the node under <${Link} to="domain">Domain<//>.`,
     },
     waiting.length > 0 && {
       text: `partnership requested by ${waiting.join(", ")}`,
