@@ -387,6 +387,9 @@ async fn borrower_learns_that_its_loan_has_ended_and_that_its_lender_is_removed(
     let warns = async |text: &str| mira.status().await["warnings"].to_string().contains(text);
     ben.run(&["lend", "--stop"]).await;
     until(async || warns("ben has ended the loan").await).await;
+    for command in [&["loans"][..], &["intents", "show", "page"]] {
+        until(async || mira.0.command(command).await.unwrap().stderr.contains("ben has ended the loan")).await;
+    }
     ben.run(&["lend", "--to", "mira"]).await;
     until(async || !warns("ended").await && !ben.active_contracts().await.is_empty()).await;
 

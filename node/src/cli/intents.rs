@@ -121,6 +121,9 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     }
     client.learn_names().await;
     let intent: Intent = read(&response)?;
+    if intent.state == "waiting" {
+        warn_of_lost_access(global).await?;
+    }
     terminal::print_line(&format!("{HEADING}{}{HEADING:#} {} {}", intent.name.cell(), intent.id, intent.phase.cell()))?;
     if let Some(user) = intent.user {
         terminal::print_line(&format!("user: {user}"))?;
