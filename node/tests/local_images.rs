@@ -3,7 +3,8 @@
 use std::fs;
 
 use crate::{
-    containers::{IMAGE, SETTINGS, container_offer, create_image, docker, import},
+    containers::{IMAGE, SETTINGS, container_offer, create_image, docker, import, leftovers},
+    engine_disk::ask_until,
     support::{self, FAST, borders::TwoDomains, refused, rows, text},
 };
 
@@ -84,4 +85,7 @@ async fn image_still_runs_if_another_import_takes_its_tag_before_the_submission(
     let first = run(&digests[0]).await;
     assert_eq!(first.stdout.trim(), "first", "{first:?}");
     assert!(run(&"0".repeat(64)).await.stderr.contains("the library has no"));
+    let id = text(&node.get("/v1/status").await.unwrap()[0], "id").to_owned();
+    ask_until(|| async { leftovers(&id).is_empty().then_some(()) }).await;
+    docker(&["rmi", &format!("library.internal/imported/namesake:{}", digests[0])]);
 }
