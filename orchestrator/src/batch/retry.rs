@@ -22,7 +22,7 @@ impl Batch {
         placer: &mut Placer,
         repair: Repair,
     ) -> Result<(), Refusal> {
-        let name = set.intent().name.clone();
+        let name = set.intent().full_name();
 
         if self.table.succeeded() == self.table.count() {
             return Err(Refusal::new(Code::Closed, format!("all tasks of '{name}' have succeeded")));
@@ -73,7 +73,7 @@ impl Batch {
         has_ended: bool,
     ) -> Result<(), Refusal> {
         let mut intent = set.intent().clone();
-        let name = &set.intent().name;
+        let name = set.intent().full_name();
         if input.is_some() {
             let text = || format!("job '{name}' has no working folder: run it again with 'tombolo job run --in'");
             intent.worker_mut().ok_or_else(|| Refusal::new(Code::Malformed, text()))?.input = input;

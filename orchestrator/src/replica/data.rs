@@ -425,12 +425,12 @@ impl Placer {
         }
         let is_closed = matches!(replica.course.outlook, Some((_, Outlook::Closed { .. })));
         if has_own_data && is_explained && (is_closed || !data.is_claimed) {
-            why += &format!(". To run it elsewhere, use `tombolo move {} --to DOMAIN`", set.intent.name);
+            why += &format!(". To run it elsewhere, use `tombolo move {} --to DOMAIN`", set.intent.full_name());
         } else if has_own_data && data.is_claimed && refusal.code() != Code::NotShared {
             let remedy = format!(
                 ". It starts as soon as there is room. You can also submit it with fewer resources, undo a `volume resize`, or run \
                  `tombolo move {} --to DOMAIN`",
-                set.intent.name
+                set.intent.full_name()
             );
             waits += &remedy;
             why += &remedy;
