@@ -53,21 +53,21 @@ extensions! {
         /// Sent once per connection between members of a domain. Lists up to 32 known members, each with its
         /// certificate and addresses.
         KNOWN_MEMBERS: Vec<(Signed<Certificate>, Vec<String>)> = 1, encoded();
-        /// The sender's run number, which increases each time it starts (4 bytes, big-endian). If it has changed, the
-        /// sender may have forgotten earlier messages.
+        /// The sender's run number, which increases each time the sender starts (4 bytes, big-endian). If the number
+        /// has changed, the sender may have forgotten earlier messages.
         RUN: u32 = 2, U32_BIG_ENDIAN;
-        /// One byte, sent between partners' supernodes. It is 1 if the receiver's domain may use the offers shown to
-        /// it, 0 if it may not, and 2 if it is no longer a partner.
+        /// One byte, sent between partners' supernodes. The byte is 1 if the receiver's domain may use the offers that
+        /// the sender shows it, 0 if that domain may not use them, and 2 if that domain is no longer a partner.
         GRANTS_ACCESS: u8 = 4, encoded();
-        /// An empty flag, set if the previous HELLO got no response, so the sender is missing the member list from that
-        /// response.
+        /// Present, without a value, if the sender's previous HELLO got no response. The sender is therefore missing
+        /// the member list that the response would have contained.
         UNANSWERED: () = 5, FLAG;
         /// The sequence number of the last STATEMENT that the sender received, encoded as an optional value. Sent by
         /// the supernode that manages the partnership.
         LAST_RECEIVED: Option<Epoch> = 6, encoded();
         /// The sequence number of this HELLO since the sender started (8 bytes, big-endian), sent together with
-        /// extension 2. If a HELLO arrives out of order, the receiver ignores its addresses, and all its extensions
-        /// except 1 and 5.
+        /// extension 2. If a HELLO arrives out of order, the receiver ignores the addresses in that HELLO, and all of
+        /// its extensions except 1 and 5.
         NUMBER: u64 = 7, U64_BIG_ENDIAN;
         /// The sender's name, as plain UTF-8. Only sent within a domain.
         NAME: String = 8, TEXT;
@@ -75,8 +75,8 @@ extensions! {
         KNOWN_NAMES: Vec<String> = 9, encoded();
         /// The sender's addresses that may be given to other domains. Only sent within a domain.
         OUTER_ADDRESSES: Vec<String> = 10, encoded();
-        /// Sent by an issuer to the members of its domain. Holds a map from the nodes that it invited for a user to the
-        /// users' names, followed by a map from those names to their resource limits.
+        /// Sent by an issuer to the members of its domain. Holds two maps. The first gives the user's name for each
+        /// node that the issuer invited on behalf of a user. The second gives the resource limits for each user name.
         USERS: Vec<u8> = 16..=22, BYTES;
     }
     joined: Joined, "`Joined`" {
@@ -89,64 +89,67 @@ extensions! {
         MESSAGE: String = 1, LOSSY_TEXT;
     }
     statement: Statement, "STATEMENT" {
-        /// An empty flag, set if the receiver may introduce the sender to its other partners.
+        /// Present, without a value, if the receiver may introduce the sender to its other partners.
         MAY_BE_NAMED: () = 1, FLAG;
         /// Lists the sender's partners that have agreed to be introduced to others. The list is truncated to fit the
         /// extension's size limit. Each entry holds a domain and one of its supernodes, with that supernode's
         /// addresses.
         NAMED: Vec<(Domain, Party)> = 2, encoded();
-        /// The details that an HTTP partner has sent about itself so far, kept here until they are complete. Only
-        /// appears in the statement that is stored for that partner.
+        /// The incomplete description that an HTTP partner has sent of itself so far. The extension is removed once the
+        /// description is complete. Only appears in the statement that a supernode stores on behalf of that partner.
         DESCRIPTION: Description = 3, encoded();
         /// The quota per zone, if the sender shares all of its current and future zones.
         SHARES_ALL: Quota = 4, encoded();
-        /// Lists the zones that the sender shares with the receiver because both belong to the same federation (a group of
-        /// partner domains). The receiver should request access to these zones. Each zone
-        /// maps to 1 if it is also shared with the receiver directly, and to 0 otherwise.
+        /// Lists the zones that the sender shares with the receiver because both belong to the same federation (a group
+        /// of partner domains). The receiver should request access to these zones. The value for each zone is 1 if the
+        /// zone is also shared with the receiver directly, and 0 otherwise.
         FOR_FEDERATIONS: Vec<u8> = 5, BYTES;
-        /// Lists which of the zones shared through a federation (extension 5 of the receiver's STATEMENT) the sender
-        /// has registered before.
+        /// Lists the zones that the sender has registered before, out of those that the receiver shares through a
+        /// federation (extension 5 of the receiver's STATEMENT).
         REGISTERED_FOR_FEDERATIONS: BTreeSet<ZoneId> = 6, encoded();
         /// Present if the sender automatically registers every zone that the receiver shares. Lists the zones that the
         /// sender has registered before.
         FOLLOWS: BTreeSet<ZoneId> = 7, encoded();
-        /// An empty flag, set while the receiver has withdrawn all zones that the sender had registered automatically.
-        /// Only the sender reads it.
+        /// Present, without a value, if the receiver has withdrawn all zones that the sender had registered
+        /// automatically. The sender uses this extension to remember that the loan has ended, and the receiver ignores
+        /// it.
         LOAN_ENDED: () = 8, FLAG;
         /// The address, fingerprint, id and certificates of an HTTP partner. Only appears inside KEEPING, in this
         /// domain's statement for that partner.
         HTTP_PARTNER: Vec<u8> = 100..=103, BYTES;
     }
     keeping: ManagedState, "KEEPING" {
-        /// A map from partner domains to their names as their operators wrote them. It only includes names that differ
-        /// from the local names, and is truncated to fit the extension's size limit.
+        /// A map from each partner domain to its name as the partner's operator wrote it. A partner is only included if
+        /// the sender's domain knows it by a different name. The map is truncated to fit the extension's size limit.
         WRITTEN_NAMES: BTreeMap<DomainKey, String> = 1, encoded();
         /// The zones that are shared with federations, as a map from (zone, federation) to the resource limit.
         FEDERATION_SHARES: BTreeMap<(ZoneId, FederationId), Resources> = 2, encoded();
     }
     minutes: GovernanceSync, "MINUTES" {
-        /// An empty flag, set if the domain that proposed the federation has deleted it.
+        /// Present, without a value, if the domain that proposed the federation has deleted it.
         DELETED: () = 1, FLAG;
-        /// An empty flag, set if the sender can read messages about federation networks. Such messages are not sent to
-        /// nodes without this flag, which would reject the whole MINUTES message. For that reason, proposals on other
-        /// subjects never depend on them.
+        /// Present, without a value, if the sender can read messages about federation networks. A node that doesn't
+        /// send this extension is never sent such messages, because it would reject the whole MINUTES message. For that
+        /// reason, proposals on other subjects never depend on messages about networks.
         KNOWS_NETWORKS: () = 2, FLAG;
     }
     list_flavours: List, "LIST_FLAVOURS" {
         /// The id of the only flavour that the receiver should return (16 bytes). A malformed id matches no flavour.
         ONLY: FlavourId = 1, encoded();
-        /// Identifies the offer under which the sender's data is stored, by its id or, for a resold offer, the id of
-        /// the original (16 bytes). The receiver returns this offer first, even if it doesn't match the query. If the
-        /// sender is no longer allowed to see the offer, it gets a placeholder instead.
+        /// The id of the offer under which the sender's data is stored (16 bytes). For a resold offer, this is the id
+        /// of the original offer. The receiver returns this offer first, even if it doesn't match the query. If the
+        /// sender is no longer allowed to see the offer, the receiver returns a stub (an offer without capacity)
+        /// instead.
         WITH_DATA: FlavourId = 2, encoded();
-        /// An empty flag that also asks for busy offers. If there are fewer matches than the query's limit, the
-        /// receiver adds offers that fail to match only because guests (workloads of other domains) occupy them, or
-        /// because they are currently closed to guests.
+        /// Present, without a value, if the sender also wants busy offers. If there are fewer matches than the query's
+        /// limit, the receiver adds offers that fail to match only because guests (workloads of other domains) occupy
+        /// them, or because the offers are currently closed to guests.
         BUSY: () = 3, FLAG;
     }
     reserve: Reserve, "RESERVE" {
-        /// The time since the first attempt, in milliseconds (8 bytes). Only sent in retries. It tells a relay that has
-        /// restarted when the request began, so that the relay and the next node count from the same moment.
+        /// The time since the first attempt, in milliseconds (8 bytes). Only sent in retries. A relay that has
+        /// restarted uses this time to work out when the request began, so that the relay and the next node measure
+        /// time limits from the same moment.
         AGE: Span = 1, MILLIS;
     }
     purchase: PurchaseRequest, "PURCHASE" {
@@ -154,51 +157,55 @@ extensions! {
         AGE: Span = 1, MILLIS;
     }
     release: Release, "RELEASE" {
-        /// An empty flag that a relay sets to ask the seller to let running job tasks save their state before the
+        /// Present, without a value, if a relay asks the seller to let running job tasks save their state before the
         /// contract ends. The seller answers `Unavailable`, and sends its own RELEASE once the tasks have been saved.
         VACATE: () = 1, FLAG;
-        /// An empty flag, set if the buyer is withdrawing a standby order (a request that a full provider make room).
-        /// The message's key is then the id of that order.
+        /// Present, without a value, if the buyer is withdrawing a standby order (an order that asks a full provider to
+        /// free capacity by preempting guests). The `key` field of the RELEASE is then the id of that standby order.
         WITHDRAW_STANDBY: () = 2, FLAG;
     }
     keepalive: Keepalive, "KEEPALIVE" {
-        /// Sent by a supernode to a member of its domain. Gives the current terms of up to 32 partners that have contracts
-        /// there, each in the format of extension 6 of an order.
+        /// Sent by a supernode to a member of its domain. Gives the current terms of up to 32 partners that have
+        /// contracts on that member. Each partner's terms have the format of extension 6 of an order.
         SHARES: Vec<(DomainKey, ZoneId, u64, bool)> = 1, encoded();
     }
     order: Order, "an order" {
         /// How long the buyer wants the contract to remain valid while the two parties can't reach each other (the
         /// *away* time), in milliseconds (8 bytes).
         AWAY: Span = 1, MILLIS;
-        /// Identifies an earlier order by its idempotency key (16 bytes). The new order reuses that order's key for the
-        /// encrypted channel to the provider. Only the buyer reads this extension.
+        /// Identifies an earlier order by its idempotency key (16 bytes). The new order reuses the earlier order's
+        /// tunnel key, which encrypts the channel to the provider. Only the buyer reads this extension.
         CHANNEL: Key = 2, encoded();
         /// The duration of each renewal in milliseconds (8 bytes), if it differs from the order's term. Only the buyer
-        /// reads it.
+        /// reads this extension.
         RENEWAL: Span = 3, MILLIS;
-        /// An empty flag, set if the buyer orders for itself, not as a relay.
+        /// Present, without a value, if the buyer orders for itself, not as a relay.
         OWN: () = 4, FLAG;
-        /// An empty flag that a relay sets if the buyer wants to reuse the data kept from an earlier order.
+        /// Present, without a value, in a relay's order if the relay's buyer wants to reuse the data kept from an
+        /// earlier order.
         RETURNS: () = 5, FLAG;
         /// Sent by a supernode to a member of its domain. Gives the partner that placed the order, the zone, the
         /// partner's storage limit in that zone in bytes, and whether the zone is lent to the partner.
         SHARE: (DomainKey, ZoneId, u64, bool) = 6, encoded();
-        /// An empty flag, set if the reservation only tests whether an existing contract could grow by the requested
-        /// resources. The offer's minimum size and step size don't apply, and the reservation can't be purchased.
+        /// Present, without a value, if the reservation only tests whether an existing contract could grow by the
+        /// requested resources. The offer's minimum size and step size don't apply, and the reservation can't be
+        /// purchased.
         PROBE: () = 7, FLAG;
-        /// Marks the order as a standby order: if the provider is full, it may make room for the order. The value is an
-        /// id (16 bytes) that stays the same each time the buyer repeats the order.
+        /// Marks the order as a standby order: if the provider is full, it may preempt guests to free capacity for this
+        /// order. The value is an id (16 bytes) that stays the same each time the buyer repeats the order.
         STANDBY: Key = 8, encoded();
         /// The name of the user for whom the buyer orders. Only sent within a domain.
         USER: UserName = 9, encoded();
-        /// Two opaque ids (16 bytes each) for the user and the node behind the order, so that the users of one domain
-        /// can take turns. Only supernodes send it.
+        /// Two opaque ids (16 bytes each) that identify the user and the node that placed the original order. The
+        /// provider uses them to let the users of one domain take turns. Only supernodes send this extension.
         HOLDER: (Key, Key) = 10, encoded();
         /// Sent by a supernode to a member of its domain. Gives the amounts by which a partner's standby order exceeds
-        /// its quota. The provider never grants such an order, but may ask the partner's other users to make room.
+        /// the partner's quota. The provider never grants such an order, but may ask the partner's other users to give
+        /// up some of their job slots.
         EXCESS: Resources = 11, encoded();
         /// An opaque id (16 bytes) that is the same in all orders for one workload, so that a provider can refuse a
-        /// workload that its owner has evicted. Orders that only fetch data or results have none.
+        /// workload that the machine's owner has evicted. Orders that only fetch data or results don't have this
+        /// extension.
         WORKLOAD: Key = 12, encoded();
     }
     hold: Reserved, "a hold" {
@@ -225,11 +232,11 @@ extensions! {
         /// The message's version, which lets the receiver detect outdated messages. It consists of the sender's run
         /// number (4 bytes) and a counter (8 bytes). Sent in Deploy, Undeploy, Status and Returned messages.
         VERSION: Epoch = 1, EPOCH;
-        /// In a Status message, says why the workload failed or restarted. The value is the number of a cause in
-        /// `rear-proto/src/cause.rs`, followed by the exit code if the workload exited.
+        /// In a Status message, says why the workload failed or restarted. The value is the number of one of the causes
+        /// listed in `rear-proto/src/cause.rs`, followed by the exit code if the workload exited.
         CAUSE: Cause = 2, encoded();
-        /// An empty flag in Undeploy that asks the provider to keep the workload's data for a later order with the same
-        /// channel key.
+        /// Present, without a value, in an Undeploy message if the provider should keep the workload's data for a later
+        /// order with the same tunnel key.
         KEEP_DATA: () = 5, FLAG;
         /// In a ResourceRequest message, asks the provider to use Liqo for the contract. The value is the id of the
         /// consumer's cluster, as plain UTF-8.
@@ -237,9 +244,9 @@ extensions! {
         /// In a Deploy message, carries the workload's credentials for the purchased services that it uses. The buyer
         /// gets these credentials from each service's seller, by opening a stream to port 0 of the service.
         ACCOUNTS: Vec<u8> = 16..=27, BYTES;
-        /// An empty flag in an Undeploy message, set if the workload is being stopped but its owner has not deleted it.
-        /// It is sent together with extension 5. The provider keeps the stopped containers, and may mark the data as
-        /// overdue instead of deleting it when it expires.
+        /// Present, without a value, in an Undeploy message if the workload is being stopped but its owner has not
+        /// deleted it. Sent together with extension 5. The provider keeps the stopped containers. When the data
+        /// expires, the provider may mark it as overdue instead of deleting it.
         WANTED: () = 28, FLAG;
         /// In a Deploy message, one byte of bit flags. Flag 1 makes each `VOLUME` of an image persistent, and lets a
         /// container keep its files as long as its image and settings are unchanged. Flag 2 restarts a workload that
@@ -259,12 +266,13 @@ extensions! {
         /// In a Status message, lists warnings about the workload. The list is truncated to fit the extension's size
         /// limit of 4 KiB.
         WARNINGS: Vec<String> = 33, encoded();
-        /// In a Status message, announces that the provider is taking its capacity back. The value is the time that the
-        /// workload has left, followed by the number of a reason in `rear-proto/src/lending.rs`.
+        /// In a Status message, announces that the provider is taking its capacity back. The value is the time until
+        /// the workload must stop, followed by the number of one of the reasons listed in `rear-proto/src/lending.rs`.
         NOTICE: (Span, NoticeCause) = 34, encoded();
-        /// In a Deploy message, identifies the workload's application (16 bytes), and gives the workload's rank in it (1
-        /// byte). A provider that stops several workloads of an application lets those with a lower rank end first.
-        /// Another 16 bytes rank the containers of the workload in the same way.
+        /// In a Deploy message, identifies the workload's application (16 bytes), and gives the workload's rank in the
+        /// application's shutdown order (1 byte). When a provider stops several workloads of an application, those with
+        /// a lower rank end first. Another 16 bytes give the ranks of the workload's containers, one byte for each
+        /// container.
         STOP_ORDER: StopOrder = 35, encoded();
         /// In a Status message, announces that the machine's owner has evicted the workload. The value is the
         /// explanation, as plain UTF-8.
@@ -288,40 +296,41 @@ extensions! {
     resource_offer: FabricResponseMessage, "`ResourceOffer`" {
         /// The message's version, in the same format as extension 1 of a request in a channel.
         VERSION: Epoch = 1, EPOCH;
-        /// An empty flag, set if the provider remembers ended workloads across restarts, so it never starts one with
-        /// `restart: never` twice.
+        /// Present, without a value, if the provider remembers ended workloads across its own restarts. Such a provider
+        /// never starts a workload with `restart: never` a second time.
         REMEMBERS_ENDS: () = 2, FLAG;
-        /// An empty flag, set if the provider supports the `stdin` field of containers. Consumers omit the field for
-        /// other providers.
+        /// Present, without a value, if the provider supports the `stdin` field of containers. Consumers omit the field
+        /// if the provider doesn't send this extension.
         KNOWS_STDIN: () = 3, FLAG;
-        /// An empty flag, set if the provider can pass credentials for purchased services to workloads. A workload that
-        /// needs such credentials is only deployed to a provider that sets this flag.
+        /// Present, without a value, if the provider can pass credentials for purchased services to workloads. A
+        /// workload that needs such credentials is only deployed to a provider that sends this extension.
         GIVES_ACCOUNTS: () = 4, FLAG;
         /// How long the provider keeps data after the contract ends, in milliseconds (8 bytes). One more byte follows,
         /// which is 1 if the provider still has data from an earlier contract.
         DATA: (Span, bool) = 5, MILLIS_AND_BOOL;
-        /// The answer to a request to use Liqo. Success is 0, followed by the id of the provider's cluster. Failure is
-        /// 1 (the clusters aren't peered), 2 (there is a relay between them), 3 (the contract uses another cluster) or
-        /// 4 (any other reason). If this extension is absent, the provider doesn't use Liqo.
+        /// The answer to a request to use Liqo. On success, the value is 0, followed by the id of the provider's
+        /// cluster. On failure, the value is 1 (the clusters aren't peered), 2 (there is a relay between them), 3 (the
+        /// contract uses another cluster) or 4 (any other reason). If this extension is absent, the provider doesn't
+        /// use Liqo.
         LIQO: Vec<u8> = 6, BYTES;
-        /// An empty flag, sent with extension 5. When the retention period ends, the provider keeps any data that the
-        /// owner has not deleted, and marks it as overdue.
+        /// Present, without a value, if the provider marks data as overdue instead of deleting it when the retention
+        /// period ends. This applies to any data that its owner has not deleted. Sent together with extension 5.
         OVERDUE: () = 7, FLAG;
-        /// The longest time that the provider gives a workload to shut down, in milliseconds (8 bytes). Its presence
-        /// also shows that the provider supports extensions 28 to 31 of requests.
+        /// The longest time that the provider gives a workload to shut down, in milliseconds (8 bytes). A provider that
+        /// sends this extension also supports extensions 28 to 31 of a request in a channel.
         LONGEST_GRACE: Span = 8, MILLIS;
-        /// An empty flag, set if the provider lets the consumer open streams that read and write a workload's volumes
-        /// directly.
+        /// Present, without a value, if the provider lets the consumer open streams that read and write a workload's
+        /// volumes directly.
         SERVES_VOLUMES: () = 9, FLAG;
         /// Announces that the provider is taking its capacity back, in the same format as extension 34 of a Status
         /// message.
         NOTICE: (Span, NoticeCause) = 34, encoded();
     }
     opening: TunnelOpening, "a tunnel's `Opening`" {
-        /// The sender's run number, which increases each time it starts (4 bytes). When the number changes, the
+        /// The sender's run number, which increases each time the sender starts (4 bytes). When the number changes, the
         /// receiver closes the streams that were opened before the sender restarted.
         RUN: u32 = 1, U32_LITTLE_ENDIAN;
-        /// An empty flag, set if the initiator keeps the stream open after the response to a request.
+        /// Present, without a value, if the initiator keeps the stream open after the response to a request.
         KEEPS: () = 2, FLAG;
         /// Identifies the initiator's hop, which is its connection to the next node (16 bytes). The value is derived
         /// from the fixed string `hop of a stream 1`, the contract's id, and both parties' ids in ascending order.
@@ -330,7 +339,8 @@ extensions! {
     answer: TunnelAnswer, "a tunnel's `Answer`" {
         /// The sender's run number, in the same format as extension 1 of `Opening`.
         RUN: u32 = 1, U32_LITTLE_ENDIAN;
-        /// An empty flag, set if the responder is on the same hop as the initiator, so there is no relay between them.
+        /// Present, without a value, if the responder is on the same hop as the initiator, so there is no relay between
+        /// them.
         SAME_HOP: () = 3, FLAG;
     }
     services: TunnelServices, "a list of services" {
