@@ -38,7 +38,7 @@ impl TimerKey for Timer {
             TimerKind::EndOfWait => "end of the wait for capacity",
             TimerKind::Replica(_) => "next search for a place",
             TimerKind::Stable(_) => "check whether a replica is stable",
-            TimerKind::IdleData => "end of kept data, or next order for it",
+            TimerKind::IdleData => "expiry of kept data, or next order to keep it",
             TimerKind::Move => "next step of a move",
             TimerKind::Visits => "next order for access to volumes",
             TimerKind::Proposal => "end of the wait for providers to agree to a change",

@@ -82,7 +82,7 @@ impl Account {
     pub fn validate(&self) -> Result<(), Refusal> {
         let malformed = |why: &str| Err(Refusal::new(Code::Malformed, format!("the account at the service {why}")));
         let too_large = |what: &str, most: usize| {
-            let text = format!("the account at the service has too many {what}, the limit is {most}");
+            let text = format!("the account at the service has too many {what}: the limit is {most}");
             Err(Refusal::new(Code::TooLarge, text))
         };
         limits::service_name(&self.service)?;

@@ -21,7 +21,7 @@ pub enum GpuShortage {
     NoDevices,
     #[error("describes GPUs that this machine lacks: it has {has}")]
     OtherKind { has: String },
-    #[error("doesn't say which GPUs it has, and this machine has {has}")]
+    #[error("doesn't say which GPUs it has, and this machine has several kinds: {has}")]
     SeveralKinds { has: String },
     #[error("has {wanted} GPUs, but this machine has {has}")]
     TooMany { wanted: u64, has: String },

@@ -41,8 +41,8 @@ pub(crate) fn audit(global: &Global, args: &AuditArgs) -> anyhow::Result<()> {
         terminal::print_line(&format!("{word}: {} frames, {} contracts", report.frames, report.contracts))?;
         if let Some(IncompleteWrite { offset, bytes }) = report.cut_off {
             terminal::print_line(&format!(
-                "the last write is incomplete: only {bytes} bytes of it exist, from byte {offset} on. After a crash \
-                 this is normal, and nothing is lost; a copy that ends like this is incomplete"
+                "the last write is incomplete: only {bytes} bytes of it exist, from byte {offset} on. After a crash this is normal, \
+                 and nothing is lost; in a copy of the ledger, it means that the copy is incomplete"
             ))?;
         }
         notes(&report).iter().chain(&report.problems).try_for_each(|line| terminal::print_line(line))?;
@@ -96,8 +96,8 @@ pub(crate) fn restore(global: &Global, from: &Path, to_system: bool) -> anyhow::
     print_copied(global, &copied)?;
     if !global.json() {
         terminal::print_line(
-            "volumes aren't backed up; those on this machine are kept, and `tombolo status` lists any that \
-             the backup has no record of",
+            "volumes aren't backed up; the volumes already on this machine are kept, and `tombolo status` lists those that the \
+             backup has no record of",
         )?;
     }
     if to_system {

@@ -133,8 +133,8 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     }
     if role == Some(Role::Supernode) && args.join.is_none() && data.has_node()? {
         anyhow::bail!(
-            "{} already contains a node; nothing was changed: to make the first node of a domain its supernode, set \
-             `role = \"supernode\"` at the top of {}, and restart it",
+            "{} already contains a node; nothing was changed: to make the first node of a domain its supernode, set `role = \
+             \"supernode\"` at the top of {}, and restart the node",
             data.path().display(),
             data.config().display()
         );
@@ -148,7 +148,8 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     {
         let (chosen_role, token_role) = (role.name(), token.role.name());
         return Err(WrongUsage(format!(
-            "--role {chosen_role}: the token is for a {token_role}; create another with `tombolo domain invite --role {chosen_role}`"
+            "--role {chosen_role}: the token is for a {token_role}; create another token with `tombolo domain invite --role \
+             {chosen_role}`"
         ))
         .into());
     }

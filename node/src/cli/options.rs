@@ -62,8 +62,8 @@ pub(super) fn constraints(selector: Selector) -> anyhow::Result<Constraints> {
             Filter::Word(Field::Domain, WordTest::In(words)) => place.domains.extend(words),
             Filter::Word(Field::Domain, WordTest::NotIn(words)) => place.not_domains.extend(words),
             other => bail!(
-                "--where doesn't support '{other}': it accepts domain, location, architecture, tags, latency and conditions on GPUs. Amounts \
-                 and the price have options of their own"
+                "--where doesn't support '{other}': it accepts domain, location, architecture, tags, latency and conditions on GPUs. \
+                 Set resources and the price with their own options, such as --memory"
             ),
         }
     }

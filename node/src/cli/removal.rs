@@ -115,7 +115,7 @@ pub(super) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
     kept.push(("files that the node didn't create", files.iter().map(|path| path.display().to_string()).collect()));
     if holdings.is_ok_and(|it| it.members > 0) {
         terminal::eprint_line(&format!(
-            "note: to end its membership, run `tombolo domain remove {node}` on another node"
+            "note: to end this node's membership of the domain, run `tombolo domain remove {node}` on another node"
         ));
     }
     report(global, true, &format!("removed the node in {folder}"), &kept)
@@ -123,9 +123,9 @@ pub(super) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
 
 /// Refuses to delete containers that a copy of the node uses. They have the same labels.
 fn check_copies(node: NodeId, footprint: &Footprint, is_running: bool) -> anyhow::Result<()> {
-    const REMEDY: &str = "to delete only this directory, stop its daemon, and add --skip-containers";
+    const REMEDY: &str = "to delete only this directory, stop the daemon that uses it, and add --skip-containers";
     if let Some(copy) = footprint.other_folder.as_deref().and_then(Path::parent) {
-        bail!("the node's containers belong to a copy of it in {}: {REMEDY}", copy.display());
+        bail!("the node's containers belong to a copy of the node in {}: {REMEDY}", copy.display());
     }
     ensure!(is_running || !presence::is_announced(node), "a copy of this node is running on this machine: {REMEDY}");
     Ok(())
@@ -164,7 +164,7 @@ fn print_plan(data: &DataDir, holdings: &anyhow::Result<Holdings>, footprint: Op
     }
     if !is_running {
         terminal::eprint_line(
-            "The daemon isn't running, so other nodes won't be told. Start it first if they should be.",
+            "The daemon isn't running, so other nodes won't be told that this node has left. To tell them, start the daemon first.",
         );
     }
 }

@@ -95,8 +95,8 @@ pub(crate) fn start() -> anyhow::Result<()> {
     }
     let program = program::find(PROGRAM).with_context(|| {
         format!(
-            "found no program {PROGRAM}: run `cargo install --path {SOURCE} --locked` in the source of Tombolo, or \
-             `cargo install --git URL {PROGRAM}` with the URL from which you installed tombolo"
+            "found no program {PROGRAM}: run `cargo install --path {SOURCE} --locked` in Tombolo's source folder, or `cargo install \
+             --git URL {PROGRAM}` with the URL from which you installed tombolo"
         )
     })?;
     let error = Command::new(&program).args(without_sim(env::args_os().skip(1))).exec();

@@ -306,7 +306,10 @@ async fn confirm_empty_start(client: &Client, name: &str) -> anyhow::Result<()> 
     eprint!("'{}' was deleted, but its data still exists. Start with empty volumes anyway? [y/N] ", name.cell());
     let answer = io::stdin().lines().next().transpose()?.unwrap_or_default();
     if !matches!(&*answer.trim().to_lowercase(), "y" | "yes") {
-        bail!("nothing was submitted. To start it with its data, run `tombolo intents restore {}`", deleted.id);
+        bail!(
+            "nothing was submitted. To start the deleted intent with its data, run `tombolo intents restore {}`",
+            deleted.id
+        );
     }
     Ok(())
 }

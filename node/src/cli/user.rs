@@ -31,7 +31,9 @@ pub(crate) async fn user(global: &Global, command: UserCommand) -> anyhow::Resul
             let path = ApiPath::from("/v1/users").push_name("NAME", name.as_str())?.push("limit");
             let changed = client.post(path, &limit.body()).await?;
             if known.iter().all(|user| user.name != name) {
-                terminal::eprint_line(&format!("note: there was no user '{name}' so far: see `tombolo user list`"));
+                terminal::eprint_line(&format!(
+                    "note: the user '{name}' was unknown until now: check the name with `tombolo user list`"
+                ));
             }
             if global.json() {
                 return terminal::print_json(&changed);

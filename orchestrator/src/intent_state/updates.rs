@@ -35,7 +35,8 @@ impl IntentState {
     fn check_restored(&self) -> Result<(), Refusal> {
         let Some(number) = self.relocation.as_ref().and_then(|it| it.backup()) else { return Ok(()) };
         let text = format!(
-            "'{0}' is being restored from backup {number}: wait for that, or cancel it with `tombolo delete {0}`",
+            "'{0}' is being restored from backup {number}: wait until the restore has finished, or cancel it with `tombolo delete \
+             {0}`",
             self.intent().full_name()
         );
         Err(Refusal::new(Code::Unavailable, text))
@@ -60,7 +61,7 @@ impl IntentState {
         let Some(mut proposal) = self.proposal.take_if(|it| it.awaits(request)) else { return };
         if let Some(refusal) = refusal {
             let why = format!(
-                "the provider that stores its data can't grant these resources ({}), so it keeps running as before. \
+                "the provider that stores its data can't grant these resources ({}), so the workload keeps running as before. \
                  Request fewer resources, or ask the provider for more capacity",
                 refusal.text()
             );

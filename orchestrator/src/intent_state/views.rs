@@ -181,8 +181,8 @@ impl IntentState {
             Condition::Running => self.schedules.trouble().map(str::to_owned),
             Condition::Starting => self.endpoints.address_trouble(&self.set).map(str::to_owned),
             Condition::Deleted => self.set.custody.has_data_to_delete().then(|| {
-                "its data will be deleted as soon as its provider is available. Otherwise, ask the provider to \
-                     delete it with `tombolo release --delete-data`"
+                "its data will be deleted as soon as its provider is available. If the provider stays unreachable, ask its owner to \
+                 delete the data with `tombolo release --delete-data`"
                     .to_owned()
             }),
             Condition::Stopped => self.set.custody.unconfirmed_stop().map(|name| format!("the provider of {name} hasn't confirmed the stop. If {name} is still running, it stops when the provider \

@@ -38,7 +38,7 @@ impl Manager {
         };
         if backup.is_some() && self.intents.values().any(is_in_the_way) {
             let text = format!(
-                "'{0}' already exists: use `tombolo volume restore`, or run `tombolo delete {0}` first",
+                "'{0}' already exists: restore the backup into it with `tombolo volume restore`, or run `tombolo delete {0}` first",
                 intent.full_name()
             );
             return Err(Refusal::new(Code::Closed, text));
@@ -53,7 +53,7 @@ impl Manager {
         if contract.is_some() && intent.job().is_some() {
             return Err(Refusal::new(
                 Code::Malformed,
-                "a job with tasks buys its own contracts: submit it without one",
+                "a job with tasks buys its own contracts: submit the job without a contract",
             ));
         }
         if contract.is_some() && requests != 1 {
@@ -93,8 +93,8 @@ impl Manager {
             let Heirs { whole, regrouped } = heirs(&latest.set, &intent);
             if let Some(heir) = regrouped.keys().next() {
                 let text = format!(
-                    "cannot change which services share the volumes of '{heir}' after the application has ended: run `tombolo intents restore` and \
-                     submit the change while it runs, or add --delete-data to start empty"
+                    "cannot change which services share the volumes of '{heir}' after the application has ended: run `tombolo \
+                     intents restore` and then submit the change, or add --delete-data to start empty"
                 );
                 return Err(Refusal::new(Code::Malformed, text));
             }

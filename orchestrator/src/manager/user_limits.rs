@@ -14,7 +14,7 @@ use crate::{
     rollout::revision::Revision,
 };
 
-const REMEDY: &str = "request less, or ask the node's owner to raise it with `tombolo user limit`";
+const REMEDY: &str = "request less, or ask the node's owner to raise the limit with `tombolo user limit`";
 
 impl Manager {
     /// Returns the resources of a user's replicas that have a place.

@@ -387,10 +387,10 @@ impl Placer {
         }
         let left = until.map(|until| cx.now.until(until)).filter(|left| *left > Span::ZERO);
         let left = left.map_or_else(String::new, |left| {
-            format!(", which keeps it for {} unless its administrator deletes it", left.rounded())
+            format!(", which keeps it for {} unless the node's administrator deletes it", left.rounded())
         });
         let left = if data.is_overdue(cx.now) {
-            ", which may now delete it because its retention period has ended".to_owned()
+            ", which may now delete it because the retention period has ended".to_owned()
         } else {
             left
         };
@@ -428,8 +428,8 @@ impl Placer {
             why += &format!(". To run it elsewhere, use `tombolo move {} --to DOMAIN`", set.intent.full_name());
         } else if has_own_data && data.is_claimed && refusal.code() != Code::NotShared {
             let remedy = format!(
-                ". It starts as soon as there is room. You can also submit it with fewer resources, undo a `volume resize`, or run \
-                 `tombolo move {} --to DOMAIN`",
+                ". The workload starts as soon as there is room. To start it sooner, submit it with fewer resources, undo a `volume \
+                 resize`, or run `tombolo move {} --to DOMAIN`",
                 set.intent.full_name()
             );
             waits += &remedy;
@@ -438,7 +438,8 @@ impl Placer {
         if replica.waits_for_files() {
             // --delete-data would also hit the volumes of other services that wait for this lender.
             let key = replica.ephemeral_key();
-            let remedy = format!(". To start it elsewhere without its files, submit it with {key} and --replace");
+            let remedy =
+                format!(". To start the workload elsewhere without its files, submit it with {key} and --replace");
             waits += &remedy;
             why += &remedy;
         }

@@ -158,7 +158,7 @@ impl Placer {
             return refusal(format!("intent '{}' is live", set.intent.name));
         }
         if set.custody.kept_data().is_empty() {
-            return refusal(format!("no provider has data for intent '{}': submit it again", set.intent.name));
+            return refusal(format!("no provider has data for intent '{}': submit the intent again", set.intent.name));
         }
         if set.is_releasing() {
             let text = format!("intent '{}' is still being stopped", set.intent.name);

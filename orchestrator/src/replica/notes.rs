@@ -96,23 +96,23 @@ impl Placer {
         }
         if replica.is_unprotected() {
             notes.push(
-                "its provider deletes its volumes when the contract ends: ask the provider to upgrade or to \
-                 set rear.keep-data, and save the files with `tombolo cp`"
+                "its provider deletes the workload's volumes when the contract ends, so save the files with `tombolo cp`. To have \
+                 the volumes kept, ask the provider to upgrade Tombolo or, if it is up to date, to set rear.keep-data"
                     .to_owned(),
             );
         }
         let seconds = if let Image::Pod(pod) = &component.workload.image { pod.grace_seconds } else { None };
         match (replica.provider, seconds.map(|seconds| Span::secs(seconds.into()))) {
             (Provider::Outdated, _) if replica.policy.data.keeps_files() => notes.push(
-                "its provider's version is too old to keep files outside of named volumes, or to grant more \
-                 disk and long grace periods: ask the provider to upgrade"
+                "its provider's version is too old to keep files outside of named volumes, or to grant more disk space and long \
+                 grace periods: ask the provider to upgrade Tombolo"
                     .to_owned(),
             ),
             (Provider::Current { longest_grace }, Some(grace)) if grace > longest_grace => {
                 let is_cut_by_notice = replica.place().and_then(|it| it.notice).is_some_and(|it| it <= longest_grace);
                 let limit = if is_cut_by_notice { "the notice with `tombolo lend --notice`" } else { "vfabric.grace" };
                 notes.push(format!(
-                    "its provider cuts its grace period from {grace} to {longest_grace}: ask the provider to raise {limit}"
+                    "its provider cuts the workload's grace period from {grace} to {longest_grace}: ask the provider to raise {limit}"
 ));
             }
             (Provider::Unknown | Provider::Outdated | Provider::Current { .. }, _) => {}
@@ -120,11 +120,11 @@ impl Placer {
         // A compose file can't say what a service is, so its owner should see the guess.
         if replica.policy.is_guess() && replica.workload.ports.is_empty() && !replica.has_volumes() {
             let note = if replica.policy.ends_by_itself() {
-                "it counts as a job, so if its provider becomes unreachable, it is only moved after waiting as \
-                 long as it has already run. If it is a server, give it 'restart: always'"
+                "it counts as a job, so if its provider becomes unreachable, the job is only moved after waiting as long as it has \
+                 already run. If the workload is a server, give it 'restart: always'"
             } else {
-                "it counts as a server, so if its provider becomes unreachable, it soon starts over elsewhere. If it is \
-                 a script that would lose its work, give it 'restart: \"no\"'"
+                "it counts as a server, so if its provider becomes unreachable, the workload soon starts over elsewhere. If it is a \
+                 script that would lose its work, give it 'restart: \"no\"'"
             };
             notes.push(note.to_owned());
         }

@@ -111,7 +111,10 @@ impl ReplicaSet {
     /// Returns a warning for a replica that has received notice, or that a notice would harm.
     pub(super) fn preemption_note(&self, replica: &Replica) -> Option<String> {
         if let Some(cause) = replica.notice_cause() {
-            return Some(format!("its provider has given notice, so it will stop soon: {}", cause.sentence()));
+            return Some(format!(
+                "its provider has given notice, so the workload will stop soon: {}",
+                cause.sentence()
+            ));
         }
         if replica.place().is_none() && !replica.is_slot() && self.is_live() && self.loan_ceiling(replica).is_some() {
             return Some(format!(
@@ -127,18 +130,18 @@ impl ReplicaSet {
             // Until it has started, nobody knows whether its image has a volume.
             replica.run().filter(|run| run.status != Status::Starting)?;
             return Some(format!(
-                "the lender can take the machine back with {notice} of notice. The workload then stops until the machine \
-                 is available again, and keeps its files. If it doesn't need them, set {} to let it move instead",
+                "the lender can take the machine back with {notice} of notice. The workload then stops until the machine is \
+                 available again, and keeps its files. If the workload doesn't need its files, set {} to let it move instead",
                 replica.ephemeral_key()
             ));
         } else if replica.policy.data.keeps_files() {
-            ". Its replicas then move, and lose the files that they have written".to_owned()
+            ". The workload's replicas then move, and lose the files that they have written".to_owned()
         } else {
             String::new()
         };
         Some(format!(
-            "the lender can take the machine back with {notice} of notice{harm}. To prevent this in new contracts, \
-             ask them to run `tombolo lend --notice none`"
+            "the lender can take the machine back with {notice} of notice{harm}. To prevent this in new contracts, ask the lender to \
+             run `tombolo lend --notice none`"
         ))
     }
 }

@@ -21,8 +21,8 @@ use crate::{
 const MAX_TEXT: usize = 240;
 
 /// Follows the name of a replica whose data is missing.
-pub(super) const DATA_GONE: &str = "can't start, because its provider no longer has the workload's data. To use a backup, run `tombolo stop` and \
-     `tombolo volume restore`";
+pub(super) const DATA_GONE: &str = "can't start, because its provider no longer has the workload's data. To use a backup, run \
+    `tombolo stop` and then `tombolo volume restore`";
 
 /// Tells how to give up the data of a replica that waits.
 pub(super) const EMPTY_START: &str = "To start empty, submit it again with --delete-data";

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The way to a change that can't keep the data.
-const ANEW: &str = "copy its files with `tombolo cp`, run `tombolo delete`, and submit it again with empty volumes";
+const ANEW: &str = "save the files with `tombolo cp`, run `tombolo delete`, and submit it again with empty volumes";
 const IMMOVABLE: &str = "its data can't be moved to another provider. Leave `where` as it is";
 
 /// How a change of its intent parts a replica from its contract.
@@ -136,8 +136,7 @@ impl Versions<'_> {
     /// Returns why `next` can't use the volumes where they are, with the remedy.
     fn misfit(&self, holding: Option<&Holding<'_>>, is_of_image: bool, next: &Replica) -> Option<String> {
         if !can_use_volumes(next) {
-            let why =
-                "making it ephemeral would delete the data in its image's volume. To keep it, don't set `ephemeral`";
+            let why = "making it ephemeral would delete the data in its image's volume. To keep the data, don't set `ephemeral`";
             return is_of_image.then(|| why.to_owned());
         }
         if self.moves(next) && !holding.is_some_and(|it| self.settled.contains(&it.data.place)) {
@@ -163,7 +162,8 @@ impl Versions<'_> {
         let why = if is_same && !needs_contract {
             return None;
         } else if replica.data().is_none_or(|data| data.kept_for == Span::ZERO) && (needs_contract || declares) {
-            "its provider may remove the data when the workload stops. Ask the provider to upgrade or to set rear.keep-data"
+            "its provider may remove the data when the workload stops. Ask the provider to upgrade Tombolo or, if it is up to date, \
+             to set rear.keep-data"
         } else if next?.policy().runs_once() && declares && !replica.data()?.is_claimed {
             "it is a job that may run only once. Wait for it to finish, or give it another restart policy"
         } else if self.old.is_silent(index) {
@@ -210,13 +210,13 @@ pub(super) fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, co
     let stored = contents.existing().map(|(key, it)| (key, it.size, it.position));
     if may_be_cluster && !stored.eq(declared.iter().map(|(key, it)| (key, Some(it.size), it.position))) {
         return Some(format!(
-            "its provider is a cluster or runs an earlier version, so changing its persistent volumes would disconnect it from its \
-             data. Keep their names, sizes and order, or {ANEW}"
+            "its provider is a cluster or runs an earlier version, so changing its persistent volumes would cut the workload off \
+             from its data. Keep their names, sizes and order, or {ANEW}"
         ));
     }
     if declared.is_empty() && !data.began_in_image && !is_listed {
-        let why = "its provider runs an earlier version, which deletes the volumes of a workload that mounts none. Keep one \
-                   mount, or ask the provider to upgrade";
+        let why = "its provider runs an earlier version, which deletes the volumes of a workload that mounts none. Keep one mount, \
+            or ask the provider to upgrade Tombolo";
         return Some(why.to_owned());
     }
     contents.existing().find_map(|(key, volume)| {

@@ -29,7 +29,7 @@ pub(super) fn gather(
         |why: &str| refusal(&format!("changing which services share its volumes requires copying them, but {why}"));
     let component = new.component(heir).filter(|it| it.replicas == 1);
     let component = component.ok_or_else(|| {
-        cannot_copy("that needs exactly one replica. Change the number of replicas in a separate update")
+        cannot_copy("copying needs exactly one replica. Change the number of replicas in a separate update")
     })?;
     if old.place != new.place {
         return Err(cannot_copy("`where` has changed too. Submit one change at a time"));
@@ -51,7 +51,7 @@ pub(super) fn gather(
                 component.volume_names.get(&new_key).zip(volume.name.as_ref()).is_some_and(|(new, old)| new != old);
             if is_of_another || contents.volumes.insert(new_key.clone(), volume.clone()).is_some() {
                 return Err(cannot_copy(&format!(
-                    "two of them are called '{new_key}'. Remove the unused one with `tombolo volume delete`"
+                    "two of the volumes are called '{new_key}'. Remove the unused one with `tombolo volume delete`"
                 )));
             }
             pairs.insert(key.clone(), new_key);

@@ -77,7 +77,7 @@ impl Revision {
         let holding = set.holding(place)?;
         let Some(declared) = set.user_of(&holding).and_then(|it| it.declared_volumes().remove(key)) else {
             let text = "only a volume that a service declares can be resized. Other files count towards the service's disk limit: \
-                        raise it with 'x-tombolo: { disk: 20Gi }' or --disk";
+                raise that limit with 'x-tombolo: { disk: 20Gi }' or --disk";
             return Err(Refusal::new(Code::Malformed, text));
         };
         let mut next = Self::of(set, UpdateKind::Adjustment);
@@ -173,7 +173,7 @@ fn check_scalable(Component { workload, replicas, tasks, .. }: &Component) -> Re
     let why = if tasks.is_some() {
         "it runs tasks, so its number of replicas is managed automatically"
     } else if *replicas > 0 && workload.declares_volumes() {
-        "each replica has its own volumes, so a new one would lack the data. To stop it for a while, use `tombolo stop`"
+        "each replica has its own volumes, so a new one would lack the data. To stop the workload for a while, use `tombolo stop`"
     } else {
         return Ok(());
     };

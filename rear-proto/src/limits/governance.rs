@@ -62,7 +62,10 @@ impl Proposal {
         self.purpose.check()?;
         let creates = matches!(self.purpose, Change::CreateFederation { .. });
         if creates != self.federation.is_none() || creates != self.parents.is_empty() {
-            return Err(malformed("the proposal", "must name a federation and parents, unless it creates one"));
+            return Err(malformed(
+                "the proposal",
+                "must name a federation and parents, unless it creates a federation",
+            ));
         }
         at_most("parents", self.parents.len(), MAX_PARENTS)?;
         if !self.parents.is_sorted_by(|a, b| a < b) {

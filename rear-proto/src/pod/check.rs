@@ -151,8 +151,8 @@ impl Volume {
             if let Some(inner) = folders.iter().filter(|path| *path != outer).find(is_inside) {
                 let whole = if outer.is_empty() { "as a whole".to_owned() } else { format!("at subPath '{outer}'") };
                 return Err(format!(
-                    "volume '{}' is mounted {whole} and at subPath '{inner}', which would not share files here: use one \
-                     of them everywhere, or two volumes",
+                    "volume '{}' is mounted {whole} and at subPath '{inner}', but these mounts would not share files here: mount it \
+                     the same way everywhere, or use two volumes",
                     self.name
                 ));
             }

@@ -155,7 +155,7 @@ impl Manager {
             return Err(Refusal::new(Code::NotFound, "this node no longer has the data"));
         };
         if kept.status != Status::Kept {
-            return Err(unavailable("the workload with the data is still stopping"));
+            return Err(unavailable("the workload that uses the data is still stopping"));
         }
         // The offer of found data is only a guess.
         let suits = |it: &Flavour| selector.failed(it, Some(0)).iter().all(|it| matches!(it, Filter::Amount(..)));

@@ -239,9 +239,10 @@ impl Manager {
         let found = found.map(|found| (found.id, &found.role));
         let id = found.map_or(allocation, |(id, _)| id);
         let refusal = match found.map(|(_, role)| role) {
-            Some(Role::Local { .. }) => {
-                Refusal::new(Code::Unavailable, format!("allocation {hex} is used by an intent: delete the intent"))
-            }
+            Some(Role::Local { .. }) => Refusal::new(
+                Code::Unavailable,
+                format!("allocation {hex} is used by an intent: to release it, delete the intent"),
+            ),
             Some(Role::Node { .. } | Role::Forwarding { .. }) => {
                 // The response follows when the capacity is free; Contract informs the buyer.
                 return self.evict(cx, ticket, id);

@@ -40,6 +40,7 @@ pub(crate) async fn follow(client: &mut PatientClient<'_>, id: IntentId, timeout
     let Some(timeout) = timeout else { return moved.await };
     tokio::time::timeout(timeout.to_std(), moved).await.map_err(|_| {
         let status = status.take().cell();
-        anyhow!("the volumes of {name} haven't arrived after {timeout}: {status}. Follow them with `tombolo intents show {name}`")
+        anyhow!("the volumes of {name} haven't arrived after {timeout}: {status}. Check the progress with `tombolo intents show \
+            {name}`")
     })?
 }

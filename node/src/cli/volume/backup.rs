@@ -147,7 +147,8 @@ pub(super) struct Archive(BlockingBody);
 
 impl Read for Archive {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let text = "the backup is damaged, or the daemon has stopped: see its log, and try another backup";
+        let text = "the backup is damaged, or the daemon has stopped: check the daemon's log, and try another backup if this one is \
+            damaged";
         self.0.read(buffer).map_err(|_| io::Error::other(text))
     }
 }

@@ -97,8 +97,12 @@ pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Resul
         let has_id = |it: &&Volume| it.names().0 == application && VolumeId::of(&it.key).to_string() == name;
         let volume = match all.iter().filter(has_id).collect::<Vec<_>>()[..] {
             [volume] => volume.clone(),
-            _ => select::one(&all, &format!("{application}/{name}"))
-                .map_err(|error| anyhow!("{error}. Restore single volumes as APP/VOLUME, or delete the application and submit it with --from-backup {number}"))?,
+            _ => select::one(&all, &format!("{application}/{name}")).map_err(|error| {
+                anyhow!(
+                    "{error}. Restore one volume at a time by naming it as APP/VOLUME, or delete the \
+                    application and submit it with --from-backup {number}"
+                )
+            })?,
         };
         writer.check(global, &all, &volume).await?;
         let archive = backup::archive(&Client::find(global)?, application, number, &name).await?;

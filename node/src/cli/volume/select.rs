@@ -34,12 +34,16 @@ pub(super) fn one(all: &[Volume], name: &str) -> anyhow::Result<Volume> {
     let has_name =
         |volume: &Volume| [None, volume.user].into_iter().any(|user| full_name(volume.names().0, user) == application);
     let own: Vec<_> = all.iter().filter(|volume| has_name(volume) || has_id(volume)).collect();
-    ensure!(!own.is_empty(), "there is no volume '{name}': `tombolo volume list` shows their names, as APP/VOLUME");
+    ensure!(
+        !own.is_empty(),
+        "there is no volume '{name}': `tombolo volume list` shows the names of all volumes, as APP/VOLUME"
+    );
     let names = own.iter().map(|volume| volume.name.cell()).collect::<Vec<_>>().join(", ");
     match own.into_iter().filter(|it| wanted.is_none_or(|wanted| it.names().1 == wanted)).collect::<Vec<_>>()[..] {
         [volume] => Ok(volume.clone()),
         [] => bail!(
-            "there is no volume '{name}': {application} has {names}; a new or deleted volume is created when its service starts"
+            "there is no volume '{name}': {application} has {names}; a volume that you have just added or deleted only appears once \
+             its service starts"
         ),
         _ => bail!("{application} has several volumes: choose one of {names}"),
     }
