@@ -88,7 +88,10 @@ impl Offer {
             return Some("is empty: every resource is zero".to_owned());
         }
         if self.expires_in == Span::ZERO || self.expires_in > LONGEST {
-            return Some(format!("expires in {}: this must be more than 0s and at most {LONGEST}", self.expires_in));
+            return Some(format!(
+                "expires in {}: the expiry time must be more than 0s and at most {LONGEST}",
+                self.expires_in
+            ));
         }
         self.policy_problem()
             .or_else(|| self.price_problem())

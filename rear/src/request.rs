@@ -330,7 +330,7 @@ impl Search {
         let refusal = if attempt.partition.is_zero() && refusal.code() == Code::BelowMinimum {
             Refusal::new(
                 refusal.code(),
-                "the provider no longer has the data, or must be upgraded before you can access it",
+                "the provider no longer has the data, or must upgrade Tombolo before you can access the data",
             )
         } else {
             explained(refusal, &self.selector.need(), &attempt.partition)
@@ -377,7 +377,10 @@ impl Search {
             } else {
                 (Code::Unavailable, "the provider is being drained, or has withdrawn its offer")
             };
-            return Refusal::new(code, format!("{problem}; `tombolo volume export` fetches the data that it keeps"));
+            return Refusal::new(
+                code,
+                format!("{problem}; `tombolo volume export` fetches the data that the provider keeps"),
+            );
         }
         if let Some((_, eviction)) = self.refusals.iter().find(|(_, refusal)| refusal.is_eviction()) {
             return eviction.clone();
@@ -390,8 +393,8 @@ impl Search {
         if self.refusals.is_empty() {
             let text = match self.selector.service() {
                 Some(service) => format!(
-                    "no node offers a service '{service}' with a free seat (room for another user): check the \
-                     name, or ask its operator for more seats{silent}"
+                    "no node offers a service '{service}' with a free seat (room for another user): check the name, or ask \
+                     the service's operator for more seats{silent}"
                 ),
                 None => match crate::conditions(&self.selector) {
                     conditions if conditions.is_empty() => format!("no offer found{silent}"),

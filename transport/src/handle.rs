@@ -234,7 +234,7 @@ impl Handle {
         let known = addresses.iter().filter_map(|text| match listen::parse_with_peer(text) {
             Ok((address, named)) if named.is_none_or(|named| named == peer) => Some(address),
             Ok(_) | Err(_) => {
-                tracing::debug!(%peer, address = %text, "ignored an invalid address, or one of another peer");
+                tracing::debug!(%peer, address = %text, "ignored an address that is invalid or belongs to another peer");
                 None
             }
         });

@@ -54,13 +54,16 @@ pub(crate) fn well_formed(workload: &Workload) -> Result<(), Refusal> {
         return Err(Refusal::new(Code::TooLarge, text));
     }
     if texts().any(|text| text.contains('\0')) || env.keys().any(|key| key.is_empty() || key.contains('=')) {
-        return malformed(format!("workload '{name}' has an argument or variable with a zero byte or an invalid name"));
+        return malformed(format!(
+            "workload '{name}' has an argument or variable that contains a zero byte, or a variable \
+            with an invalid name"
+        ));
     }
     for (at, port) in ports.iter().enumerate() {
         let again = ports[..at].iter().any(|other| other.name == port.name);
         if again || port.port == 0 || port_name(&port.name).is_err() {
             return malformed(format!(
-                "port {} of workload '{name}' needs a valid number and a valid, unique name",
+                "port {} of workload '{name}' needs a port number other than 0 and a valid, unique name",
                 at + 1
             ));
         }

@@ -449,7 +449,7 @@ fn the_end_of_a_refused_replica_leaves_the_running_one_of_the_same_name() {
     let second =
         ToVfabric::Deploy { options: Default::default(), request, on: THERE, workload: Box::new(workload("web")) };
     let refused = [
-        "status 8 Failed: another replica named 'web' is already deployed on the same allocation or contract",
+        "status 8 Failed: another replica named 'web' is already deployed on the same reserved capacity",
         "last lines 8 0",
     ];
     let keep = DELETE;

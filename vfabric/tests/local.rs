@@ -109,7 +109,7 @@ fn duplicate_replica_name_fails() {
     running().on(
         input,
         &[
-            "status 8 Failed: another replica named 'web' is already deployed on the same allocation or contract",
+            "status 8 Failed: another replica named 'web' is already deployed on the same reserved capacity",
             "last lines 8 0",
         ],
     );

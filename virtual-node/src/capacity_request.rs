@@ -98,8 +98,8 @@ pub(crate) fn capacity_request(pod: &Pod) -> Result<CapacityRequest, String> {
     }
     if let Some(label) = foreign_label(&spec) {
         return Err(format!(
-            "virtual nodes have no label '{label}': remove the pod's selector or affinity rule for this label, or its \
-             toleration for virtual nodes"
+            "virtual nodes have no label '{label}': remove the pod's selector or affinity rule for this label, or remove \
+             the pod's toleration for virtual nodes"
         ));
     }
     let gpus = GpuRequest::of(&spec);

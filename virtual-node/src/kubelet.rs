@@ -77,8 +77,8 @@ impl Kubelet {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
                 tracing::warn!(
                     port,
-                    "the kubelet port of virtual nodes is already in use, so they listen on another port, which \
-                     firewalls may block"
+                    "the kubelet port of virtual nodes is already in use, so the virtual nodes listen on another port, \
+                     which firewalls may block"
                 );
                 TcpListener::bind((address, 0)).await?
             }

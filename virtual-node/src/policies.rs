@@ -84,8 +84,8 @@ fn runs(pod: &Pod) -> bool {
 fn unreachable_gate(gate: &str) -> Option<String> {
     LOAD_BALANCERS.iter().any(|start| gate.starts_with(start)).then(|| {
         format!(
-            "this pod is not ready, because its load balancer targets pod addresses and can't reach other \
-         clusters (readiness gate '{gate}'): make it target nodes instead"
+            "this pod is not ready, because its load balancer targets pod addresses and can't reach other clusters \
+             (readiness gate '{gate}'): make the load balancer target nodes instead"
         )
     })
 }

@@ -241,7 +241,7 @@ impl Manager {
             let Some(request) = self.requests.get_mut(&id) else { continue };
             if request.stage == Stage::Ready(allocation, EndNotice::NotSent) && !request.releasing {
                 request.stage = Stage::Ready(allocation, EndNotice::Sent);
-                let text = format!("its contract ends soon, and the seller refused to renew it: {}", refusal.text());
+                let text = format!("its contract ends soon, and the provider refused to renew it: {}", refusal.text());
                 cx.emit(Effect::Orchestrator(ToOrchestrator::Ended { request: id, reason: EndReason::Expired, text }));
             }
         }

@@ -76,7 +76,7 @@ impl AccountText {
         match self {
             Self { create: None, remove: None, file: Some(file) } => Ok(AccountSource::File(file)),
             Self { create: Some(create), remove, file: None } => Ok(AccountSource::Commands { create, remove }),
-            _ => Err("needs either 'create', with or without 'remove', or 'file' in 'account'".to_owned()),
+            _ => Err("needs either 'create' or 'file' in 'account', and allows 'remove' only with 'create'".to_owned()),
         }
     }
 }

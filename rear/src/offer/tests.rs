@@ -139,7 +139,7 @@ fn invalid_services_are_refused_with_a_reason() {
         },
         "repeats a name or port in 'endpoints[1]'",
     );
-    refused(|o| o["account"]["file"] = json!("shared.env"), "either 'create', with or without 'remove', or 'file'");
+    refused(|o| o["account"]["file"] = json!("shared.env"), "either 'create' or 'file' in 'account'");
     refused(|o| o["account"]["create"] = json!(""), "invalid path in 'account'");
     refused(|o| o["characteristics"]["seats"] = json!(0), "every resource is zero");
     refused(|o| o["kind"] = json!("Sensor"), "which has no");

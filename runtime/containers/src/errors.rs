@@ -132,11 +132,11 @@ impl PullFailure {
             Self::Removed => {
                 return format!(
                     "the engine no longer has the submitted build of the image ({image:.19}): build the image if \
-                     necessary, then submit it again or start a new job"
+                     necessary, then submit the workload again or start a new job"
                 );
             }
             Self::Login => format!("{registry} has no such image, or requires a login: {LOGIN_REMEDY}; {LOCAL_REMEDY}"),
-            Self::RateLimit => format!("the pull rate limit of {registry} is reached: wait, or {LOGIN_REMEDY}"),
+            Self::RateLimit => format!("the pull rate limit of {registry} has been reached: wait, or {LOGIN_REMEDY}"),
             Self::OtherPlatform => {
                 let own = platforms::own();
                 format!(

@@ -195,7 +195,7 @@ impl Engine {
     async fn find_path(&self, name: &str, text: &str) -> Result<(PathBuf, bool), Refused> {
         let path: PathBuf = Path::new(text).components().collect();
         if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
-            return Err((400, "a path in a container must be absolute, and without '..'".to_owned()));
+            return Err((400, "a path in a container must be absolute, and must not contain '..'".to_owned()));
         }
         if self.started_at(name).await.is_err() {
             return Err((503, "the container isn't running".to_owned()));

@@ -104,7 +104,7 @@ impl<'a> KillWatch<'a> {
         let text = match kill {
             Kill::Shortage => format!("a process of '{}' was killed because {SHORTAGE}", container.name),
             Kill::OwnLimit => format!(
-                "a process of '{}' ran out of memory and was killed: raise its {setting} above {}, and submit it again",
+                "a process of '{}' ran out of memory and was killed: raise its {setting} above {}, and submit the workload again",
                 container.name,
                 Quantity::bytes(limits.memory_bytes),
             ),

@@ -182,8 +182,8 @@ impl PodNames {
                     "cannot delay a pod's connections until their destination is ready"
                 );
                 self.logs.note(
-                    "this pod may be able to connect to another workload's port before that workload is listening: \
-                     wait for a response, not just a connection, to tell that it is ready",
+                    "this pod may be able to connect to another workload's port before that workload is listening: to \
+                     check that a workload is ready, wait for a response, not just a connection",
                 );
                 None
             }

@@ -47,7 +47,8 @@ pub(super) async fn run(
     console: Console,
 ) -> Result<i64, String> {
     let turn = timeout(TURN_TIMEOUT, Arc::clone(&run.one_off).lock_owned()).await;
-    let turn = turn.map_err(|_| "the workload already has a one-off container: end that command first")?;
+    let turn =
+        turn.map_err(|_| "the workload already has a one-off container: end the command in that container first")?;
     let stop = run.ended.child_token();
     let _stop_on_drop = stop.clone().drop_guard();
     let workload = Arc::clone(&run.workload);

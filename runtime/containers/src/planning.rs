@@ -198,7 +198,8 @@ impl Planner<'_> {
             self.runnable(container, self.registry_image(container, secrets).await?)?
         };
         if container.non_root && container.user.unwrap_or(u32::from(!image.is_root)) == 0 {
-            let reason = format!("image '{}' runs as root, which the pod forbids: set a user id", container.image);
+            let reason =
+                format!("image '{}' runs as root, which the pod forbids: set a user id other than 0", container.image);
             return Err(Ended::Final(reason));
         }
         Ok(image)

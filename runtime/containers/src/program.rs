@@ -60,8 +60,8 @@ impl Program {
         let copied = self.files.iter().try_for_each(|(name, file)| copies::update(&open_path(file), &folder, name));
         let copies = copied.and_then(|()| folder.canonicalize()).inspect_err(|error| {
             let folder = folder.display();
-            tracing::warn!(%error, "cannot copy the tombolo executable to {folder}, so containers use the original: if you replace or \
-                 move it, restart the node");
+            tracing::warn!(%error, "cannot copy the tombolo executable to {folder}, so containers use the original: \
+                restart the node if you replace or move the original");
         });
         Self { copies: copies.ok(), ..self }
     }

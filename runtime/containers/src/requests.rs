@@ -21,7 +21,7 @@ pub(super) fn answer(run: Option<Arc<Run>>, request: PodRequest) -> Answer {
         PodRequest::Restart(name) => {
             if run.workload.spec.pod.init_containers.iter().any(|init| init.name == name && !init.sidecar) {
                 let text = format!(
-                    "'{name}' is a one-shot service that runs before others start: run it again with `tombolo exec --new`"
+                    "'{name}' is a one-shot service that runs before other services start: run it again with `tombolo exec --new`"
                 );
                 return Ok(text_answer(400, text));
             }

@@ -68,7 +68,11 @@ impl Workload {
 fn describe(volume: &PlannedVolume, files: &[String]) -> Option<String> {
     let (container, path) = volume.paths.first()?;
     let (files, remedy) = if volume.is_single_file() {
-        (path.clone(), "mount it with ':ro', or run `tombolo stop`, `tombolo volume delete` and `tombolo start`")
+        (
+            path.clone(),
+            "mount the file with ':ro', or discard the container's version: run `tombolo stop`, `tombolo volume \
+            delete` and `tombolo start`",
+        )
     } else {
         let paths: Vec<_> = files.iter().map(|file| format!("{path}/{}", file.escape_debug())).collect();
         (paths.join(", "), "make the same change with `tombolo cp` or `tombolo exec`, and run `tombolo restart`")

@@ -209,7 +209,10 @@ impl Volumes {
                 volume.key = other;
             }
             if !names.insert(engine.volume(id, volume)) {
-                return Err(format!("the name of volume '{}' collides with another one: rename it", volume.key));
+                return Err(format!(
+                    "the name of volume '{}' collides with another volume's name: rename one of them",
+                    volume.key
+                ));
             }
         }
         Ok(())

@@ -90,7 +90,9 @@ pub trait Driver: Send + Sync {
         // This is only for people to read.
         required.application = None;
         if required != DataOptions::default() || !options.volumes.is_empty() || options.only_reconnects {
-            return Err(StartError::Invalid("this node has no container engine that keeps data".to_owned()));
+            return Err(StartError::Invalid(
+                "this node has no container engine that can keep a workload's data".to_owned(),
+            ));
         }
         self.start_pod(pod).await
     }
@@ -261,7 +263,10 @@ pub enum CallError {
     #[error("the pod can't be reached now")]
     Unavailable,
     /// The provider's cluster has refused the call with this HTTP status.
-    #[error("the provider's cluster refused the call (HTTP {0}): check the container's name, and whether it runs")]
+    #[error(
+        "the provider's cluster refused the call (HTTP {0}): check that the container's name is correct and that the \
+        container is running"
+    )]
     Refused(u16),
 }
 

@@ -40,7 +40,7 @@ impl Copies {
                 Ok(known) => {
                     return known.is_some_and(|known| known.resources.iter().any(|resource| resource.name == plural));
                 }
-                Err(error) => tracing::debug!(%error, plural, "cannot read the kinds of the cluster yet"),
+                Err(error) => tracing::debug!(%error, plural, "cannot list the cluster's resource kinds yet"),
             }
             sleep(RETRY_PAUSE).await;
         }

@@ -86,7 +86,12 @@ impl Cluster {
         let old = ListParams::default().labels(&self.selector());
         let removed = self.api::<Endpoints>(&namespace).delete_collection(&DeleteParams::default(), &old).await;
         if let Err(error) = removed.map(drop) {
-            tracing::debug!(namespace, error = message(&error), "cannot remove the endpoints of an earlier version");
+            tracing::debug!(
+                namespace,
+                error = message(&error),
+                "cannot remove the Endpoints objects that an earlier \
+                version of Tombolo created"
+            );
         }
     }
 }

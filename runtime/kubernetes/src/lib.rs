@@ -457,8 +457,8 @@ impl Driver for Kubernetes {
         self.workloads.insert(&id, &workload)?;
         if workload.data.options().lifetimes == Lifetimes::Docker {
             workload.logs.note(
-                "its provider is a Kubernetes cluster: files outside of declared volumes are lost at each restart, even those in \
-                 an image's VOLUME, and `disk` doesn't raise their limit",
+                "its provider is a Kubernetes cluster: files outside of declared volumes are lost at each restart, even \
+                 those in an image's VOLUME, and `disk` doesn't raise the size limit for such files",
             );
         }
         let backoff =

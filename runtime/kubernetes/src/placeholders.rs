@@ -85,8 +85,8 @@ impl Cluster {
                 parts.iter().zip(&pods).filter(|(it, pod)| it.machine.is_none() && status::is_unschedulable(pod));
             for (Part { uid, amounts, name, .. }, _) in lacking {
                 if !warned.contains(uid) {
-                    tracing::warn!(name, %amounts, "the cluster has no room for capacity that this node has sold: \
-                         stop other pods on the machine that provides it");
+                    tracing::warn!(name, %amounts, "the cluster has no room for capacity that this node has sold: stop \
+                        other pods on the machine that provides this capacity");
                 }
                 holding.without_room.insert(uid.clone());
             }

@@ -178,11 +178,11 @@ fn pull_problem(message: &str) -> &'static str {
     let message = message.to_lowercase();
     let has = |parts: &[&str]| parts.iter().any(|part| message.contains(part));
     if has(&["toomanyrequests", "too many requests"]) {
-        ": the pull rate limit of its registry is reached"
+        ": the pull rate limit of its registry has been reached"
     } else if has(&["no match for platform", "no image found in"]) {
         ": it isn't built for the provider's architecture"
     } else if has(&["unauthorized", "access denied", "authentication required"]) {
-        ": if it is private, run `docker login` and pass --with-registry-auth, or set `imagePullSecrets`"
+        ": if the image is private, run `docker login` and pass --with-registry-auth, or set `imagePullSecrets`"
     } else {
         ""
     }

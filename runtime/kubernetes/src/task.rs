@@ -253,7 +253,9 @@ impl PodTask {
         let has_sidecars = has_sidecars.filter(|init| init.restart_policy.is_some()).count();
         if has_sidecars < spec.pod.init_containers.iter().filter(|init| init.sidecar).count() {
             // Older clusters drop the field, and would wait for the end of the sidecar.
-            return Err(Ended::Final("the cluster of the node runs no sidecars: it needs Kubernetes 1.29".to_owned()));
+            return Err(Ended::Final(
+                "the provider's cluster runs no sidecars: they need Kubernetes 1.29 or later".to_owned(),
+            ));
         }
         cluster.pods.add(key, created);
         Ok(())

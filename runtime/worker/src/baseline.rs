@@ -95,7 +95,7 @@ impl Baseline {
         let leftovers = self.leftover_ipc();
         leftovers.iter().for_each(ipc::Object::remove);
         if !leftovers.is_empty() && !self.leftover_ipc().is_empty() {
-            let remedy = "remove them in the program, or use an image that has ipcrm";
+            let remedy = "make your program remove them before it exits, or use an image that has ipcrm";
             self.notes
                 .push(format!("an earlier task left System V shared memory, semaphores or queues behind: {remedy}"));
         }

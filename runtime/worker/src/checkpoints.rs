@@ -109,7 +109,8 @@ pub(crate) fn watch(shared: &Shared) {
         if let Some(error) = outcome.err().filter(|it| it.kind() == io::ErrorKind::PermissionDenied) {
             warn_of(shared, &error);
         } else if history.behind == OVERDUE {
-            let remedy = "write them elsewhere, and move them into $TOMBOLO_CHECKPOINT when they are complete";
+            let remedy =
+                "write the files in another folder, and move them into $TOMBOLO_CHECKPOINT when they are complete";
             warn(shared, Some(format!("cannot copy the checkpoint while its files change: {remedy}")));
         }
         thread::sleep((clock::now() - began) * REST);

@@ -274,7 +274,7 @@ impl Process<'_> {
     fn judge(&self, status: Option<WaitStatus>, cut_off: &[Member]) -> io::Result<Option<Cause>> {
         if !cut_off.is_empty() {
             let names = names(cut_off);
-            let remedy = "to let them finish, end the script with `wait`";
+            let remedy = "to let such processes finish, end the script with `wait`";
             note(
                 self.output,
                 &format!("killed processes that were still running when the task ended ({names}): {remedy}"),

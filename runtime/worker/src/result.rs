@@ -46,7 +46,10 @@ pub(crate) fn pack(mut outcome: Outcome, written: &Written, volume: &Path, stora
         note(&output, &format!("the task exceeded its disk limit of {limit}: raise it with --disk"))?;
         if !is_too_large {
             // The driver sends the same signal for both limits.
-            note(&output, "on a borrowed machine, the loan's storage limit may have been reached instead")?;
+            note(
+                &output,
+                "on a borrowed machine, the cause may be the loan's storage limit rather than the task's disk limit",
+            )?;
         }
     }
     outcome.archive =

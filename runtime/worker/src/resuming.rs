@@ -37,10 +37,11 @@ const MANIFEST: &str = ".task-changes";
 const USUAL_MODES: [u32; 2] = [0o755, 0o775];
 
 /// The advice for a task that fails in its restored folder, before it has saved again.
-const UNREPEATABLE: &str = "if the task failed because its first steps can't run twice in one folder, make them safe to repeat \
-    and pass the new script with `tombolo job retry --in`, or start over with `tombolo job retry --from-start`";
-const FRESH_SERVERS: &str = "the checkpoint doesn't include the setup's servers, so anything that the task had stored in them \
-    may be missing: if it relies on that, start the server in the task, with its data in the working folder";
+const UNREPEATABLE: &str = "if the task failed because its first steps can't run twice in one folder, make those steps \
+    safe to repeat and pass the new script with `tombolo job retry --in`; alternatively, start over with `tombolo job \
+    retry --from-start`";
+const FRESH_SERVERS: &str = "the checkpoint doesn't include the setup's servers, so anything that the task had stored in \
+    them may be missing: if the task needs that data, start the server in the task, with its data in the working folder";
 
 /// What the files of a checkpoint don't show. Names needn't be valid UTF-8.
 #[derive(Default, Serialize, Deserialize)]
@@ -143,7 +144,7 @@ pub(crate) fn ensure_readable(path: &Path) -> io::Result<()> {
     if !folder::is_unreadable(path) {
         return Ok(());
     }
-    let remedy = "make it readable, or use an image that runs as its owner or as root";
+    let remedy = "make it readable, or use an image that runs as the owner of that path or as root";
     let message = format!("the image's user can't read {}: {remedy}", path.display());
     Err(io::Error::new(io::ErrorKind::PermissionDenied, message))
 }
@@ -192,7 +193,7 @@ pub(crate) fn restore(
     let summary = if state.scratch.findings.was_refreshed {
         logged(Fallback::FreshFiles.report())?
     } else {
-        "resumed from a checkpoint, with its working folder as it was then".to_owned()
+        "resumed from a checkpoint, with its working folder as it was at that checkpoint".to_owned()
     };
     notes.insert(0, summary);
     if baseline.and_then(Baseline::servers).is_some() {
@@ -225,8 +226,8 @@ fn spare_servers(saved: &Path, manifest: &Manifest, work: &Folder, baseline: &Ba
     }
     Ok(name_some(&changed).map(|names| {
         format!(
-            "started over instead of resuming, because files of the setup ({names}) can't be replaced while its server is \
-             running: start the server in the task instead"
+            "started over instead of resuming, because files of the setup ({names}) can't be replaced while the setup's \
+             server is running: start the server in the task instead"
         )
     }))
 }
@@ -257,8 +258,12 @@ fn repeat_changes(saved: &Path, manifest: &Manifest, work: &Folder) -> io::Resul
         }
         folder::merge(part, &work.path)?;
     }
-    let replaced = name_some(&Vec::from_iter(replaced))
-        .map(|names| format!("input files that changed since the checkpoint ({names}) replaced the task's versions"));
+    let replaced = name_some(&Vec::from_iter(replaced)).map(|names| {
+        format!(
+            "input files that changed since the checkpoint ({names}) replaced the task's versions of \
+            those files"
+        )
+    });
     let overwritten = name_some(&overwritten)
         .map(|names| format!("the checkpoint's outputs ({names}) replaced the input files with the same names"));
     Ok(replaced.into_iter().chain(overwritten).collect())

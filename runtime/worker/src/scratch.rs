@@ -23,7 +23,9 @@ impl Fallback {
     /// Returns the message for the moment when such a checkpoint is made.
     pub(crate) fn warning(self) -> String {
         explain(match self {
-            Self::FreshFiles => "this checkpoint resumes with the task's outputs and a fresh copy of all other files",
+            Self::FreshFiles => {
+                "the task would resume from this checkpoint with its outputs and a fresh copy of all other files"
+            }
             Self::StartOver => "the task would start over instead of resuming from this checkpoint",
         })
     }

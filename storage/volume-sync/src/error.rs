@@ -25,7 +25,7 @@ pub enum Error {
     #[error("the volume was not opened for writing")]
     ReadOnly,
     #[error(
-        "the data needs at least {} MiB, but the limit is {} MiB: raise it with `tombolo volume resize`",
+        "the data needs at least {} MiB, but the limit is {} MiB: raise the limit with `tombolo volume resize`",
         needed.div_ceil(1 << 20),
         limit >> 20
     )]
@@ -34,9 +34,9 @@ pub enum Error {
     DiskFull,
     #[error("the volume has too many files to copy: remove some, or pack them into an archive")]
     TooManyFiles,
-    #[error("the provider cannot pause the service for a consistent copy: stop it with `tombolo stop` first")]
+    #[error("the provider cannot pause the service for a consistent copy: stop the service with `tombolo stop` first")]
     CannotPause,
-    #[error("the data changed during the copy: try again, or stop the program that writes to it first")]
+    #[error("the data changed during the copy: try again, or stop the program that writes the data before you copy")]
     Changed,
     #[error("the snapshot is damaged: use another one")]
     Damaged,
@@ -44,7 +44,7 @@ pub enum Error {
     Archive(String),
     #[error("{}", printable(.0))]
     Failed(String),
-    #[error("the provider isn't accepting data right now: it is full, or the loan is paused or has ended")]
+    #[error("the provider isn't accepting data right now: its storage is full, or the loan is paused or has ended")]
     NoStorage,
     #[error("the provider's container engine has failed: try again, or ask the provider to check its log")]
     Engine,

@@ -112,8 +112,8 @@ impl Pump {
                 if lag.poll_reset(cx).is_pending() {
                     return Ok(());
                 }
-                let why = "too many connections are stalled in tunnels to a node that runs an earlier version: \
-                     update that node";
+                let why = "too many connections are stalled in tunnels to a node that runs an earlier version: upgrade \
+                    Tombolo on that node";
                 return Err(io::Error::new(io::ErrorKind::ConnectionReset, why));
             }
             match Pin::new(&mut *stream).poll_read(cx, &mut buf) {

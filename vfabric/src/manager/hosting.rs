@@ -43,7 +43,11 @@ impl Manager {
                 AllocationUser::Own
             });
         if hosted_allocation.clearing.is_some() || hosted_allocation.contract().is_some() {
-            let text = format!("allocation {} is being released or belongs to a customer", instance.allocation);
+            let text = format!(
+                "cannot start the workload: the capacity reserved for it ({}) is no longer \
+                available to this node's own workloads",
+                instance.allocation
+            );
             return Err(Refusal::new(Code::Closed, text));
         }
         if let Some(hosted) = hosted_allocation.workloads.get_mut(&instance.workload) {

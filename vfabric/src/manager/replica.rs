@@ -64,10 +64,8 @@ impl Manager {
             self.release_orchestrator(request);
         }
         if self.replicas.named(on, &workload.name).is_some() {
-            let text = format!(
-                "another replica named '{}' is already deployed on the same allocation or contract",
-                workload.name
-            );
+            let text =
+                format!("another replica named '{}' is already deployed on the same reserved capacity", workload.name);
             let reason = Reason::new(Cause::NotStarted, text);
             cx.emit(Effect::Orchestrator(ToOrchestrator::Status { request, status: Status::Failed { reason } }));
             cx.emit(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines: Vec::new() }));

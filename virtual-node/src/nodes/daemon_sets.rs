@@ -72,7 +72,7 @@ impl DaemonSetPods {
         match with_timeout(all.list(&ListParams::default().match_any())).await {
             Ok(all) => Self::new(all.items),
             Err(error) => {
-                tracing::warn!(%error, "cannot list DaemonSets: virtual nodes get no capacity for their pods");
+                tracing::warn!(%error, "cannot list DaemonSets, so virtual nodes get no extra capacity for DaemonSet pods");
                 Self::default()
             }
         }

@@ -140,8 +140,8 @@ impl Purchases {
         let is_due = |uid: &str| self.attempts.get(uid).is_none_or(|attempts| attempts.next <= now);
         let (purchases, too_large) = plan(requests, coming, &size, is_due);
         for pod in with_uids(unschedulable, &too_large) {
-            let reason = "the pod needs more resources than a single virtual node may have: see virtual-nodes.cpu \
-                 and virtual-nodes.memory";
+            let reason = "the pod needs more resources than a single virtual node may have: request less, or raise the \
+                limits in virtual-nodes.cpu and virtual-nodes.memory";
             self.warn(pod, reason.to_owned(), out);
         }
         if self.awaits_more(now, purchases.iter().map(|purchase| purchase.pods.len()).sum()) {

@@ -202,7 +202,7 @@ impl PodTask {
         match self.context.pool.refresh(contract, &workload, files.volumes, files.bundle).await {
             Ok(()) => self.files = sent,
             Err(refusal) => {
-                tracing::debug!(pod = pod.name_any(), %refusal, "the files of a pod stay as they are");
+                tracing::debug!(pod = pod.name_any(), %refusal, "cannot update the files of a pod, so the pod keeps the old ones");
                 if refusal.code() == Code::Malformed {
                     // It would need others, which only a new pod gets.
                     self.files = sent;

@@ -68,8 +68,8 @@ impl Workload {
         self.drop_idle_images(&inputs).await;
         engine.disk.budgets().admit(&spec.id, inputs, arrival == Arrival::WithData).map_err(|Overuse { used, limit }| {
             Ended::Final(format!(
-                "with its images and files you would use {}Mi at the provider, but your storage limit is {}: use a smaller image, \
-                 delete some data, or ask for a higher limit",
+                "with this workload's images and files, you would use {}Mi at the provider, but your storage limit is {}: \
+                 use a smaller image, delete some data, or ask for a higher limit",
                 used.div_ceil(1 << 20),
                 Quantity::bytes(limit)
             ))

@@ -35,7 +35,9 @@ impl Excess {
                 let storage = Quantity::bytes(bytes);
                 (
                     Cause::DiskLimit,
-                    format!("the pods of its contract exceeded their storage of {storage}: request more storage"),
+                    format!(
+                        "the pods of its contract together exceeded their storage of {storage}: request more storage"
+                    ),
                 )
             }
             Self::Budget(overuse) => return overuse.reason(Cause::DiskLimit),

@@ -35,7 +35,7 @@ pub(super) async fn enforce(run: &Run, member: &Member, name: &str) -> String {
 
 pub(super) fn out_of_memory(limits: Limits) -> String {
     let limit = Quantity::bytes(limits.memory_bytes);
-    format!("out of memory: a one-off container shares the limit of {limit} with its service; raise `mem_limit`")
+    format!("out of memory: a one-off container shares the memory limit of {limit} with its service; raise `mem_limit`")
 }
 
 async fn watch_usage(run: &Run, member: &Member, name: &str) -> String {

@@ -27,7 +27,7 @@ pub enum Obstacle {
     #[error("the provider doesn't sell through Liqo: its operator must enable runtime.liqo")]
     Off,
     /// Liqo has no active Tenant for the buyer there.
-    #[error("the provider's Liqo has no active tenant for this cluster: peer the two clusters")]
+    #[error("the provider's Liqo has no active tenant for this cluster: peer the two clusters with `liqoctl peer`")]
     NotPeered,
     /// The buyer has bought from a relay.
     #[error(

@@ -151,7 +151,7 @@ fn judge<'a>(
 /// Returns the status of a slice, unless it has that already.
 fn answer(now: Timestamp, slice: Slice<'_>, verdict: Result<&Bound<'_>, Denial>) -> Option<Change> {
     let (reason, message) = match verdict {
-        Ok(_) => ("ContractFound", "a signed contract covers this cluster and these amounts"),
+        Ok(_) => ("ContractFound", "a signed contract covers this cluster and the requested resources"),
         Err(Denial::NoContract) => ("NoContract", "the provider has no active contract of this name that uses Liqo"),
         Err(Denial::OtherCluster) => ("OtherCluster", "the contract of this name belongs to another cluster"),
         Err(Denial::OtherAmounts) => {

@@ -246,7 +246,7 @@ async fn sidecar_is_an_init_container_that_restarts() {
 async fn workload_with_a_sidecar_fails_in_a_cluster_without_sidecars() {
     let provider = Setup::of_version(28).start().await;
     provider.start(web_with(add_sidecar)).await;
-    let text = "the cluster of the node runs no sidecars: it needs Kubernetes 1.29";
+    let text = "the provider's cluster runs no sidecars: they need Kubernetes 1.29 or later";
     assert_eq!(provider.end(WEB).await, failed(Cause::NotStarted, text));
     assert_eq!(provider.pod_of(WEB), None);
 }

@@ -37,13 +37,13 @@ pub(crate) enum CompileError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Exceeded {
     #[error(
-        "compiling the component needs more than the limit of {} MiB of memory; make it smaller, or ask the provider to raise \
-         `runtime.compile-memory-mib`",
+        "compiling the component needs more than the limit of {} MiB of memory; make the component smaller, or ask the \
+         provider to raise `runtime.compile-memory-mib`",
         mib(*bytes)
     )]
     Memory { bytes: u64 },
     #[error(
-        "compiling the component needs more than the limit of {seconds} s of CPU time; make it smaller, or ask \
+        "compiling the component needs more than the limit of {seconds} s of CPU time; make the component smaller, or ask \
          the provider to raise `runtime.compile-time`"
     )]
     Time { seconds: u64 },

@@ -118,7 +118,8 @@ fn outcome(status: ExitStatus, reason: String, budget: Budget) -> Result<(), Fai
         (Some(child::REFUSED), _) => CompileError::Refused(reason).into(),
         (Some(child::UNWRITABLE), _) => CompileError::Disk(io::Error::other(reason)).into(),
         (_, Some(Signal::KILL)) => {
-            CompileError::Process(io::Error::other("it was killed, probably because the machine lacks memory")).into()
+            CompileError::Process(io::Error::other("it was killed, probably because the machine ran out of memory"))
+                .into()
         }
         _ => {
             tracing::warn!(%status, ?reason, "the WebAssembly compiler failed");
