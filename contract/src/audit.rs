@@ -309,7 +309,8 @@ fn verify_contract(id: ContractId, stored: &DecodedContract, domain: Option<&Dom
         let endorsement = &contract.endorsement;
         if let Err(error) = endorsement.verify(&contract.tunnel_key, &order.seller, domain, any_domain, contract.start)
         {
-            let text = format!("contract {id} had no valid endorsement of its seller at the start: {error}");
+            let text =
+                format!("contract {id} had no valid endorsement of its seller when the contract started: {error}");
             found.push(problem(id, ProblemKind::BadEndorsement, text));
         }
     }
@@ -371,7 +372,7 @@ fn find_missing(
     for (id, stored) in lacking {
         if let Some(second) = other.by_order.get(&stored.contract.order.digest()) {
             let key = stored.order.key;
-            let text = format!("order {key} is contract {id} in {here} and contract {second} in {there}");
+            let text = format!("order {key} has two different contracts: {id} in {here} and {second} in {there}");
             found.problems.push(problem(*id, ProblemKind::TwoContracts, text));
             continue;
         }

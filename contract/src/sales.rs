@@ -244,7 +244,7 @@ impl Sales {
 pub(crate) fn check_age(now: Time, order: &Order) -> Result<(), Refusal> {
     let (age, ahead, key) = (now.since(order.placed), order.placed.since(now), order.key);
     let text = if age > LATEST_START {
-        format!("order {key} was placed {age} ago, more than the {LATEST_START} allowed: place a new one")
+        format!("order {key} was placed {age} ago, more than the {LATEST_START} allowed: place a new order")
     } else if ahead > LATEST_START {
         format!(
             "the buyer's clock was {ahead} ahead of the seller's when order {key} was placed, more than the \

@@ -131,8 +131,7 @@ impl ContractEntry {
         let total = self.term.plus(self.renewed).plus(request.term);
         if request.term > max || total > max_total {
             let text = format!(
-                "cannot extend the contract by {} to a total of {total}: the limits are {max} \
-                     per term and {max_total} in total",
+                "cannot extend the contract by {} to a total of {total}: the limits are {max} per renewal and {max_total} in total",
                 request.term
             );
             return refusal(Code::TooLarge, text);

@@ -133,7 +133,9 @@ impl Manager {
         let most =
             if orders_for_others(caller) { self.config.pending_per_partner } else { self.config.pending_per_buyer };
         if own >= most || all >= *pending {
-            let text = format!("too many reservations and contracts are waiting to be activated; this buyer has {own}");
+            let text = format!(
+                "too many reservations and contracts are waiting to be activated; {own} of them belong to this buyer"
+            );
             return Err(Refusal::new(Code::Overloaded, text).retry_after(self.config.activate_within));
         }
         Ok(())

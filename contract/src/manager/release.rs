@@ -189,7 +189,7 @@ impl Manager {
             if release.get(VACATE).is_some() && self.vacates_for_relay(cx, &name) {
                 return Err(Refusal::new(
                     Code::Unavailable,
-                    "the contract ends once its workers have saved their tasks",
+                    "the contract cannot end until the job's workers have saved their tasks",
                 ));
             }
             if self.sales.get(&name).is_some() {

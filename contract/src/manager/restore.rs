@@ -55,7 +55,7 @@ impl Manager {
             }
             Table::Renewals => {
                 let RenewalRecord { renewal } = decode(table, value)?;
-                let wrong = || damaged("its key is not a contract id with a number");
+                let wrong = || damaged("its key is not a contract id followed by a renewal number");
                 let (id, n) = key.split_first_chunk::<16>().ok_or_else(wrong)?;
                 let n = u32::from_be_bytes(n.try_into().map_err(|_| wrong())?);
                 if let Some(backfill) = &mut self.backfill {

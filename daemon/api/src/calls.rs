@@ -38,7 +38,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
             "The capacity that this node has offered, used, lent and borrowed over the last hour",
         )
         .list(Read, "/v1/lending", overview::lending, "The capacity that each customer has had in the last 30 days")
-        .list(Read, "/v1/ps", super::ps::list, "The workloads here and this node's workloads elsewhere, with their usage")
+        .list(Read, "/v1/ps", super::ps::list, "The workloads on this node and those that it runs on other nodes, with their resource \
+             usage")
         .list(Read, "/v1/hosted/data", super::ps::stored, "The disk space of the workloads on this machine, including kept data")
         .list(Read, "/v1/usage", accounting::report, "Hours and costs by month, day, partner and user")
         .list(Read, "/v1/hosted", overview::hosted, "Workloads of other nodes that run here")
@@ -152,7 +153,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .group("Jobs")
         .post(Operate, "/v1/inputs", jobs::input, "Creates a job's input from uploaded files")
         .get(Operate, "/v1/intents/{id}/tasks", super::tasks::list, "A page of a job's tasks: failed, running, succeeded, then pending")
-        .get(Operate, "/v1/intents/{id}/tasks/{task}", super::tasks::show, "A task, with the end of its latest finished attempt's output")
+        .get(Operate, "/v1/intents/{id}/tasks/{task}", super::tasks::show, "A task, with the last part of the output from \
+             its most recent finished attempt")
         .get(Operate, "/v1/intents/{id}/results", jobs::results, "The result of each finished attempt to run a job's tasks")
         .get(Operate, "/v1/intents/{id}/results/{digest}", jobs::archive, "Downloads a task's result archive")
         .get(Operate, "/v1/intents/{id}/stored", jobs::stored, "Lists a job's checkpoints, and any missing or damaged results")
@@ -239,13 +241,15 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Admin, "/v1/partners/{name}/resume", partners::resume, "Resumes a partnership")
         .list(Read, "/v1/loans", super::loan_list::list, "Loans in both directions, and open invitations")
         .post(Admin, "/v1/loans", super::loans::lend, "Lends a machine, and creates an invitation for the borrower")
-        .get(Admin, "/v1/loans/limit", super::loans::limit, "The limit that a borrower keeps if you lend to it again")
+        .get(Admin, "/v1/loans/limit", super::loans::limit, "A borrower's existing resource limit, which still applies if you lend to \
+             that borrower again")
         .post(Admin, "/v1/loans/terms", super::lending::terms, "Changes the notice period or the lending hours")
         .post(Operate, "/v1/loans/pause", super::lending::pause, "Pauses lending, and gives borrowers' workloads notice to leave this machine")
         .post(Operate, "/v1/loans/resume", super::lending::resume, "Resumes lending after a pause")
         .list(Read, "/v1/evictions", super::evictions::list, "The workloads that have been evicted from this machine")
         .post(Operate, "/v1/evictions", super::evictions::evict, "Stops a workload of another node, and keeps it off this machine")
-        .delete(Operate, "/v1/evictions/{name}", super::evictions::undo, "Lets an evicted workload return, given its name or the eviction's id")
+        .delete(Operate, "/v1/evictions/{name}", super::evictions::undo, "Allows an evicted workload back on this machine; \
+             takes the workload's name or the eviction's id")
         .post(Admin, "/v1/loans/end", super::loans::end, "Ends a loan, and the borrower's contracts")
         .post(
             Admin,

@@ -199,7 +199,7 @@ async fn check_supernode(state: &State) -> Result<(), Problem> {
     if state.0.agent.read(|managers, _| managers.federation.role() == Role::Supernode).await? {
         return Ok(());
     }
-    let text = "only a supernode can propose and vote for its domain: run this command there (`tombolo peers` lists \
+    let text = "only a supernode can propose and vote for its domain: run this command on a supernode (`tombolo peers` lists \
          the supernodes)";
     Err(Problem::not_found(text))
 }

@@ -92,7 +92,7 @@ impl Target {
             Ok((_, stream)) => Ok(stream),
             Err(refusal) if refusal.code() == Code::UnsupportedVersion => Err(Refusal::new(
                 Code::UnsupportedVersion,
-                "the provider is a Kubernetes cluster or runs an earlier version, so it can't copy files: \
+                "the provider is a Kubernetes cluster or runs an earlier version of Tombolo, so it can't copy files: \
                  use `tombolo exec` with `tar` or `cat`",
             )),
             Err(refusal) => Err(refusal),
@@ -106,8 +106,8 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
     let stopped = |service: &str| {
         let why = services::stopped(service).text();
         missing(format!(
-            "{why}. To repair its files, submit it with 'entrypoint: [sleep, infinity]', which keeps its container \
-             running"
+            "{why}. To repair its files, set 'entrypoint: [sleep, infinity]' for the service to keep its container \
+             running, and submit the application again"
         ))
     };
     let mut replicas = managers.orchestrator.workloads(id);
@@ -260,7 +260,9 @@ pub(crate) async fn exec(
     WebSocket(connection, upgrade): WebSocket,
 ) -> Result<Switching, Problem> {
     if command.len() + user.iter().chain(&entrypoint).map(String::len).sum::<usize>() > MAX_COMMAND {
-        return Err(Problem::malformed("the command exceeds 8 KiB: send a script as the input of `sh`"));
+        return Err(Problem::malformed(
+            "the command exceeds 8 KiB: run `sh` instead, and send the command to its standard input",
+        ));
     }
     let command = serde_json::from_str::<Vec<String>>(&command)
         .ok()
@@ -276,7 +278,8 @@ pub(crate) async fn exec(
     request.one_off = new;
     request.entry_point = entrypoint;
     let (answer, pod) = target.call(&state, request.into()).await.map_err(|refusal| {
-        let text = "the provider is a Kubernetes cluster or runs an earlier version: leave out --user and --new";
+        let text = "the provider is a Kubernetes cluster or runs an earlier version of Tombolo, so it doesn't support this \
+             request: leave out --user and --new";
         if refusal.code() == Code::UnsupportedVersion { Refusal::new(refusal.code(), text) } else { refusal }
     })?;
     tokio::spawn(state.0.stop.clone().run_until_cancelled_owned(async move {

@@ -197,7 +197,9 @@ async fn create_zone(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> 
     let own_federator = body.owner().found(&state).await?;
     let country = body.countrycode.as_deref().map(parsed).transpose()?.unwrap_or(own_federator.country);
     if body.cloudlets.is_empty() {
-        return Err(Problem::malformed("missing cloudlets: list the ids of nodes of this domain"));
+        return Err(Problem::malformed(
+            "missing cloudlets: set `cloudlets` to the ids of this domain's nodes that should form the zone",
+        ));
     }
     let nodes = zones::listed(&state, &body.cloudlets).await?;
     let info = ZoneInfo {

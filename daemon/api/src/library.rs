@@ -146,7 +146,10 @@ pub(crate) async fn fetch(state: State, Json(body): Json<RevisionBody>) -> Answe
 pub(crate) async fn release(state: State, Json(body): Json<RevisionBody>) -> Answer<Done> {
     let (item, revision) = named(&body.item, &body.revision)?;
     let licence = body.licence.filter(|licence| !licence.trim().is_empty()).ok_or_else(|| {
-        Problem::malformed("a release needs a licence, such as Apache-2.0, or LicenseRef-Proprietary for partners only")
+        Problem::malformed(
+            "a release needs a licence, such as Apache-2.0; use LicenseRef-Proprietary if the release is for partners \
+             only",
+        )
     })?;
     let description = body.description.unwrap_or_default();
     change(&state, Command::Release { item, revision, licence, description }).await

@@ -94,7 +94,10 @@ pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<L
         (false, _) => Vec::new(),
         (true, Some(to)) if node == state.0.id => sales(&state, to, &zone).await?,
         (true, _) => {
-            return Err(Problem::malformed("deleteData needs `to`, and only works for this node's own machine"));
+            return Err(Problem::malformed(
+                "deleteData requires the borrower's name in `to`, and can only delete data on this node's own \
+                 machine",
+            ));
         }
     };
     let (loan, _) = find(&state, &zone, body.to.as_deref()).await?;

@@ -56,7 +56,7 @@ async fn check_gateway(state: &State) -> Result<(), Problem> {
 
 fn no_gateway() -> Problem {
     Problem::malformed(
-        "this node has no gateway for partners that use HTTP: set 'gateway' in its configuration, and restart it",
+        "this node has no gateway for partners that use HTTP: set 'gateway' in config.toml, and restart the node",
     )
 }
 

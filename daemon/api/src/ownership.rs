@@ -32,5 +32,7 @@ pub(super) fn claim(state: &State, intent: &mut Intent) -> Result<(), Problem> {
 /// Fails if the caller's token has a user.
 pub(super) fn deny_to_users(state: &State, action: &str) -> Result<(), Problem> {
     let Some(user) = state.user() else { return Ok(()) };
-    Err(Problem::denied(format!("this token is only for {user}'s workloads, and can't {action}: ask the node's owner")))
+    Err(Problem::denied(format!(
+        "this token is only for {user}'s workloads, and can't {action}: ask the node's owner to do this"
+    )))
 }

@@ -475,7 +475,8 @@ pub(crate) async fn invite(state: State, Json(body): Json<InviteBody>) -> Answer
         }
         (Role::Supernode | Role::Catalogue, Some(_)) => {
             return Err(Problem::malformed(
-                "supernodes and catalogues serve all users: leave out either the user or the role",
+                "supernodes and catalogues serve all users, so they can't be invited for one user: leave out either the \
+                 user or the role",
             ));
         }
     };

@@ -103,8 +103,8 @@ pub(super) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(),
         Some(EngineState::Ready { .. }) | None => {}
     }
     Err(Problem::malformed(format!(
-        "workload '{name}' has an 'image', but no known node can run containers: run `tombolo init --runtime \
-         docker` at a node and restart it, or build a WebAssembly component and set 'wasm' to its file"
+        "workload '{name}' has an 'image', but no known node can run containers: run `tombolo init --runtime docker` on \
+         a node and restart that node. Alternatively, build a WebAssembly component and set 'wasm' to its file"
     )))
 }
 

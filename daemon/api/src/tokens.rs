@@ -149,7 +149,7 @@ impl Tokens {
         }
         if user.is_some() && scope == Scope::Admin {
             return Err(Problem::malformed(
-                "a user's token can't have the scope admin: use operate, or leave the user out",
+                "a user's token can't have the scope admin: use the scope operate, or create the token without a user",
             ));
         }
         let ttl = ttl.unwrap_or(DEFAULT_TTL);
@@ -258,7 +258,7 @@ pub(super) async fn create(
         && let Some(user) = state.0.agent.read(|managers, _| managers.federation.node_user()).await?
     {
         return Err(Problem::malformed(format!(
-            "all workloads of this node belong to {user}, for whom it was invited: create the token without a user"
+            "all workloads of this node belong to {user}, because the node was invited for that user: create the token without a user"
         )));
     }
     state.0.tokens.create(body, caller.name).map(axum::Json)

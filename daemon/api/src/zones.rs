@@ -185,7 +185,7 @@ pub(crate) async fn share(state: State, Path(zone): Path<String>, Json(body): Js
 pub(crate) async fn share_all(state: State, Json(body): Json<ShareBody>) -> Answer<Done> {
     if body.guaranteed.is_some() {
         return Err(Problem::malformed(
-            "capacity can only be guaranteed in a single zone: share that zone separately with the guarantee",
+            "capacity can only be guaranteed in a single zone: share that zone by name, and set the guarantee in that command",
         ));
     }
     let limit = body.limit.as_ref().map(|limit| limit.or(Quota::UNLIMITED));
@@ -255,8 +255,11 @@ pub(crate) async fn deregister(state: State, Path(zone): Path<String>, Json(body
 fn without_nodes(managers: &Managers, id: &ZoneId, nodes: &Nodes) -> Option<String> {
     let Nodes::Listed(nodes) = nodes else { return None };
     let are_removed = nodes.iter().all(|node| managers.federation.is_revoked(node));
-    are_removed
-        .then(|| format!("all nodes of zone {id} were removed from the domain: delete the zone, or create it again"))
+    are_removed.then(|| {
+        format!(
+            "all nodes of zone {id} were removed from the domain: delete the zone, or create it again with other nodes"
+        )
+    })
 }
 
 /// Returns the rows of the table of zones: this domain's, each with its users, and those of partners.

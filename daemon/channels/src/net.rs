@@ -291,8 +291,8 @@ impl Net {
                     if matches!(is_member, Ok(true)) {
                         tracing::warn!(
                             %peer, %kept, %refused,
-                            "two nodes use the same key: the one that started later is refused. Stop one of them, or \
-                             create it again with `tombolo init --join`"
+                            "two nodes use the same key: the one that started later is refused. Stop one of the two \
+                             nodes, or give one a new key by creating that node again with `tombolo init --join`"
                         );
                     }
                     Ok(())

@@ -53,7 +53,8 @@ impl DataDir {
         let (literal, expanded) = (Self::new(path), Self::new(&home));
         if home != path && literal.node_key().exists() && !expanded.node_key().exists() {
             tracing::warn!(
-                "using the node in {}, since there is none in {}; move the first directory to the second path",
+                "using the node in {}, since there is none in {}; move the node's directory to the second path, which \
+                 is where `~` normally points",
                 Path::new(".").join(path).display(),
                 home.display()
             );

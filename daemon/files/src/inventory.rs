@@ -65,7 +65,11 @@ pub const ENTRIES: &[Entry] = {
     use Loss::{Felt, Imported, Rebuilt, Transient};
     use Shape::{Credential, Digests, File, Files, Folder, Folders, Own, Unread};
     &[
-        backed_up(CONFIG, Own, Felt("check its settings, since edits after the last start are lost")),
+        backed_up(
+            CONFIG,
+            Own,
+            Felt("check the settings in this file, since edits made after the node's last start are lost"),
+        ),
         entry(LAST_CONFIG, Own, Rebuilt),
         entry("config.path", File, Transient),
         backed_up(API_TOKEN, Credential, Felt("programs that use the local API need the new token")),
@@ -74,7 +78,9 @@ pub const ENTRIES: &[Entry] = {
         backed_up(
             "authorities.pem",
             Credential,
-            Felt("renewed certificates that these authorities issue to partners are no longer accepted automatically"),
+            Felt(
+                "partners' renewed certificates from the authorities that this file listed are no longer accepted automatically",
+            ),
         ),
         entry(ledger::store::TABLES, Own, Rebuilt),
         entry("tables.old", Own, Transient),

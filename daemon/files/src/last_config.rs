@@ -35,8 +35,8 @@ pub enum Restored {
 pub enum RestoreError {
     /// The configuration and its copy are unusable.
     #[error(
-        "{} is missing or damaged, and so is its copy {LAST_CONFIG}: restore it from a backup, or remove both \
-         to start with default settings, which may be less restrictive than yours",
+        "{} is missing or damaged, and so is its copy {LAST_CONFIG}: restore the file from a backup, or remove both \
+         files to start with default settings, which may be less restrictive than yours",
         .0.display()
     )]
     BothLost(PathBuf),

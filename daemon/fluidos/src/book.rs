@@ -184,8 +184,8 @@ impl Book {
             Some(offer) => describe(reserved.id.clone(), offer, &bought.partition, bought.price, seller, bought.start),
             None if bought.offer == entry.offer => messages::Flavour { price: bought.price.into(), ..reserved.clone() },
             None => {
-                let text = "the offer that was purchased is not the reserved one, and its domain or security standards \
-                     differ from those of the reserved flavour: reserve again";
+                let text = "the node bought a different offer from the reserved one, and the two differ in their domain or \
+                     security standards: reserve again";
                 return Err(Failure::NoCapacity(text.to_owned()));
             }
         };
@@ -272,7 +272,7 @@ impl Book {
         if nodes + reserved >= most {
             return Err(Failure::Forbidden(format!(
                 "there are {nodes} virtual nodes and {reserved} reservations, and virtual-nodes.nodes allows {most}: \
-                 delete a node, or wait until a reservation expires"
+                 delete a virtual node, or wait until a reservation expires"
             )));
         }
         if reserved >= MAX_RESERVED {

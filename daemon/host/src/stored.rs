@@ -72,7 +72,9 @@ impl Prefix {
                 })?;
             // The parser's own message quotes values, which may be secret.
             let entry = name[self.0.len()..].parse().ok().zip(serde_json::from_slice(json).ok());
-            entry.with_context(|| format!("cannot read the row {name}: run the version of tombolo that wrote it"))
+            entry.with_context(|| {
+                format!("cannot read the row {name} of the ledger: run the version of tombolo that wrote the row")
+            })
         };
         rows.iter(Table::Starts.into()).filter(|(key, _)| key.starts_with(self.0.as_bytes())).map(entry).collect()
     }

@@ -140,7 +140,7 @@ impl SlotSession {
         match end {
             End::Broken(error) => Err(error),
             End::Damaged(id) => {
-                tracing::warn!(node = %self.node, "a provider has sent a damaged result; its task runs again");
+                tracing::warn!(node = %self.node, "a provider has sent a damaged result, so the task will run again");
                 timeout(self.silence(), write(&mut writer, &Order::Remove(vec![id]))).await??;
                 // The worker must read it before the connection closes.
                 sleep(RETRY_PAUSE).await;

@@ -344,8 +344,8 @@ pub(crate) fn refusal_of(error: &StoreError) -> Refusal {
         StoreError::DiskFull { needed, free } => {
             let (needed, free) = (kernel::Quantity::bytes(*needed), kernel::Quantity::bytes(*free));
             format!(
-                "the disk of the library is nearly full: {needed} needed, {free} free before the disk reaches its \
-                 minimum free space (storage.floor-mib)"
+                "the disk of the library is nearly full: {needed} needed, but only {free} can be used without going \
+                 below the minimum free space (storage.floor-mib)"
             )
         }
         other => other.to_string(),

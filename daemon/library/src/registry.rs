@@ -164,7 +164,7 @@ async fn handle(State(Registry(registry)): State<Registry>, request: Request) ->
     }
     let sent = request.headers().get(header::AUTHORIZATION).map(HeaderValue::as_bytes).unwrap_or_default();
     if !daemon_http::secrets::same(sent, expected.as_bytes()) {
-        let text = "run `tombolo library login` for the user and the token";
+        let text = "run `tombolo library login` to get the user name and the token for this registry";
         let mut response = Failure::new(StatusCode::UNAUTHORIZED, "UNAUTHORIZED", text).into_response();
         response
             .headers_mut()

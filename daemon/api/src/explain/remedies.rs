@@ -96,9 +96,10 @@ pub(super) fn tied(tie: Tie) -> Vec<String> {
         // Clients replace this form of an id with the node's name.
         let node = node.short();
         format!(
-            "wait for node {node}, which has its {what}: it must be online and offer you enough capacity. Its operator can end \
-             a pause with `tombolo lend --resume`, an eviction with `tombolo evict --undo`, or a drain with \
-             `tombolo node drain --end`, and can renew a loan with `tombolo lend --to NAME`"
+            "wait for node {node}, which has the intent's {what}: that node must be online and offer you enough \
+             capacity. The node's operator can end a pause with `tombolo lend --resume`, an eviction with `tombolo \
+             evict --undo`, or a drain with `tombolo node drain --end`, and can renew a loan with `tombolo lend --to \
+             NAME`"
         )
     };
     let start_empty =
@@ -108,8 +109,8 @@ pub(super) fn tied(tie: Tie) -> Vec<String> {
         // --delete-data would also delete the volumes of the application's other services.
         Tie::Files(node) => vec![
             wait(node, "files"),
-            "start it elsewhere without its files: submit it again with --replace, and with --ephemeral or, in a compose file, \
-             'x-tombolo: { ephemeral: true }'"
+            "start it elsewhere without its files: submit it again with --replace and --ephemeral. For a compose file, \
+             set 'x-tombolo: { ephemeral: true }' instead of passing --ephemeral"
                 .to_owned(),
         ],
         Tie::Result(node) => vec![wait(node, "result")],
@@ -124,7 +125,9 @@ pub(super) const OVER_LIMIT: &str =
 pub(super) fn refused(code: Code) -> Option<String> {
     let remedy = match code {
         Code::Timeout => "start the provider, or check its connection: `tombolo peers`",
-        Code::Storage => "free space on the disk of the provider: `tombolo doctor` there shows how much it needs",
+        Code::Storage => {
+            "free space on the disk of the provider: run `tombolo doctor` on the provider to see how much is needed"
+        }
         Code::ClockSkew => "correct the clock of the provider or of this node: `timedatectl set-ntp true`",
         Code::QuotaExceeded => {
             "ask the partner for a higher limit: a lender raises it with `tombolo lend --cpu`, `--memory`, `--gpu` or `--storage`"
@@ -272,9 +275,9 @@ fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<Str
     }
     if !offer.is_lent && offer.terms.lacks_storage_despite_preemption(selector) {
         return Some(format!(
-            "free storage on {}, since borrowers' volumes can't be preempted: `tombolo ps --disk` there shows what uses \
-             it. Ask a borrower to shrink, move or delete a volume, or raise the offer's `storage` in config.toml and \
-             restart the node",
+            "free storage on {}, since borrowers' volumes can't be preempted: run `tombolo ps --disk` there to see what \
+             uses the storage. Ask a borrower to shrink, move or delete a volume, or raise the offer's `storage` in \
+             config.toml and restart the node",
             offer.place
         ));
     }
@@ -293,8 +296,8 @@ fn runtime(selector: &Selector, offers: &[Offer]) -> Option<String> {
         }
         Filter::Word(_, WordTest::Is(word)) if [ALL_PORTS, UDP, rear_proto::pod::COMPOSE].contains(&word.as_str()) => {
             format!(
-                "upgrade or add a node with Docker or Podman: clusters and earlier versions don't support the \
-                 runtime {word}"
+                "upgrade or add a node with Docker or Podman: Kubernetes clusters and earlier versions of Tombolo don't \
+                 support the runtime {word}"
             )
         }
         other => format!("add a node with {other}"),

@@ -128,7 +128,7 @@ pub fn check(source: &AccountSource, folder: &Path) -> Result<(), String> {
 fn unreadable(file: &str, error: &io::Error) -> String {
     let is_home = file.starts_with("/home/") || file.starts_with("/root/");
     let remedy = if is_home {
-        ": put it in another folder, such as /etc/tombolo, since services can't access home directories"
+        ": put it in another folder, such as /etc/tombolo, since a node that runs as a system service can't access home directories"
     } else {
         ""
     };

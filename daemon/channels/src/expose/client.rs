@@ -164,7 +164,9 @@ fn page(head: &[u8], failed: WorkloadError, reason: &str) -> Option<String> {
         WorkloadError::Unavailable => {
             ("503 Service Unavailable", "retry-after: 1\r\n", "the workload cannot be reached")
         }
-        WorkloadError::Lost => ("502 Bad Gateway", "", "the connection to the workload was lost before it responded"),
+        WorkloadError::Lost => {
+            ("502 Bad Gateway", "", "the connection to the workload was lost before the workload responded")
+        }
     };
     let body = format!("{text}: {reason}\n");
     let length = body.len();

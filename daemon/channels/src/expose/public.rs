@@ -163,7 +163,7 @@ impl PublicPorts {
         let listener = local.listen_beside(at);
         let problem = listener.as_ref().err().map(|error| match error.kind() {
             io::ErrorKind::AddrNotAvailable => {
-                format!("this machine doesn't have the address {address}: choose one of its own")
+                format!("this machine doesn't have the address {address}: choose one of this machine's addresses")
             }
             io::ErrorKind::AddrInUse => format!("another program uses {at}: stop it, or choose another port"),
             _ => format!("cannot listen on {at}: {error}"),

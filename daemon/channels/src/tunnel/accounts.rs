@@ -27,7 +27,7 @@ pub(super) async fn attach(
         Some(true) => account::attach(&accounts, &mut message.extensions).map_or_else(refuse, |()| Ok(None)),
         Some(false) => {
             let text = "the provider runs an earlier version, which can't pass service credentials to workloads: ask its \
-                 operator to upgrade";
+                 operator to upgrade Tombolo";
             refuse(Refusal::new(Code::Unavailable, text))
         }
         // The next regular check of the contract will tell.

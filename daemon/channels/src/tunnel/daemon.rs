@@ -250,9 +250,10 @@ impl Environment for Daemon {
     async fn check_capacity(&self, contract: ContractId) -> Result<(), Refusal> {
         match self.agent.read(move |managers, _| managers.rear.is_data_only(contract)).await {
             Ok(false) => Ok(()),
-            Ok(true) => {
-                Err(Refusal::new(Code::TooLarge, "the contract has no capacity: it only gives access to stored data"))
-            }
+            Ok(true) => Err(Refusal::new(
+                Code::TooLarge,
+                "the contract has no capacity to run workloads: it only gives access to stored data",
+            )),
             Err(_) => Err(Code::Unavailable.into()),
         }
     }

@@ -8,7 +8,7 @@ use rear_proto::{Code, Refusal, local::Side, wire::codec::DecodeError};
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
     /// The contract has ended, or was never known.
-    #[error("no virtual router for this contract and peer: the contract has ended, or is not known yet")]
+    #[error("there is no tunnel for this contract and peer: the contract has ended, or is not known yet")]
     NoRouter,
     /// No route to the remote end at the moment.
     #[error("{0}")]
@@ -46,7 +46,7 @@ pub(super) enum Failure {
     Unexpected,
     /// The contract has reached its limit of open connections at one of its ends.
     #[error(
-        "the contract has reached the {}'s limit of {limit} open connections: raise 'network.streams-per-contract' there",
+        "the contract has reached the {}'s limit of {limit} open connections: raise 'network.streams-per-contract' on that node",
         match side { Side::Consumer => "consumer", Side::Provider => "provider" }
     )]
     Full {

@@ -47,7 +47,7 @@ impl Tunnels {
             PodPlace::There(contract) => contract,
         };
         if environment.lacks_volume_streams(contract).await {
-            return Err(unsupported("runs an earlier version of Tombolo", "ask its operator to upgrade, or "));
+            return Err(unsupported("runs an earlier version of Tombolo", "ask its operator to upgrade Tombolo, or "));
         }
         let router = self.0.routers.of(&contract).ok_or(Failure::NoRouter)?;
         let mut stream = dial::accepted(&self.0, &router, Purpose::Volumes { workload, write }, None).await?;

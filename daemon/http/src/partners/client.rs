@@ -199,7 +199,7 @@ impl<'a> GatewayClient<'a> {
         let response = connection.send_request(request).await.map_err(|error| {
             // A server can reject the client's certificate only after the handshake, by closing the connection.
             let hint =
-                "the partner closed the connection without a response: it may not know this gateway's certificate";
+                "the partner closed the connection without a response: the partner may not know this gateway's certificate";
             let is_closed = error.is_incomplete_message() || error.is_closed() || error.is_canceled();
             let error = anyhow::Error::from(error);
             if is_closed { error.context(hint) } else { error }

@@ -23,8 +23,8 @@ use super::{
 /// A partner has presented a certificate that doesn't replace the known one.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "its certificate is not the expected one, and {why}; if its operator confirms the new fingerprint, run 'tombolo partner \
-     certificate {partner} {presented}'"
+    "its certificate is not the expected one, and {why}; if the partner's operator confirms the new fingerprint, run \
+     'tombolo partner certificate {partner} {presented}'"
 )]
 pub struct OtherCertificate {
     /// The partner's local name.

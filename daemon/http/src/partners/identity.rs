@@ -41,7 +41,7 @@ impl GatewayIdentity {
     /// If the node has no gateway.
     pub async fn wait(&self) -> Result<Arc<Identity>, rear_proto::Refusal> {
         let text =
-            "partners that use HTTP need this node's gateway: set 'gateway' in its configuration, and restart it";
+            "partners that use HTTP need this node's gateway: set 'gateway' in config.toml, and restart the node";
         self.0.wait().await.clone().ok_or_else(|| rear_proto::Refusal::new(rear_proto::Code::Unavailable, text))
     }
 }

@@ -33,7 +33,7 @@ pub enum NoRenewal {
     #[error("it has a different key, and the expected certificate was not issued by a certificate authority")]
     NoAuthority,
     #[error(
-        "this node can't verify that the same authority issued both: add the authority's certificate to \
+        "this node can't verify that the same authority issued both certificates: add the authority's certificate to \
          authorities.pem in the data directory"
     )]
     UnknownAuthority,

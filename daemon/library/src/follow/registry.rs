@@ -42,7 +42,8 @@ impl Library {
             list(client, "/v2/_catalog", "repositories").await.map_err(|refusal| match refusal.code() {
                 Code::NotFound => Refusal::new(
                     Code::NotFound,
-                    "the partner has no library, or a registry that doesn't list its items: subscribe to an item by its name",
+                    "cannot list the partner's items: the partner has no library, or its registry doesn't support \
+                     listing. If it has a registry, subscribe to an item by its name",
                 ),
                 _ => refusal,
             })?

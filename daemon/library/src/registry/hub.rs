@@ -54,7 +54,7 @@ pub(super) async fn respond(library: &Library, login: &Login, request: Request) 
     let sent = request.headers().get(header::AUTHORIZATION).and_then(|it| it.as_bytes().strip_prefix(b"Bearer "));
     let is_sent = |token: &str| daemon_http::secrets::same(sent.unwrap_or_default(), token.as_bytes());
     if !is_sent(&login.hub_token()) && !is_sent(&login.hub_secret()) && !is_sent(&login.token) {
-        let text = "the library needs its token in HF_TOKEN: `tombolo library login --hub` prints it";
+        let text = "the token is missing or wrong: set HF_TOKEN to the token that `tombolo library login --hub` prints";
         return Failure::new(StatusCode::UNAUTHORIZED, text).into_response();
     }
     answer(library, request).await.unwrap_or_else(Failure::into_response)
@@ -78,7 +78,7 @@ async fn answer(library: &Library, request: Request) -> Result<Response, Failure
             return Ok(Json(json!({"type": "user", "name": USER, "orgs": [], "auth": auth})).into_response());
         }
         None => {
-            let text = "the library's Hugging Face API doesn't support this call: it serves each item of `tombolo \
+            let text = "the library's Hugging Face API doesn't support this call: the API only serves each item of `tombolo \
                  library list` as a model";
             return Err(Failure::new(StatusCode::NOT_FOUND, text));
         }

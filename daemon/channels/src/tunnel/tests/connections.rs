@@ -82,7 +82,7 @@ async fn failed_connections_have_a_reason() {
     let error = opening(CONTRACT, 81).await.err().unwrap();
     assert!(error.to_string().contains("allocation/web does not serve port 81"), "{error}");
     let error = opening(ContractId([0; 16]), 80).await.err().unwrap();
-    assert!(error.to_string().contains("no virtual router"), "{error}");
+    assert!(error.to_string().contains("no tunnel for this contract"), "{error}");
     let error = provider.opens_within(Duration::ZERO).await.err().unwrap();
     assert!(error.to_string().contains("runs no workloads"), "a consumer must offer no ports: {error}");
 }

@@ -27,8 +27,9 @@ const TABLES: &[(&str, &str)] = &[
     ),
     (
         "[offer.price]",
-        "The price of the total capacity per period (minute, hour, day, month). A buyer of a part pays in proportion \
-         to the priced resource of which it takes the largest share, plus `perGpu` for each GPU.",
+        "The price of the total capacity per period (minute, hour, day, month). A buyer of a part pays for its largest \
+         share of any priced resource: half of the CPU and a quarter of the memory cost half the price, if both are \
+         priced. Each GPU adds `perGpu`.",
     ),
 ];
 
