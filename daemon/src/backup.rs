@@ -123,7 +123,11 @@ pub fn restore(from: &Path, data: &DataDir) -> anyhow::Result<CopyReport> {
     let report = verify_sound(&ledger)?;
     let mut problems = Vec::new();
     let bearer = federation::owner(&audit::read(&ledger, &mut problems)?);
-    ensure!(bearer == Some(id), "the ledger in {} belongs to another node than node.key ({id})", from.display());
+    ensure!(
+        bearer == Some(id),
+        "the ledger in {} belongs to another node than node.key ({id}): both must come from the same node",
+        from.display()
+    );
 
     // An interrupted restore may have left the same ledger there.
     let _lock = init::reserve_directory(data, |there| verify(there).is_ok_and(|there| there.head == report.head))?;

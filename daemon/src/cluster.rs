@@ -187,9 +187,8 @@ impl Seller {
                 }
                 Err(error) => tracing::warn!(
                     %error,
-                    "cannot test whether the cluster enforces NetworkPolicies: until this is known, its \
-                     capacity is offered to this domain only. If you know that it enforces them, set \
-                     runtime.isolates-pods"
+                    "cannot test whether the cluster enforces NetworkPolicies: until this is known, its capacity is offered to this \
+                     domain only. If you know that the cluster enforces them, set runtime.isolates-pods to true"
                 ),
             }
             tokio::time::sleep(pause).await;

@@ -259,7 +259,10 @@ fn try_room(data: &DataDir) -> anyhow::Result<()> {
     let tried = data.replace(&path, &vec![0; ROOM]);
     remove(&path)?;
     tried.with_context(|| {
-        format!("the disk of {} has no space for a node; the token is still valid", data.path().display())
+        format!(
+            "the disk of {} has no space for a node; the token is still valid, so free some space and try again",
+            data.path().display()
+        )
     })
 }
 
@@ -278,7 +281,7 @@ async fn join(secret: &[u8; 32], signer: &Signer, token: &Token) -> anyhow::Resu
     };
     let stopped = tokio::time::timeout(Duration::from_secs(3), handle.stop()).await;
     if stopped.is_err() {
-        tracing::debug!("the transport for joining did not stop in time");
+        tracing::debug!("the connection used to join the domain did not close in time");
     }
     let response = response.map_err(|refusal| {
         tracing::debug!(%refusal, "the join request failed");

@@ -77,7 +77,7 @@ impl OldFiles {
         }
         for file in &self.files {
             if let Err(error) = atomic::remove(&atomic::temporary_path(file)).and_then(|()| atomic::remove(file)) {
-                tracing::warn!(%error, "cannot remove {}, which is now in the ledger: delete it", file.display());
+                tracing::warn!(%error, "cannot remove {}, whose contents are now in the ledger: delete the file yourself", file.display());
             }
         }
         // The folder stays if it has files of the operator.

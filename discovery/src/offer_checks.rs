@@ -45,12 +45,12 @@ pub(crate) fn rejection_reason(
     let its_own = provider == from && owner == from;
     let wrong = match source {
         OfferSource::Neighbour if !its_own => {
-            Some(format!("it belongs to {owner} and is sold by {provider}: {from} may not report it"))
+            Some(format!("it belongs to {owner} and is sold by {provider}: {from} may not advertise this offer"))
         }
         OfferSource::Neighbour if domain != own_domain => Some(format!("{from} is not a node of domain {domain}")),
         // Any supernode of a partner may show a zone that another one of them serves.
         OfferSource::Partner(partner) if !(its_own || provider == owner && is_supernode(&partner, provider)) => {
-            Some(format!("it belongs to {owner} and is sold by {provider}: {from} may not report it"))
+            Some(format!("it belongs to {owner} and is sold by {provider}: {from} may not advertise this offer"))
         }
         OfferSource::Partner(partner) if *domain != partner => Some(format!("{from} is not a supernode of {domain}")),
         OfferSource::Supernode if domain != own_domain && !its_own => {

@@ -46,7 +46,7 @@ pub enum JoinError {
         got: Role,
     },
     /// The domain's description is not signed by one of its issuers.
-    #[error("the issuer sent a description of domain {0} that none of its issuers has signed")]
+    #[error("the issuer sent a description of domain {0} that none of the domain's issuers has signed")]
     Descriptor(String),
 }
 

@@ -105,7 +105,12 @@ async fn a_script_of_the_interconnect_works_from_planning_to_tear_down() {
     assert_eq!(rows(&op1.fetch("/auth/federation/partner/zone/show").await).len(), 0);
 
     // Register in one direction; the response contains the zones.
-    op1.refused("/auth/federator/partner/zone/register", zones(&["edge-zone-1"]), &["register with it first"]).await;
+    op1.refused(
+        "/auth/federator/partner/zone/register",
+        zones(&["edge-zone-1"]),
+        &["register with that partner first"],
+    )
+    .await;
     op1.done("/auth/federation/register", fed("fed2")).await;
     op1.refused("/auth/federation/register", fed("fed2"), &["already"]).await;
     assert_eq!((op1.roles().await, op2.roles().await), ((true, false), (false, true)));

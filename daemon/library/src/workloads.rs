@@ -132,7 +132,8 @@ impl runtime::Library for WorkloadLibrary {
 pub(super) fn mounted_files(manifest: &Manifest) -> Result<BTreeMap<FileName, Digest>, Refusal> {
     let files = manifest.files();
     if files.is_empty() || files.len() < manifest.layers.len() {
-        let text = "it is empty or contains packed folders: publish the files with `tombolo library publish`";
+        let text =
+            "the library item is empty or contains packed folders: publish the files with `tombolo library publish`";
         return Err(Refusal::new(Code::Malformed, text));
     }
     Ok(files)
@@ -170,8 +171,12 @@ impl Parts {
         let (digest, manifest) = if manifest.kind == Kind::Index {
             let own = daemon_files::measure::architecture();
             let fitting = platforms::choose(&manifest, own);
-            let text =
-                || Refusal::new(Code::Malformed, format!("it has no image for linux/{own}, the platform of this node"));
+            let text = || {
+                Refusal::new(
+                    Code::Malformed,
+                    format!("the library item has no image for linux/{own}, the platform of this node"),
+                )
+            };
             let digest = fitting.ok_or_else(text)?.digest;
             (digest, self.manifest(customer.as_ref(), item, digest).await?)
         } else {

@@ -54,7 +54,8 @@ impl Places {
         if !abroad || is_isolated.wait_for(Option::is_some).await.is_ok_and(|known| *known == Some(true)) {
             return Ok(());
         }
-        Err("this node runs containers of its own domain only: its cluster does not isolate their network".to_owned())
+        Err("this node runs containers of its own domain only: its cluster is not known to isolate pods on the network"
+            .to_owned())
     }
 
     /// Returns the sources of flavours, also of those that are no longer offered.

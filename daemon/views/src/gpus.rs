@@ -37,7 +37,7 @@ pub(crate) fn warnings(managers: &Managers) -> impl Iterator<Item = Warning> {
         let text = format!("the GPU {} {}, so this node doesn't sell it", device.name, device.fault?);
         let remedy = match device.fault? {
             Fault::Gone | Fault::MemoryErrors => {
-                "reset it, or restart the machine; it is sold again once it is healthy"
+                "reset the GPU, or restart the machine; the GPU is sold again once it is healthy"
             }
             Fault::Overheated => "check its cooling",
             Fault::Unchecked => "run `tombolo doctor` to see the cause",

@@ -21,7 +21,10 @@ pub fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
         } else if !link?.has_ended_loan() {
             return None;
         } else if link?.shared().next().is_none() {
-            ("ended the loan", format!("ask {name} to run `tombolo lend` again, {forget} or your data there"))
+            (
+                "ended the loan",
+                format!("ask {name} to run `tombolo lend` again, {forget} or the data that it stores for you"),
+            )
         } else {
             // The partnership is still in use, so nothing would ever end the warning.
             managers.orchestrator.waiting(now).next()?;

@@ -71,7 +71,8 @@ fn data_at_risk(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
         (
             DataRisk::NotKept,
             "will be deleted when its contract ends",
-            "ask its provider to upgrade, or to set rear.keep-data; `tombolo cp` saves the files",
+            "save the files with `tombolo cp`; to have the data kept instead, ask the provider to run a current version of \
+             Tombolo with rear.keep-data above 0s",
         ),
     ];
     risks.into_iter().filter_map(move |(risk, text, remedy)| {
@@ -110,7 +111,10 @@ fn partners(managers: &Managers, now: Time) -> Option<Warning> {
     Some(Warning::new(
         WarningKind::Partners,
         text,
-        format!("ask the partner's operator, then run `tombolo partner ping {}` to try again", names[0]),
+        format!(
+            "ask the partner's operator to check that its supernode is running, then run `tombolo partner ping {}` to try again",
+            names[0]
+        ),
     ))
 }
 

@@ -224,7 +224,9 @@ impl Backups {
             return Err(Refusal::new(Code::NotFound, text));
         };
         if all.iter().any(|it| it.intent != first.intent) {
-            let text = format!("several applications are named '{application}': use `tombolo volume export`");
+            let text = format!(
+                "several applications are named '{application}': save each volume with `tombolo volume export` instead"
+            );
             return Err(Refusal::new(Code::Closed, text));
         }
         Ok(all)

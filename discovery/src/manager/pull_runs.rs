@@ -33,7 +33,7 @@ impl Manager {
         let missing = |id: PullId| Refusal::new(Code::NotFound, format!("subscription {} does not exist", id.0));
         let result = match command {
             PullCommand::Put(_) if !self.visibility.is_supernode() => {
-                let text = "only supernodes subscribe to partners: use a supernode of this domain";
+                let text = "only supernodes subscribe to partners: run the command on a supernode of this domain";
                 Err(Refusal::new(Code::NotAMember, text))
             }
             PullCommand::Put(pull) => self.subscribe_to(cx, pull),

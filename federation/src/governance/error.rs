@@ -53,7 +53,9 @@ pub enum GovernanceError {
     #[error("domain {0} has no vote on this proposal")]
     NoElector(DomainKey),
     /// The vote is on another proposal, out of time, or the second of its domain.
-    #[error("the vote of domain {0} is for another proposal, outside the voting period, or a duplicate")]
+    #[error(
+        "the vote of domain {0} is invalid: it is for another proposal, was cast outside the voting period, or is a duplicate"
+    )]
     Vote(DomainKey),
     /// The decision contains an issuer list that no signature needs, or a second one of the same domain.
     #[error("the decision contains an unneeded issuer list of domain {0}")]
@@ -78,8 +80,8 @@ pub enum GovernanceError {
     TooManyNetworks,
     /// The name of a member can't be the last part of host names.
     #[error(
-        "the domain name '{}' cannot be used as the suffix of host names: the members of a network need \
-         different names of letters, digits and hyphens",
+        "the domain name '{}' cannot be used as the suffix of host names: each member of a network needs a unique name \
+         made of letters, digits and hyphens",
         .0.escape_debug()
     )]
     HostSuffix(String),

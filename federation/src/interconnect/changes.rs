@@ -265,8 +265,8 @@ impl Interconnect {
             }
             Some(Origin::Federation) => {
                 let text = format!(
-                    "{} can use zone {zone} as a member of a federation: use `tombolo zone unshare {zone} \
-                     --federation NAME`",
+                    "{} can use zone {zone} as a member of a federation: to stop sharing the zone with that federation, run \
+                     `tombolo zone unshare {zone} --federation NAME`",
                     link.name
                 );
                 return Err(CommandError::refused(Code::Closed, text));
@@ -314,7 +314,8 @@ impl Interconnect {
     ) -> Result<(), CommandError> {
         let link = self.link_mut(partner)?;
         if link.federation(Role::Consumer) != Phase::Registered {
-            let text = format!("this domain has no access to the zones of {}: register with it first", link.name);
+            let text =
+                format!("this domain has no access to the zones of {}: register with that partner first", link.name);
             return Err(CommandError::refused(Code::NotShared, text));
         }
         if link.offered().all(|(offered, _)| offered != zone) {

@@ -30,11 +30,11 @@ impl Duplicate {
         let (why, remedy) = if *refused {
             (
                 "the other node started first, so the domain accepts it and refuses this one",
-                "stop one of the two; to run both, create this one again with `tombolo init --join`, in its own data directory",
+                "stop one of the two nodes; to run both, create this node again with `tombolo init --join`, in its own data directory",
             )
         } else {
             (
-                "it was started from a copy of this node's data directory, and the domain refuses it",
+                "the other node was started from a copy of this node's data directory, and the domain refuses it",
                 "stop the copy, and create it again with `tombolo init --join`, in its own data directory",
             )
         };

@@ -81,7 +81,10 @@ impl Manager {
         let until = member.expires.max(cx.now + self.config.certificate_life);
         let is_new = self.trust.as_mut().is_some_and(|trust| trust.revoke(node, until));
         if !is_new {
-            return Err(Refusal::new(Code::TooLarge, "too many removed nodes: wait until some certificates expire"));
+            return Err(Refusal::new(
+                Code::TooLarge,
+                "too many removed nodes: wait until the certificates of some of them expire, then remove this one",
+            ));
         }
         // The description comes first: it tells the node about its removal.
         let is_described = self.sign_description(cx);

@@ -199,8 +199,7 @@ fn choose(borrowers: impl Iterator<Item = String>, to: Option<&str>) -> Result<O
     if names.len() > 1 {
         let names = Vec::from_iter(names).join(", ");
         let text = format!(
-            "this machine is lent to {names}: run `tombolo loans` to see these loans, or use --to to choose a borrower \
-             or to name a new one"
+            "this machine is lent to {names}: run `tombolo loans` to see these loans, or name an existing or new borrower with --to"
         );
         return Err(Refusal::new(Code::Malformed, text));
     }

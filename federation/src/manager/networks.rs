@@ -98,8 +98,8 @@ impl Manager {
             let supernodes = self.connected_supernodes_of(member);
             if supernodes.filter_map(|node| self.peers.get(&node)?.knows_networks).max() == Some(false) {
                 let text = format!(
-                    "partner {} runs an earlier version, which doesn't support networks: leave it out, or ask \
-                     its operator to update its supernodes",
+                    "partner {} runs an earlier version, which doesn't support networks: leave the partner out of the network, or \
+                     ask its operator to update Tombolo on the partner's supernodes",
                     partner.name
                 );
                 return Err(Refusal::new(Code::UnsupportedVersion, text));

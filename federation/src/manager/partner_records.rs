@@ -265,7 +265,7 @@ impl Manager {
             let record::StoredPartnerRecord { partner } = rear_proto::record::decode(table, value)?;
             let trust = DomainTrust::new(&partner.list).filter(|trust| trust.domain().key == domain);
             let mut trust =
-                trust.ok_or_else(|| record::damaged(table, "the signature of its issuer list is invalid"))?;
+                trust.ok_or_else(|| record::damaged(table, "the signature of a partner's issuer list is invalid"))?;
             if let Some(descriptor) = &partner.descriptor {
                 // Expired removals are dropped at the start, when the time is known.
                 trust.learn_descriptor(descriptor, Time::default());

@@ -208,10 +208,14 @@ impl Manager {
             Some(_) => return Err(not_a_member()),
             None => {
                 if self.partners.get_live(&domain).is_some_and(|partner| partner.name != invitation.name) {
-                    return Err(Refusal::new(Code::Closed, "your domain is already a partner by another invitation"));
+                    return Err(Refusal::new(
+                        Code::Closed,
+                        "your domain is already a partner, through another invitation",
+                    ));
                 }
                 if self.partners.is_taken(&invitation.name, Some(&domain)) {
-                    let text = "the partner name of this invitation now belongs to another domain";
+                    let text =
+                        "the partner name of this invitation now belongs to another domain: ask for a new invitation";
                     return Err(Refusal::new(Code::Closed, text));
                 }
                 // A second invitation does not resume a partner that the operator has suspended.
@@ -374,8 +378,8 @@ fn refused(refusal: &Refusal, domain: &str, node: &NodeId, is_planned: bool) -> 
             format!("waiting for domain {domain}: its operator has not added this domain yet, or has a new secret")
         }
         Code::NotAMember => format!(
-            "domain {domain} does not accept this token: it has expired, or another domain has used it, or this node \
-             is not a known supernode; ask that domain for a new one"
+            "domain {domain} does not accept this token: it has expired, or another domain has used it, or this node is not a \
+             known supernode; ask the inviting domain for a new token"
         ),
         Code::Timeout => {
             format!("node {node} of domain {domain} has not responded: check that it is running and can be reached")

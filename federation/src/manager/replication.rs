@@ -302,8 +302,10 @@ impl Manager {
             ));
         }
         if self.members.get(&supernode).is_some() && !self.is_revoked(&supernode) {
-            let text =
-                format!("node {supernode} is still a member of the domain and may still grant zones: remove it first");
+            let text = format!(
+                "node {supernode} is still a member of the domain and may still grant zones: remove it first, with \
+                 `tombolo domain remove`"
+            );
             return Err(Refusal::new(Code::Closed, text));
         }
         let Some(Replica { state, links }) = self.replication.replicas.remove(&supernode) else { return Ok(()) };

@@ -82,7 +82,7 @@ impl Manager {
         if key == record::OWN {
             let OwnRecord { credentials: Credentials { list, certificate } } = decode(table, value)?;
             let trust = DomainTrust::new(&list)
-                .ok_or_else(|| record::damaged(table, "the signature of its issuer list is invalid"))?;
+                .ok_or_else(|| record::damaged(table, "the signature of this domain's issuer list is invalid"))?;
             self.trust = Some(trust);
             self.role = certificate.claimed().map_or(Role::Node, |own| own.role);
             self.own = Some(certificate);

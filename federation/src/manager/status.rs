@@ -86,7 +86,7 @@ impl Manager {
         } else if !trust.is_issuer(&own.issuer) {
             (
                 format!("node {}, which certified this node, is no longer an issuer of domain {name}", own.issuer),
-                "start another issuer of the domain: it renews the certificate",
+                "start another issuer of the domain, which will renew this node's certificate",
             )
         } else if self.renewal_is_overdue(now, own) {
             (
@@ -108,7 +108,7 @@ impl Manager {
     pub fn removal(&self) -> Option<Warning> {
         let trust = self.trust.as_ref().filter(|trust| trust.is_revoked(&self.me))?;
         let text =
-            format!("this node was removed from domain {}, and its members no longer accept it", trust.domain().name);
+            format!("this node was removed from domain {}, whose members no longer accept it", trust.domain().name);
         let remedy = "if that was a mistake, ask an issuer for a token (`tombolo domain invite`), and join again with a new \
                       key (`tombolo init --join TOKEN`) in an empty data directory";
         Some(Warning::new(WarningKind::Removed, text, remedy))

@@ -36,7 +36,9 @@ impl Manager {
         } else if self.user_limits.len() < MAX_LIMITED_USERS || self.user_limits.contains_key(&user) {
             self.user_limits.insert(user, limit);
         } else {
-            let text = format!("{MAX_LIMITED_USERS} users already have limits: lift those of users who have left");
+            let text = format!(
+                "{MAX_LIMITED_USERS} users already have limits, which is the maximum: remove the limits of users who have left"
+            );
             return Err(Refusal::new(Code::Overloaded, text));
         }
         cx.emit(Effect::Keep(record::user_limit(user, self.user_limits.get(&user).copied())));

@@ -397,8 +397,8 @@ impl Manager {
         if dial.is_none() && !is_met && !uses_http {
             // Addresses and secrets of planned domains are not replicated between supernodes.
             let text = format!(
-                "this supernode has taken over partner {name} but doesn't know its address: remove the partner \
-                 with 'tombolo partner remove {name} --force-local', and plan it again"
+                "this supernode has taken over partner {name} but doesn't know the partner's address: remove the partner with \
+                 'tombolo partner remove {name} --force-local', and add it again with 'tombolo partner plan'"
             );
             return Err(Refusal::new(Code::Unavailable, text));
         }
@@ -437,7 +437,10 @@ impl Manager {
     fn describe_self(&mut self, cx: &mut Context<'_>, own: &Domain, federator: Federator) -> Result<NextStep, Refusal> {
         federator.validate()?;
         if federator.id.as_str() != own.key.to_string() {
-            return Err(Refusal::new(Code::Malformed, format!("the federation id of this domain is {}", own.key)));
+            return Err(Refusal::new(
+                Code::Malformed,
+                format!("the description has the wrong id: the federation id of this domain is {}", own.key),
+            ));
         }
         self.links.interconnect.describe(federator);
         self.keep_federator(cx);

@@ -36,7 +36,7 @@ pub fn files_in(folder: &Path, machine: &dyn Machine) -> Result<Vec<PathBuf>, St
         if found.any(|found| cx.check_travel(&found.path).is_err()) {
             let (file, folder) = (file.display(), folder.display());
             return Err(format!(
-                "{file} points outside {folder}: to submit it, name the compose files instead of the folder"
+                "{file} points outside {folder}: to use this file anyway, submit the compose files by name instead of the folder"
             ));
         }
     }

@@ -52,12 +52,17 @@ pub(crate) fn restrict(top: &Field<'_>, requests: impl Iterator<Item = Request>,
         // Offers of earlier versions name no vendor.
         [Vendor::Nvidia] => WordTest::NotIn([Vendor::Amd, Vendor::Intel].map(|it| it.name().to_owned()).into()),
         [vendor] => WordTest::Is(vendor.name().to_owned()),
-        [_, _, ..] => return top.refuse("the services need GPUs from different vendors: submit them separately"),
+        [_, _, ..] => {
+            return top
+                .refuse("the services need GPUs from different vendors: submit the services as separate applications");
+        }
     };
     if place.gpu.is_empty() {
         place.gpu.0.push(GpuFilter::Vendor(test));
     } else if !place.gpu.0.iter().any(|filter| matches!(filter, GpuFilter::Vendor(_))) {
-        top.note("'where' in 'x-tombolo' accepts GPUs from any vendor: add the vendor there");
+        top.note(
+            "'where' in 'x-tombolo' accepts GPUs from any vendor: add the vendor that the services need to 'where'",
+        );
     }
 }
 
@@ -74,7 +79,7 @@ fn reserved(service: &Field<'_>) -> Option<Request> {
         let is_known = |name: &String| matches!(&**name, "gpu" | "compute" | "utility" | "video" | "graphics");
         let is_gpu = entry.texts("capabilities").iter().any(is_known) || vendor(entry).is_some();
         if !is_gpu {
-            entry.refuse("GPUs are the only supported devices: add the capability 'gpu', or remove it");
+            entry.refuse("GPUs are the only supported devices: add the capability 'gpu', or remove this device");
         }
         is_gpu
     });

@@ -60,7 +60,7 @@ fn check(group: &Group<'_>) {
     let names: Vec<_> = group.members.iter().map(|(_, service)| service.name).collect();
     let (names, first) = (names.join(", "), &group.first.container.name);
     let text = format!(
-        "they share data or a network, so they run as one workload '{first}', and must listen on different ports"
+        "these services share data or a network, so they run as one workload '{first}', and must listen on different ports"
     );
     group.first.field.cx.note(&names, text);
     let mut listeners = BTreeMap::new();

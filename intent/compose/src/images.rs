@@ -75,7 +75,7 @@ impl<'a> Planner<'a, '_> {
             return None;
         }
         if self.visited.len() >= 2 * MAX_WORKLOADS {
-            return field.ok(Err("the project has too many builds: submit several applications"));
+            return field.ok(Err("the project has too many builds: split it into several applications"));
         }
         self.visited.insert(name, None);
         field.check_variables();
@@ -102,7 +102,9 @@ impl<'a> Planner<'a, '_> {
         match self.builds.iter().find(|other| library_name(&other.image) == library_name(&image)) {
             None => self.builds.push(build),
             Some(other) if *other == Build { image: other.image.clone(), ..build } => {}
-            Some(_) => field.refuse(format!("another service builds {image} differently: give each its own 'image'")),
+            Some(_) => {
+                field.refuse(format!("another service builds {image} differently: give each service its own 'image'"))
+            }
         }
         self.visited.insert(name, Some(image.clone()));
         Some(image)

@@ -18,7 +18,9 @@ pub(crate) fn interpolate(text: &str, lookup: &mut dyn Lookup) -> Result<String,
 
 fn fill(text: &str, lookup: &mut dyn Lookup, depth: usize) -> Result<String, String> {
     if depth > MAX_DEPTH {
-        return Err(format!("variables are nested more than {MAX_DEPTH} deep: use fewer defaults"));
+        return Err(format!(
+            "variables are nested more than {MAX_DEPTH} deep: put fewer variables inside the default values of other variables"
+        ));
     }
     let (mut filled, mut rest) = (String::new(), text);
     while let Some((before, after)) = rest.split_once('$') {

@@ -97,7 +97,9 @@ fn check_network(name: &str, service: &Field<'_>) {
                 "containers cannot use the host's network: list the service's ports under 'ports', or add \
                  '--without {name}'"
             )),
-            "host" => field.note("left out: the service has its own network, and its ports can be reached"),
+            "host" => field.note(
+                "left out: the service has its own network, and can be reached on the ports listed under 'ports'",
+            ),
             _ if mode.starts_with("container:") => {
                 refuse(name, &field, "a service cannot join the network of a container outside the application")
             }

@@ -159,7 +159,9 @@ fn entry<'a>(field: &Field<'a>) -> Option<Entry<'a>> {
     let text = field.text()?;
     let (source, target, options) = split(text);
     if target.is_empty() || (source.is_empty() && text.contains(':')) {
-        return field.ok(Err(format!("'{text}' lacks a path: write SOURCE:TARGET, and set the variables in it")));
+        return field.ok(Err(format!(
+            "'{text}' lacks a path: write SOURCE:TARGET, and check that any variables in this entry are set"
+        )));
     }
     let is_path = source.starts_with(['.', '~', '/']) || source.contains('\\');
     let has = |wanted| options.split(',').any(|option| option == wanted);
@@ -199,7 +201,7 @@ fn volume(
     let folder = field.get("volume").and_then(|volume| volume.word("subpath"));
     if folder.is_some() {
         field.note(format!(
-            "a subpath gets a separate volume: remove it to share files with other mounts of '{source}'"
+            "a subpath gets a separate volume: remove 'subpath' to share files with other mounts of '{source}'"
         ));
     }
     let store = Store::Named(source.to_owned(), folder.map(str::to_owned));

@@ -126,7 +126,9 @@ fn inherited<'a>(service: &Service<'a>, services: &[Service<'a>]) -> Vec<Mounted
             break;
         }
         mounts.extend(shared.map(|it| Mounted { read_only: it.read_only || mode == "ro", ..it.clone() }));
-        field.note(format!("this service gets the mounts that {name} lists, not the volumes that its image declares"));
+        field.note(format!(
+            "this service gets the mounts that {name} lists, but not the volumes declared in that service's image"
+        ));
         if mounts.len() > MAX_VOLUMES {
             break;
         }

@@ -47,8 +47,8 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
             && let Some(Service { name, .. }) = members().find(|it| it.restart == Restart::Always)
         {
             service.field.note(format!(
-                "it restarts whenever it exits, because it shares a workload with {name}. If it should only run once, make {name} \
-                 depend on it with 'condition: service_completed_successfully'"
+                "this service restarts whenever it exits, because it shares a workload with {name}. If it should only run once, \
+                 make {name} depend on it with 'condition: service_completed_successfully'"
             ));
         }
         match role {
@@ -125,7 +125,7 @@ fn read_pod_keys(service: &Service<'_>, pod: &mut Pod) {
         match group.text().map(str::parse) {
             Some(Ok(id)) => pod.groups.push(id),
             Some(Err(_)) if service.gpus.count > 0 && matches!(group.text(), Some("video" | "render")) => {
-                group.note("left out: the provider gives access to the GPU");
+                group.note("left out: the container can use its GPU without this group");
             }
             Some(Err(_)) => group.note("left out: use the numeric group id"),
             None => {}

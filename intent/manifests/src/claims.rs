@@ -47,7 +47,11 @@ pub(crate) fn size(claim: &PersistentVolumeClaimSpec, at: &At) -> Option<u64> {
         "block devices are not supported: use Filesystem",
     );
     let has_source = data_source.is_some() || data_source_ref.is_some();
-    at.refuse_if(has_source, "dataSource", "volumes always start empty: copy the files in an init container");
+    at.refuse_if(
+        has_source,
+        "dataSource",
+        "volumes always start empty: use an init container to copy the files into the volume",
+    );
     let requests = resources.as_ref().and_then(|resources| resources.requests.as_ref());
     let at = at.field("resources.requests.storage");
     match requests.and_then(|requests| requests.get("storage")) {

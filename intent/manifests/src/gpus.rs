@@ -34,13 +34,13 @@ impl GpuConditions {
             return at.note("offers can't be filtered by this vendor, so the container may get a GPU from any vendor");
         }
         if name.starts_with(mig::RESOURCE_PREFIX) {
-            at.note("it gets a MIG slice with at least this much memory, but its share of the GPU's cores may differ");
+            at.note("the container gets a MIG slice with at least this much memory, but its share of the GPU's cores may differ");
         }
         match self.resource.get_or_insert_with(|| (name.to_owned(), filters.clone())) {
             (_, known) if *known == filters => filters.into_iter().for_each(|filter| self.add(filter, at)),
             (other, _) => at.refuse(format!(
-                "another container has '{other}', but an application can only use one kind of GPU: submit \
-                 them as two applications"
+                "another container has '{other}', but an application can only use one kind of GPU: submit the containers as two \
+                 applications"
             )),
         }
     }

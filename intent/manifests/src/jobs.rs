@@ -46,8 +46,9 @@ impl Batch {
     fn give_up(&self, Obstacle { why, remedy }: Obstacle) {
         let (count, parallelism) = (self.tasks.count, self.parallelism);
         if self.needs_tasks() {
-            let text =
-                format!("{count} completions are not possible, since {why}: {remedy}, or use at most {MAX_REPLICAS}");
+            let text = format!(
+                "{count} completions are not possible, since {why}: {remedy}, or use at most {MAX_REPLICAS} completions"
+            );
             self.at.field("completions").refuse(text);
         } else {
             let text = format!("all {count} replicas run at the same time, not {parallelism}, since {why}");
@@ -101,7 +102,7 @@ fn obstacle(job: &Template, all: &[Template]) -> Option<Obstacle> {
     } else if all.iter().any(is_namesake) {
         ("another workload has the same name as this Job or one of its pods", "rename one of them")
     } else if all.iter().any(|other| other.tasks.is_some()) {
-        ("only one Job in an application can queue its pods", "submit it as an application of its own")
+        ("only one Job in an application can queue its pods", "submit this Job as an application of its own")
     } else {
         return None;
     };

@@ -100,7 +100,7 @@ impl Conditions {
             let others = GpuFilters(self.gpus.filters.iter().filter(is_of_others).cloned().collect());
             if !others.is_empty() {
                 at.note(format!(
-                    "its GPUs must also match '{others}', because an application can only use one kind of GPU"
+                    "this pod's GPUs must also match '{others}', because an application can only use one kind of GPU"
                 ));
             }
         }
@@ -182,11 +182,10 @@ impl Conditions {
                 }
             }
             None if PROVISION.contains(&label) || label.starts_with("node-role.kubernetes.io/") => {
-                at.note("left out: it only controls how a cluster provisions its nodes");
+                at.note("left out: this label only controls how a cluster provisions its nodes");
             }
             None => at.refuse(format!(
-                "machines have no label '{label}': remove it, or use a tag of their offers with the annotation \
-                 {SELECTOR}: tags=NAME"
+                "machines have no label '{label}': remove the label, or select offers by tag with the annotation {SELECTOR}: tags=NAME"
             )),
         }
     }
@@ -257,7 +256,7 @@ impl Conditions {
             _ if OPTIONAL.contains(&wish) => return at.note("left out: offers don't have this property"),
             _ => {
                 return at.refuse(format!(
-                    "offers don't have this property: remove it, or use a tag with the annotation {SELECTOR}: tags=NAME"
+                    "offers don't have this property: remove it, or select offers by tag with the annotation {SELECTOR}: tags=NAME"
                 ));
             }
         };
@@ -268,7 +267,7 @@ impl Conditions {
     }
 
     fn add_filter(&mut self, filter: Filter, at: &At, need: &mut Resources) {
-        let unsupported = format!("the filter '{filter}' cannot be a condition of an application: remove it");
+        let unsupported = format!("the filter '{filter}' cannot be used to place an application: remove it");
         let place = &mut self.place;
         match filter {
             Filter::Amount(Resource::Pods, _) => at.refuse(unsupported),

@@ -139,7 +139,7 @@ fn an_application_has_one_kind_of_gpu() {
     assert!(refused(&annotated(&any, "tombolo.io/selector: gpu-vendor=amd")).contains("contradicts"));
     assert!(
         notes(&converted(&beside(&l4, &any)))
-            .contains("Deployment other: spec.template.spec: its GPUs must also match")
+            .contains("Deployment other: spec.template.spec: this pod's GPUs must also match")
     );
     converted(&beside(&l4, &selecting("cloud.google.com/gke-accelerator: nvidia-l4")));
 }

@@ -37,7 +37,7 @@ fn well_known_labels_are_conditions_on_the_place() {
         "{other}"
     );
     let spot = converted(&deployment("nodeSelector: { cloud.google.com/gke-spot: 'true' }", ""));
-    assert!(notes(&spot).contains("left out: it only controls how a cluster provisions its nodes"));
+    assert!(notes(&spot).contains("left out: this label only controls how a cluster provisions its nodes"));
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn annotations_choose_place_and_price() {
     };
     assert_eq!((&intent.place, intent.ceiling), (&expected, Some("0.10EUR/h".parse().unwrap())));
     assert_eq!(component(&application, "web").workload.resources.cpu, "2".parse().unwrap());
-    assert!(refused(&annotated("tombolo.io/selector: 'cpu<=2'")).contains("the filter 'cpu<=2' cannot be a condition"));
+    assert!(refused(&annotated("tombolo.io/selector: 'cpu<=2'")).contains("the filter 'cpu<=2' cannot be used"));
     assert!(refused(&annotated("tombolo.io/max-price: cheap")).contains("annotations.tombolo.io/max-price: "));
 }
 

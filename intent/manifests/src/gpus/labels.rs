@@ -207,7 +207,7 @@ fn span(values: &[String], read: fn(&str) -> Result<u32, String>) -> Result<(u32
 fn series(values: &[String], read: fn(&str) -> Result<u32, String>) -> Result<(u32, u32), String> {
     let (low, high) = span(values, read)?;
     if !(low..high).all(|between| values.iter().any(|text| read(text) == Ok(between))) {
-        return Err("the values must be consecutive: add the values between them, or keep one".to_owned());
+        return Err("the values must be consecutive: add the missing values, or keep only one value".to_owned());
     }
     Ok((low, high))
 }
@@ -230,7 +230,7 @@ pub fn gpu_family(compute: &Version) -> Option<&'static str> {
 }
 
 fn number(text: &str) -> Result<u32, String> {
-    text.parse().map_err(|_| format!("'{text}' is not a whole number: this label has no unit"))
+    text.parse().map_err(|_| format!("'{text}' is not a whole number: write this label's value without a unit"))
 }
 
 fn version(text: &str) -> Result<Version, String> {
