@@ -214,7 +214,7 @@ fn check_least(path: &str, resources: &Resources) -> Checked {
 fn check_resources(path: &str, workload: &Workload) -> Checked {
     check_least(&format!("{path}.resources"), &workload.resources)?;
     if workload.resources.pods != Quantity::ZERO {
-        return wrong(format!("{path}.resources.pods"), "pods cannot be set: each replica counts as one pod");
+        return wrong(format!("{path}.resources.pods"), "'pods' cannot be set: each replica counts as one pod");
     }
     Ok(())
 }

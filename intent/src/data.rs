@@ -58,7 +58,10 @@ impl Component {
         if !self.workload.data.is_default()
             && (self.tasks.is_some() || matches!(self.workload.image, Image::Wasm { .. }))
         {
-            return wrong(path, "only containers without tasks can have 'lifetimes' and 'disk': remove them");
+            return wrong(
+                path,
+                "only containers without tasks can have 'lifetimes' and 'disk': remove these two fields",
+            );
         }
         Ok(())
     }

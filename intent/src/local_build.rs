@@ -24,7 +24,7 @@ impl LocalBuild {
 
     /// Tells the user how to run the image elsewhere.
     pub fn remedy(&self) -> String {
-        format!("to use other nodes, submit it again with the image docker-daemon:{}", self.name)
+        format!("to use other nodes, submit the workload again with the image docker-daemon:{}", self.name)
     }
 
     /// Adds to this node's `obstacle` why no other node can help.

@@ -39,8 +39,10 @@ impl Intent {
                     );
                 }
                 if *condition == Condition::Succeeded && first.workload.restart == Restart::Always {
-                    let why =
-                        format!("'{name}' has 'restart: always', so it never succeeds: change that, or use 'ready'");
+                    let why = format!(
+                        "'{name}' has 'restart: always', so it never succeeds: change its 'restart', or \
+                            wait for 'ready' instead"
+                    );
                     return wrong(path(at), why);
                 }
             }

@@ -123,7 +123,8 @@ impl Intent {
                     && (self.component(name).is_some() || self.uses.iter().any(|used| used.name == *name))
             };
             if let Some(name) = names.into_iter().find(is_taken) {
-                let why = format!("its replica '{name}' has the name of a workload or service: rename one of them");
+                let why =
+                    format!("the replica '{name}' has the same name as a workload or service: rename one of them");
                 return wrong(format!("{path}.name"), why);
             }
             check_image(&path, &component.open_replica(component.replicas).image)?;

@@ -158,7 +158,10 @@ impl Intent {
             return wrong(format!("spec.workloads[{at}].tasks"), why);
         }
         if self.within.is_some() {
-            return wrong("within", "a job with tasks buys its own capacity, so it cannot use another intent's");
+            return wrong(
+                "within",
+                "a job with tasks buys its own capacity, so it cannot use another intent's capacity",
+            );
         }
         component.check_job(&format!("spec.workloads[{at}]"), tasks)
     }
@@ -188,7 +191,7 @@ impl Component {
         if workload.restart == Restart::Always {
             return wrong(
                 format!("{path}.restart"),
-                "a task must end, so it cannot always be restarted: use on-failure or never",
+                "a task must end, so 'restart' cannot be 'always': use on-failure or never",
             );
         }
         if workload.all_ports || !self.shared.is_empty() {

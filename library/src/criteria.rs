@@ -43,7 +43,8 @@ impl Criteria {
         let refuse = |text: String| Err(Refusal::new(Code::Malformed, text));
         if self.licences.len().max(self.kinds.len()) > MAX_CHOICES {
             return refuse(format!(
-                "a subscription may list at most {MAX_CHOICES} licences or kinds: use `*`, as in BSD-*"
+                "a subscription may list at most {MAX_CHOICES} licences or kinds: use `*` to match several \
+                 licences, as in BSD-*"
             ));
         }
         if self.licences.iter().chain(&self.with_file).any(|it| it.is_empty() || it.len() > MAX_WORD) {

@@ -76,7 +76,9 @@ fn credentials(name: &str, at: &At, scope: &mut Scope<'_>) -> Option<u32> {
         return Some(scope.contents.number(config));
     }
     let Some(former) = data.get(".dockercfg") else {
-        at.refuse(format!("the Secret '{name}' has no key '.dockerconfigjson': create it as 'docker-registry'"));
+        at.refuse(format!(
+            "the Secret '{name}' has no key '.dockerconfigjson': create it with 'kubectl create secret docker-registry'"
+        ));
         return None;
     };
     // The former format is the inner part of the present one.
@@ -161,7 +163,7 @@ fn check(spec: &PodSpec, at: &At) {
     at.note_if(
         *host_network == Some(true),
         "hostNetwork",
-        "left out: the pod has its own network, and its ports can be reached",
+        "left out: the pod has its own network, but its ports can still be reached from this machine",
     );
     at.note_if(
         node_name.as_ref().is_some_and(|name| !name.is_empty()),

@@ -199,7 +199,7 @@ fn amounts(written: Option<&BTreeMap<String, Written>>, at: &At, gpu_resources: 
                     at.refuse("GPUs need a whole number: for a part of a card, use nvidia.com/mig-1g.5gb");
                 }
                 if !amounts.gpu.is_zero() {
-                    at.refuse("a container can only use one kind of GPU: keep one of them");
+                    at.refuse("a container can only use one kind of GPU: request only one GPU resource");
                 }
                 if gpu_resources.iter().all(|(known, _)| known != name) {
                     gpu_resources.push((name.to_owned(), at));
@@ -208,8 +208,9 @@ fn amounts(written: Option<&BTreeMap<String, Written>>, at: &At, gpu_resources: 
             }
             "nvidia.com/gpumem" | "nvidia.com/gpumem-percentage" | "nvidia.com/gpucores" => {
                 at.refuse(
-                    "providers don't divide cards as HAMi does: ask for a slice such as nvidia.com/mig-1g.5gb, or for a \
-                     whole card with the annotation tombolo.io/selector: gpu-memory>=8Gi",
+                    "providers don't divide cards as HAMi does: ask for a slice such as nvidia.com/mig-1g.5gb, or \
+                     ask for a whole card and choose its memory with the annotation tombolo.io/selector: \
+                     gpu-memory>=8Gi",
                 );
                 continue;
             }

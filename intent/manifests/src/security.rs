@@ -82,8 +82,8 @@ pub(crate) fn read(context: Option<&SecurityContext>, inherited: Inherited, cont
     at.note_if(
         *allow_privilege_escalation == Some(true),
         "allowPrivilegeEscalation",
-        "this setting only takes effect if the provider allows sudo, and the container may run as root and \
-         drops no capabilities",
+        "this setting only takes effect if the provider allows sudo, the container may run as root, and the \
+         container drops no capabilities",
     );
     container.user = id(*run_as_user, &at.field("runAsUser")).or(user);
     container.group = id(*run_as_group, &at.field("runAsGroup")).or(group);

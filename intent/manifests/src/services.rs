@@ -147,12 +147,13 @@ fn read_port(
         }
         (Some(_), Some(_)) if !protocol.is_tcp() => {
             at.note(
-                "left out: its workloads use different numbers for this UDP port: write a Service for each of them",
+                "left out: the Service's workloads use different numbers for this UDP port: write a Service for \
+                 each of them",
             );
             None
         }
         (Some(_), Some(_)) => {
-            at.refuse("its workloads use different numbers for this port: write a Service for each of them");
+            at.refuse("the Service's workloads use different numbers for this port: write a Service for each of them");
             None
         }
         (Some(target_number), None) => {
@@ -262,7 +263,8 @@ pub(crate) fn variables(found: &[Found], template: &Template, main: &str) -> Vec
     }
     if variables.len() * containers > MAX_VARIABLES {
         template.at.note(
-            "there are too many Services for variables such as WEB_SERVICE_HOST: connect to the Services by name",
+            "there are too many Services, so variables such as WEB_SERVICE_HOST are not set: connect to the \
+             Services by name",
         );
         return Vec::new();
     }

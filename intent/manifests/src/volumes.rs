@@ -18,7 +18,7 @@ use crate::{claims::size, files, report::At, resources::bytes, scope::Scope, wor
 /// The folder in which clusters mount the tokens of accounts.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const TIME_ZONES: &str = "/usr/share/zoneinfo";
-const KEPT: &str = "its content stays at the provider, by default for a week after the contract ends";
+const KEPT: &str = "the volume's content stays at the provider, by default for a week after the contract ends";
 /// The fields of a volume that `source` reads. It refuses all others, including those of later versions of Kubernetes.
 const KNOWN: &[&str] = &[
     "configMap",
@@ -100,7 +100,9 @@ pub(crate) fn read(scope: &mut Scope<'_>) -> Vec<Volume> {
     for (index, volume) in template.spec.volumes.iter().flatten().enumerate() {
         let at = template.at.field("volumes").item(index);
         if is_time_zone(volume) {
-            at.note("left out: containers keep the time zone of their image; the variable TZ sets another one");
+            at.note(
+                "left out: containers keep the time zone of their image; set the variable TZ to use another time zone",
+            );
             continue;
         }
         if scope.dispensable.contains(&volume.name) {

@@ -58,7 +58,7 @@ fn named_udp_target_with_different_numbers_is_left_out() {
     let at = |name, port: u16| named(name, &format!("ports: [{{ name: dns, containerPort: {port}, protocol: UDP }}]"));
     let application = converted(&documents(&[&at("one", 53), &at("two", 5353), &service]));
     assert_eq!(application.intent.services, [expected("back", &[(80, 80)], &["one", "two"])]);
-    assert!(notes(&application).contains("left out: its workloads use different numbers for this UDP port"));
+    assert!(notes(&application).contains("workloads use different numbers for this UDP port"));
 }
 
 #[test]

@@ -148,7 +148,8 @@ pub(super) async fn restart(global: &Global, data: &DataDir) -> anyhow::Result<S
 async fn start(global: &Global, data: &DataDir, mut options: Vec<OsString>) -> anyhow::Result<Started> {
     ensure!(
         data.used_config() != data.config_path(),
-        "{} is damaged, so the node's configuration is unknown: name it with `tombolo run --config FILE`, or remove the file",
+        "{} is damaged, so the node's configuration is unknown: name the configuration with `tombolo run --config \
+         FILE`, or remove the damaged file",
         data.config_path().display()
     );
     if data.used_config() != data.config() {
@@ -264,7 +265,7 @@ pub(super) fn find(data: &DataDir) -> anyhow::Result<Option<Pid>> {
     // `init` and the commands for maintenance take the same lock.
     ensure!(
         fs::read(about(process, "cmdline"))?.split(|byte| *byte == 0).any(|word| word == b"run"),
-        "process {} uses {}, and is not a daemon: wait until it has ended",
+        "process {} uses {}, and is not a daemon: wait until that process has ended",
         process.as_raw_pid(),
         folder.display()
     );

@@ -119,7 +119,7 @@ impl Client {
     /// Finds the system's node, which members of its group may use.
     fn of_system(folder: &Path) -> anyhow::Result<Self> {
         let read = |name| {
-            let join = "join its group: `sudo adduser $USER tombolo`, and log in again";
+            let join = "join the node's group with `sudo adduser $USER tombolo`, and log in again";
             fs::read_to_string(folder.join(name))
                 .with_context(|| format!("this user may not use the system's node; {join}"))
         };
@@ -318,7 +318,7 @@ impl Client {
         if self.is_shared && status == StatusCode::FORBIDDEN {
             // `shell-words` would leave a pattern such as `{a,b}` for the shell to expand.
             let words: Vec<_> = std::env::args().skip(1).map(|word| worker::command::quoted(&word)).collect();
-            anyhow::bail!("only the owner of the system's node may do this: `sudo tombolo {}`", words.join(" "));
+            anyhow::bail!("only the owner of the system's node may do this: run `sudo tombolo {}`", words.join(" "));
         }
         Err(ApiError::read(status, &value).into())
     }

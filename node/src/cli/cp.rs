@@ -69,16 +69,19 @@ pub(crate) async fn cp(global: &Global, CpArgs { from, to, replica }: CpArgs) ->
             let client = Client::find(global)?;
             upload(&client, replica.path(&client, name, "files").await?, &from, &path).await
         }
-        _ => {
-            Err(WrongUsage("exactly one path must be NAME:PATH; begin local paths that have a ':' with ./".into())
-                .into())
-        }
+        _ => Err(WrongUsage(
+            "exactly one path must be NAME:PATH; if a local path contains ':', put ./ in front of it".into(),
+        )
+        .into()),
     }
 }
 
 async fn download(global: &Global, name: &str, replica: &ReplicaArgs, from: &str, to: &str) -> anyhow::Result<()> {
     if Path::new(from).file_name().is_none() {
-        return Err(WrongUsage(format!("cannot copy {from}: name a file or a folder below /")).into());
+        return Err(WrongUsage(format!(
+            "cannot copy {from}: name a file or a folder, not the root folder or a path that ends in '..'"
+        ))
+        .into());
     }
     let is_folder = Path::new(to).is_dir() || to.ends_with('/');
     let root = if is_folder { Path::new(to).join(name_of(from)) } else { to.into() };

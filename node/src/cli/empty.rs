@@ -54,7 +54,7 @@ impl EmptyTable {
         };
         let nodes: Vec<_> = status.supernodes.iter().map(|supernode| supernode.node.to_string()).collect();
         Some(if nodes.is_empty() {
-            format!("{what}; no supernode of the domain is known here")
+            format!("{what}; this node knows of no supernode of the domain")
         } else {
             format!("{what}: run this command at {} (`tombolo peers` shows its address)", nodes.join(" or "))
         })

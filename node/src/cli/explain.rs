@@ -45,7 +45,7 @@ fn lines(explanation: &Explanation, is_verbose: bool) -> Vec<String> {
     }
     if !has_ended && workloads.iter().any(|workload| !workload.remedies.is_empty()) {
         lines.push(
-            "To change the request, use `tombolo submit --replace`, or delete it and start again if it is a job."
+            "To change the request, use `tombolo submit --replace`. For a job, delete the job and start a new one."
                 .to_owned(),
         );
     }

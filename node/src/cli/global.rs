@@ -90,7 +90,7 @@ impl Global {
     pub(crate) fn files(&self, command: &str) -> anyhow::Result<DataDir> {
         let data = self.data_dir();
         let is_owner = !self.means_system() || data.path() == Path::new(system::DATA);
-        anyhow::ensure!(is_owner, "only the owner of the system's node may do this: `sudo tombolo {command}`");
+        anyhow::ensure!(is_owner, "only the owner of the system's node may do this: run `sudo tombolo {command}`");
         Ok(data)
     }
 

@@ -35,8 +35,8 @@ pub(super) fn closure(lending: &LendingStatus) -> Option<String> {
     lending.closed.then(|| match lending.resumes_at {
         Some(time) => format!("the machine is outside its lending hours until {}", time_of_day(time)),
         None => {
-            "the machine is never lent, because no period of its lending hours is longer than the notice: change them \
-                 with `tombolo lend --hours` or `--notice`"
+            "the machine is never lent, because no period of its lending hours is longer than the notice: lengthen \
+             the hours with `tombolo lend --hours`, or shorten the notice with `--notice`"
                 .to_owned()
         }
     })

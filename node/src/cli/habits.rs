@@ -25,7 +25,8 @@ const HABITS: [(&[&str], &str); 19] = [
     (&["top", "stats"], "`tombolo ps --watch` shows the CPU and memory usage of running workloads"),
     (
         &["port-forward", "expose"],
-        "workload ports are already reachable on this machine: `tombolo port` lists them, and opens one to others",
+        "workload ports are already reachable on this machine: `tombolo port` lists them, and can open a port to \
+         other machines",
     ),
     (&["plan", "validate", "config", "diff"], "`tombolo submit --dry-run FILE` checks a file, and runs nothing"),
     (&["attach", "ssh", "shell"], "`tombolo exec NAME -- sh` opens a shell in a container"),

@@ -150,7 +150,7 @@ fn wants_to_offer(global: &Global, domain: &str, args: &JoinArgs) -> anyhow::Res
         return Ok(!args.no_offer);
     }
     terminal::eprint_line(&format!("You can use the machines of {domain} whether or not you offer your own."));
-    Ok(terminal::confirm("Let its other members run workloads on this machine?")?)
+    Ok(terminal::confirm("Let the domain's other members run workloads on this machine?")?)
 }
 
 /// Tells a member that another invitation changes nothing, since that one may be for a different user.
@@ -175,8 +175,9 @@ async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow
     let name = domain.name.cell();
     ensure!(
         node.status.domain.key == domain.key,
-        "this machine has a node of another domain already, and a node can't change its domain: choose another --data-dir for a \
-         member of {name}, or ask for an invitation from `tombolo lend`"
+        "this machine has a node of another domain already, and a node can't change its domain: to add a second \
+         node as a member of {name}, choose another --data-dir; to only borrow capacity, ask for an invitation from \
+         `tombolo lend`"
     );
     if !is_new {
         note_unused_invitation(&node).await?;

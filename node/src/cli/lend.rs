@@ -214,7 +214,9 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     if lent.was_invited && lent.token.is_some() {
         let to = option("--to", args.to.as_deref());
         terminal::eprint_line(&if keep_invitations {
-            format!("note: the earlier invitation still works, on these terms; `{command}{to}` replaces it")
+            format!(
+                "note: the earlier invitation still works, now on these terms; `{command}{to}` replaces that invitation"
+            )
         } else {
             "note: the earlier invitation no longer works".to_owned()
         });
@@ -304,8 +306,8 @@ impl MachineArgs {
         if self.is_empty() {
             return Ok(());
         }
-        let text = "--price, --reach, --registry and --address only work if your user owns the node: edit the config.toml of this node, \
-                    and restart it";
+        let text = "--price, --reach, --registry and --address only work if your user owns the node: edit the \
+            config.toml of this node instead, and restart the node";
         Err(WrongUsage(text.to_owned()))
     }
 }

@@ -152,8 +152,8 @@ impl Plan {
                     None => continue,
                 },
                 Local::Missing => bail!(
-                    "'{}' runs the local image {name}, which can't be found now: start the engine or build the \
-                     image, or add the registry to its name to pull it instead",
+                    "'{}' runs the local image {name}, which can't be found now: check that the container engine is \
+                     running and has the image; to pull the image instead, add a registry to its name",
                     intent.name
                 ),
             };
@@ -173,8 +173,8 @@ impl Plan {
         }
         for name in pinned.keys() {
             terminal::eprint_line(&format!(
-                "note: this build of your local image {0} will only run on this node; to allow other nodes, write \
-                 docker-daemon:{0}",
+                "note: this build of your local image {0} will only run on this node; to allow other nodes, name \
+                 the image as docker-daemon:{0}",
                 name.cell()
             ));
         }
@@ -230,7 +230,7 @@ impl Plan {
             self.builds.iter().partition(|build| !build.is_optional || needed.contains(&build.image));
         for Build { image, .. } in skipped {
             terminal::eprint_line(&format!(
-                "note: using the provider's image {}; pass --build to build it",
+                "note: using the provider's image {}; pass --build to build the image on this machine instead",
                 image.cell()
             ));
         }

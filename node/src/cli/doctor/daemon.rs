@@ -231,13 +231,13 @@ fn partner(listed: &ListedPartner) -> Check {
     let partner = &listed.partner;
     let found = format!("{} is {}", partner.name, partner.state.to_lowercase());
     if let Some(reason) = &partner.barred {
-        let remedy = "`tombolo federation show` lists the federations, whose members can change their rules";
+        let remedy = "`tombolo federation show` lists the federations; a federation's members can change its rules";
         return Check::warning("partner", format!("{found}, but a federation forbids new contracts: {reason}"), remedy);
     }
     // A partner that uses HTTP has no supernodes, and this domain need not have registered with it.
     if partner.uses == Some(false) && &*partner.state == "Active" && !partner.supernodes.is_empty() {
         let found = format!("{found}, but does not let this domain use its offers");
-        return Check::warning("partner", found, "ask its operator, who can run `tombolo partner resume`");
+        return Check::warning("partner", found, "ask the partner's operator to run `tombolo partner resume`");
     }
     if let Some(trouble) = &listed.trouble {
         let remedy = format!("run `tombolo partner ping {}` to try again", partner.name);

@@ -19,7 +19,7 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
                 "cannot measure the disk of {}, so its minimum free space can't be enforced",
                 facts.folder.display()
             );
-            Check::warning(ID, found, "give the node's user access to its parent folders")
+            Check::warning(ID, found, "give the node's user access to the parent folders of that path")
         }
     };
     [disk, quotas(&facts), rights(&facts)].into_iter().chain(super::guests::checks(&facts, config)).collect()
@@ -47,8 +47,8 @@ fn quotas(facts: &EngineFacts) -> Check {
     let found = if facts.has_quotas {
         "the file system limits the size of each container's writable layer"
     } else {
-        "deleted files that are still open don't count towards disk limits: if you run untrusted containers, \
-         give the engine a file system of its own, XFS with the option prjquota"
+        "deleted files that are still open don't count towards disk limits: if you run untrusted containers, give \
+         the engine a file system of its own (XFS, mounted with the option prjquota)"
     };
     Check::ok("engine-quotas", found)
 }

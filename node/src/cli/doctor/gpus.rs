@@ -33,8 +33,8 @@ pub(super) fn of_daemon(gpus: &[Gpu]) -> impl Iterator<Item = Check> {
         let model = &first.readings.model;
         let count = idle.iter().filter(|gpu| gpu.readings.model == *model).count();
         let remedy = format!(
-            "to offer them, write `gpu = {count}` under [offer.characteristics] in config.toml, and restart the node; each model \
-             needs an offer of its own, with `gpuModel`"
+            "to offer them, write `gpu = {count}` under [offer.characteristics] in config.toml, and restart the \
+             node; each GPU model needs an offer of its own that sets `gpuModel`"
         );
         Check::warning("gpu-offers", format!("no offer has {count} × {model}"), remedy)
     });
@@ -45,8 +45,8 @@ pub(super) fn of_daemon(gpus: &[Gpu]) -> impl Iterator<Item = Check> {
             && gpu.readings.busy_percent.is_none()
     };
     let unread = gpus.iter().any(is_unread).then(|| {
-        let remedy = "check that `nvidia-smi` works. For the system's service, run `sudo systemctl edit tombolo`, write `PrivateDevices=no` \
-                      and `ProtectClock=no` under [Service], and restart it";
+        let remedy = "check that `nvidia-smi` works. If the node runs as a system service, run `sudo systemctl edit \
+            tombolo`, write `PrivateDevices=no` and `ProtectClock=no` under [Service], and restart the service";
         Check::warning("gpu-readings", "the daemon gets no answer from nvidia-smi, so it can't monitor GPU usage or faults, or see other programs on lent GPUs", remedy)
     });
     unoffered.into_iter().chain(unread)

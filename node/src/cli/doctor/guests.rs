@@ -21,7 +21,8 @@ fn cpu(facts: &EngineFacts, config: &Config) -> Check {
         "yield the CPU to all other programs, unless the engine has a custom `cgroup-parent`"
     };
     let can_change = facts.can_change_weights && config.runtime.oci_runtime.is_empty();
-    let fixed = if can_change { "" } else { "; this runtime can't raise their priority while they start or stop" };
+    let fixed =
+        if can_change { "" } else { "; this runtime can't raise the containers' priority while they start or stop" };
     Check::ok("guest-cpu", format!("the containers of guests {others}{fixed}"))
 }
 

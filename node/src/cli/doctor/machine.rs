@@ -25,7 +25,8 @@ const MAX_LEDGER: u64 = 256 * MIB;
 /// Runs the checks, and returns the configuration if it is valid.
 pub(super) fn checks(global: &Global) -> (Vec<Check>, Option<Config>) {
     if global.fallback_api().is_some() {
-        let found = "TOMBOLO_API names the node, so only its owner can check its files and its machine";
+        let found = "this command reaches the node through TOMBOLO_API, so it can't check the node's files or \
+            machine; only the node's owner can";
         return (vec![Check::skipped("data-directory", found)], None);
     }
     let Ok(data) = global.files("doctor") else {
@@ -88,7 +89,8 @@ fn node(global: &Global, data: &DataDir) -> Check {
 fn open_files() -> Check {
     match open_files::raise() {
         Some(files) if files < FILES => {
-            let remedy = format!("raise the limit to {FILES}: `ulimit -n`, or LimitNOFILE of the systemd unit");
+            let remedy =
+                format!("raise the limit to {FILES} with `ulimit -n`, or with LimitNOFILE in the systemd unit");
             Check::warning("open-files", format!("this user can have at most {files} files open at once"), remedy)
         }
         _ => Check::ok("open-files", "the limit suffices"),

@@ -40,7 +40,8 @@ pub(super) async fn fetch(global: &Global, selection: Selection) -> anyhow::Resu
     checkpoints.retain(|checkpoint| selection.has(checkpoint.task));
     anyhow::ensure!(
         !checkpoints.is_empty(),
-        "no checkpoint found for {name}: tasks save them in $TOMBOLO_CHECKPOINT, and they are removed when the task succeeds"
+        "no checkpoint found for {name}: tasks save checkpoints in $TOMBOLO_CHECKPOINT, and a checkpoint is removed \
+         when its task succeeds"
     );
     let out = Out { path: format!("checkpoints/{name}"), shared: None, kind: OutKind::Folder };
     let root = PathBuf::from(&out.path);

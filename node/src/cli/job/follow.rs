@@ -399,7 +399,8 @@ impl<'a> Follower<'a> {
 
     fn note_partial_output(&mut self) {
         let note = format!(
-            "tasks that resumed on an older version of Tombolo lack their earlier output; `tombolo job logs {}/TASK` shows it",
+            "tasks that resumed on an older version of Tombolo lack their earlier output; `tombolo job logs \
+             {}/TASK` shows that output",
             intents::full_name(&self.job)
         );
         if self.notes.insert(note.clone()) {

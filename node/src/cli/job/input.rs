@@ -73,7 +73,7 @@ impl Sources {
         let link = outer_links
             .iter()
             .find(|name| !files.contains_key(*name))
-            .map(|name| format!("pass --follow-links to include what links such as {} point to", name.display()));
+            .map(|name| format!("pass --follow-links to include the targets of links such as {}", name.display()));
         let replaced =
             replaced.map(|name| format!("a later --in replaces files of an earlier one, such as {}", name.display()));
         let files: Vec<_> = files.into_values().collect();

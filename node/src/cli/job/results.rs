@@ -70,7 +70,11 @@ impl Writer {
             let shown = folder.display();
             if self.has_claimed {
                 let is_mixed = is_numbered && claim::is_taken(&folder, self.id);
-                anyhow::ensure!(!is_mixed, "another job is now writing to {shown}: fetch this one in another folder");
+                anyhow::ensure!(
+                    !is_mixed,
+                    "another job is now writing to {shown}: run `tombolo job fetch` in \
+                    another folder to get this job's results"
+                );
             } else {
                 let claimed = claim::claim(&folder, self.id, if is_numbered { self.count } else { 0 }, listed);
                 self.remarks.aside.extend(claimed.with_context(|| format!("cannot prepare {shown} for the results"))?);

@@ -88,7 +88,10 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     if tasks.imported {
         note(name, "retrying with the copy of the image that was sent earlier; start a new job to use a rebuilt one");
     } else if tasks.images.iter().any(|image| LocalBuild::parse(image).is_some()) {
-        note(name, "retrying with the submitted build of the image; start a new job to use a rebuilt one");
+        note(
+            name,
+            "retrying with the image as it was when the job was submitted; start a new job to use a rebuilt one",
+        );
     }
     if !checkpoints.is_empty() && !args.from_start {
         note(name, "resuming from checkpoints; to start over, stop the job and retry it with --from-start");

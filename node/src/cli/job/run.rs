@@ -154,7 +154,10 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
         (None, None) => defaults::name(&args.command, &[]),
     };
     let (workload, component) = args.workload(&name)?;
-    ensure!(!args.stdin || component.is_none(), "--stdin needs a container: pass the data to a component with --mount");
+    ensure!(
+        !args.stdin || component.is_none(),
+        "--stdin needs a container: for a WebAssembly component, pass the data with --mount"
+    );
     let mut intent = args.intent(&name, workload)?;
     let mut input = Input::read(Path::new(""), &args.sources, &args.each, &mut intent, args.disk.is_none())?;
     input.notes.extend(args.unsent(component.is_none()));

@@ -94,8 +94,8 @@ impl Reader<'_> {
                 return Some(table);
             }
             self.notes.push(format!(
-                "every line of {source} is a task, because the command has {{}}; remove the placeholder to \
-                 use its columns"
+                "every line of {source} is a task, because the command has {{}}; remove that placeholder to use the \
+                 file's columns"
             ));
             return None;
         }
@@ -141,7 +141,7 @@ fn check(task: usize, value: &str) -> anyhow::Result<()> {
     let size = value.len();
     ensure!(
         size <= MAX_VALUE,
-        "it has {size} bytes, and the limit is {MAX_VALUE}: put it into a file and send that with --in"
+        "the value has {size} bytes, and the limit is {MAX_VALUE}: put it into a file and send the file with --in"
     );
     ensure!(!value.contains('\0'), "it has a zero byte, which isn't allowed in a command's arguments");
     Ok(())

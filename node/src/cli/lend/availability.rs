@@ -82,8 +82,8 @@ impl AvailabilityArgs {
         }
         if is_first && self.notice.is_none() && !node.can_be_supernode() {
             terminal::eprint_line(&format!(
-                "note: this machine now has a notice of {DEFAULT_NOTICE}, which also applies if your supernode has already \
-                 lent it: pass --notice none to never preempt borrowers"
+                "note: this machine now has a notice of {DEFAULT_NOTICE} for borrowers to leave, even if your \
+                 supernode has already lent the machine: pass --notice none to never preempt borrowers"
             ));
         }
         Ok(())
@@ -130,7 +130,7 @@ async fn preempt_all(client: &Client, duration: Option<Span>) -> anyhow::Result<
     tokio::time::timeout(longest.plus(REMOVAL_TIMEOUT).to_std(), left).await.ok().context(
         "lending is paused, but some workloads could not be stopped: run `tombolo doctor` to check the container engine",
     )??;
-    ensure!(lending.paused, "the pause ended before the machine was free: pause it again, for longer");
+    ensure!(lending.paused, "the pause ended before the machine was free: pause lending again, for longer");
     Ok(lending)
 }
 
@@ -183,7 +183,8 @@ fn hours(text: &str) -> anyhow::Result<String> {
         return Ok(text.to_owned());
     }
     let zone = TimeZone::try_system().unwrap_or(TimeZone::UTC);
-    let unnamed = "cannot find the name of the local time zone: add it, as in 'Sat-Sun (Europe/Rome)'";
+    let unnamed = "cannot find the name of the local time zone: add the time zone to the hours, as in 'Sat-Sun \
+        (Europe/Rome)'";
     Ok(format!("{text} ({})", zone.iana_name().context(unnamed)?))
 }
 

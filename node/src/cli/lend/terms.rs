@@ -39,7 +39,7 @@ pub(super) fn describe(
         (false, _) if loan.partner => {
             format!("{name}, a partner that may use the machine from now on; use --to NAME to invite someone else")
         }
-        (false, true) => format!("the first domain that uses the invitation, as {name}"),
+        (false, true) => format!("the first domain that uses the invitation, under the name {name}"),
         (false, false) => "the first domain that uses the invitation".to_owned(),
     };
     let mut facts =

@@ -27,7 +27,7 @@ const MAX_DOCUMENT: u64 = 4 << 20;
 const MAX_METADATA: usize = 128 << 20;
 const SEVERAL_IMAGES: &str = "the archive has several images: save each to its own file";
 const NOT_AN_IMAGE: &str =
-    "this is not a complete image archive: create one with `docker save`, uncompressed or with gzip";
+    "this is not a complete image archive: create one with `docker save`, either uncompressed or compressed with gzip";
 
 /// Where blobs go.
 pub(super) trait Store {

@@ -66,7 +66,7 @@ pub(super) fn checks(survey: &GpuSurvey, limits: Limits) -> Vec<Check> {
         (true, false) => Check::skipped(ID, "no machine of the cluster reports a GPU"),
         (true, true) => Check::skipped(
             ID,
-            "no device plugin reports a GPU; to find those of a DRA driver, apply the ClusterRoles of \
+            "no device plugin reports a GPU; to find GPUs that a DRA driver manages, apply the ClusterRoles of \
              `deploy/kubernetes` again, or update the chart",
         ),
         (false, _) if states.is_empty() => Check::skipped(ID, "no GPU is offered"),
@@ -74,12 +74,12 @@ pub(super) fn checks(survey: &GpuSurvey, limits: Limits) -> Vec<Check> {
     }];
     checks.extend(unhealthy.warning(
         "their driver reports them as unhealthy",
-        "read the log of the vendor's device plugin or DRA driver there",
+        "read the log of the vendor's device plugin or DRA driver on those machines",
     ));
     checks.extend(closed.warning(
         "their machines are cordoned, not ready, or have a taint other than the name of a GPU resource",
-        "`kubectl describe node` shows the cause; to reserve a machine for GPUs, use the taint `nvidia.com/gpu`, or that \
-         of its vendor",
+        "`kubectl describe node` shows the cause; to reserve a machine for GPUs, use the taint `nvidia.com/gpu`, or \
+         the GPU resource name of another vendor",
     ));
     checks.extend(unusable.iter().filter_map(|(obstacle, group)| {
         let (cause, remedy) = explain(obstacle, survey.hides_slices);
@@ -95,7 +95,8 @@ fn explain(obstacle: &GpuObstacle, hides_slices: bool) -> (String, String) {
         GpuObstacle::NoPlugin if hides_slices => (
             "no device plugin reports them, and the account of this node may not read ResourceSlices".to_owned(),
             format!(
-                "{plugin}; for a DRA driver, apply the ClusterRoles of `deploy/kubernetes` again, or update the chart"
+                "{plugin}; if you use a DRA driver instead, apply the ClusterRoles of `deploy/kubernetes` again, or \
+                 update the chart"
             ),
         ),
         GpuObstacle::NoPlugin => {
@@ -106,21 +107,24 @@ fn explain(obstacle: &GpuObstacle, hides_slices: bool) -> (String, String) {
                 "the DRA driver {driver} manages these GPUs, but no DeviceClass lets pods request them as a resource"
             ),
             format!(
-                "set `spec.extendedResourceName: {}/gpu` in their DeviceClass (Kubernetes 1.36, or the feature gate \
-                 DRAExtendedResource), or {plugin}",
+                "set `spec.extendedResourceName: {}/gpu` in their DeviceClass (this needs Kubernetes 1.36 or the \
+                 feature gate DRAExtendedResource), or {plugin}",
                 driver.trim_start_matches("gpu.")
             ),
         ),
         GpuObstacle::UnknownSelector { class } => (
             format!("this node can't tell which devices the DeviceClass {class} gives to a pod"),
             format!(
-                "make the DeviceClass select by `device.driver` and the attribute `type` alone, without \
-                 `config`, or {plugin}"
+                "make the DeviceClass select devices only by `device.driver` and the attribute `type`, and remove \
+                 any `config` from it; alternatively, {plugin}"
             ),
         ),
         GpuObstacle::SeveralKinds { class } => (
-            format!("the DeviceClass {class} may give a pod devices of another kind"),
-            format!("make the DeviceClass select one `type` of device, on machines with one model, or {plugin}"),
+            format!("the DeviceClass {class} may give a pod devices of another kind than it asked for"),
+            format!(
+                "make the DeviceClass select one `type` of device, and use only one GPU model in each machine; \
+                alternatively, {plugin}"
+            ),
         ),
     }
 }

@@ -42,7 +42,11 @@ fn judge(survey: &Survey, namespace: &str) -> Check {
     if let Some(first) = survey.other_slices.first() {
         let count = survey.other_slices.len();
         let found = format!("Liqo provides capacity without a contract (ResourceSlices: {count}, such as {first})");
-        return Check::warning(ID, found, "delete these slices, and block new ones with `liqo.policy` in the chart");
+        return Check::warning(
+            ID,
+            found,
+            "delete these ResourceSlices, and block new ones with `liqo.policy` in the chart",
+        );
     }
     if survey.has_soft_quotas {
         let remedy = "install Liqo with `--set controllerManager.config.defaultLimitsEnforcement=Hard`";
