@@ -219,7 +219,10 @@ impl Router {
 
 /// The refusal for a contract without a router.
 fn no_router(contract: ContractId) -> Refusal {
-    Refusal::new(Code::Closed, format!("contract {contract} has no virtual router here: it has ended or never existed"))
+    Refusal::new(
+        Code::Closed,
+        format!("contract {contract} has no tunnel on this node: the contract has ended or never existed"),
+    )
 }
 
 impl kernel::Manager for Manager {

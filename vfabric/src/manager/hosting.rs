@@ -55,7 +55,10 @@ impl Manager {
                 return Ok(false);
             }
             if hosted.workload != workload {
-                let text = format!("another workload named '{}' runs on this allocation", instance.workload);
+                let text = format!(
+                    "another workload named '{}' already runs on the same reserved capacity",
+                    instance.workload
+                );
                 return Err(Refusal::new(Code::KeyReused, text));
             }
             hosted.request = Some(request);
