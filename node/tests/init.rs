@@ -47,6 +47,7 @@ async fn init_adds_containers_to_a_node_that_exists() {
     for answer in ["after a restart", "already runs containers"] {
         let printed = node.expect(&["init", "--runtime", "docker"]).await.unwrap();
         assert!(printed.contains(answer), "{printed}");
+        assert_eq!(printed.contains("tombolo node stop"), answer == "after a restart", "{printed}");
     }
     node.use_loopback().unwrap();
     node.start().await.unwrap();

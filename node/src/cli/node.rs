@@ -270,7 +270,7 @@ async fn add_containers(global: &Global, data: &DataDir) -> anyhow::Result<()> {
     terminal::print_line(text)?;
     let is_system = data.path() == std::path::Path::new(daemon::system::DATA);
     if is_new && !is_system {
-        terminal::print_line(&format!("next    {}", system::start_command(global)))?;
+        terminal::print_line(&format!("next    {}", system::restart_command(global)))?;
     }
     Ok(())
 }
