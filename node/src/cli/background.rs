@@ -75,9 +75,9 @@ pub(super) async fn stop_command(global: &Global) -> anyhow::Result<()> {
     let Some(process) = find(&own_node(global, "stop")?)? else {
         return Ok(terminal::print_line("the daemon is not running")?);
     };
-    let workloads = workloads(global).await;
+    let before = workloads(global).await;
     let data = global.own_data_dir();
-    stop(global, &data, process).await?;
+    let workloads = stop(global, &data, process).await?.or(before);
     terminal::print_line("the daemon has stopped")?;
     let survivors = match workloads {
         Some(workloads) => survivors(workloads),
@@ -198,7 +198,12 @@ async fn wait_until_ready(global: &Global, data: &DataDir, mut child: Option<Chi
     timeout(CHANGE_TIMEOUT, ready).await.ok().with_context(late)?
 }
 
-pub(super) async fn stop(global: &Global, data: &DataDir, process: Pid) -> anyhow::Result<()> {
+/// Stops the daemon. Returns its last list of workloads, if it has waited for some to shut down.
+pub(super) async fn stop(
+    global: &Global,
+    data: &DataDir,
+    process: Pid,
+) -> anyhow::Result<Option<Vec<RunningWorkload>>> {
     kill_process(process, Signal::TERM).context("cannot stop the daemon")?;
     let ended = async {
         while matches!(DirLock::take(data.path()), Err(LockError::InUse { .. })) {
@@ -206,30 +211,31 @@ pub(super) async fn stop(global: &Global, data: &DataDir, process: Pid) -> anyho
         }
     };
     let (seconds, number) = (CHANGE_TIMEOUT.as_secs(), process.as_raw_pid());
+    let mut latest = None;
     let late = async {
-        follow_shutdowns(global, number).await;
+        follow_shutdowns(global, number, &mut latest).await;
         sleep(CHANGE_TIMEOUT).await;
     };
     tokio::select! {
-        () = ended => Ok(()),
+        () = ended => Ok(latest),
         () = late => bail!("the daemon did not stop within {seconds} s: run `kill -9 {number}` to force it to stop"),
     }
 }
 
 /// Completes once the daemon no longer waits for workloads to shut down, and names those that it waits for.
-async fn follow_shutdowns(global: &Global, process: i32) {
-    let mut is_first = true;
+async fn follow_shutdowns(global: &Global, process: i32, latest: &mut Option<Vec<RunningWorkload>>) {
     loop {
         sleep(SHUTDOWN_INTERVAL).await;
         let Some(workloads) = workloads(global).await else { return };
-        let stopping = workloads.into_iter().filter(|it| it.allocation.is_some() && it.state == "stopping");
-        let names: Vec<_> = stopping.map(|it| it.name).collect();
+        let stopping = workloads.iter().filter(|it| it.allocation.is_some() && it.state == "stopping");
+        let names: Vec<_> = stopping.map(|it| it.name.clone()).collect();
+        let is_first = latest.replace(workloads).is_none();
         if names.is_empty() {
             return;
         }
-        if std::mem::take(&mut is_first) {
+        if is_first {
             terminal::eprint_line(&format!(
-                "waiting for {} to shut down; to stop the daemon at once, run `kill {process}`",
+                "waiting for {} to shut down; to stop the daemon at once, run `kill -INT {process}`",
                 listed(&names)
             ));
         }

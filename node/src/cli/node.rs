@@ -344,13 +344,13 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     daemon.serve(shutdown).await
 }
 
-/// Completes when the daemon should stop: after a signal, once no workload is still saving its work, or after a second signal.
+/// Completes when the daemon should stop: after a signal, once no workload is still saving its work. Ctrl-C ends that wait, but
+/// another SIGTERM doesn't, so that `node stop` can be repeated.
 async fn shutdown_after(signal: impl Future<Output = SignalKind>, agent: AgentHandle) {
     signal.await;
-    let Ok(second) = crate::signals::termination() else { return };
     tokio::select! {
         () = daemon::shutdown::let_workloads_finish(agent) => {}
-        _ = second => {}
+        Ok(()) = tokio::signal::ctrl_c() => {}
     }
 }
 
