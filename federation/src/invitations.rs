@@ -35,13 +35,6 @@ impl Invitations {
         found.map(|(digest, record)| (*digest, record.clone()))
     }
 
-    /// Changes the loan that an invitation carries, and returns its new record.
-    pub(crate) fn lend_with(&mut self, digest: &Digest, terms: LoanTerms) -> Option<&InvitationRecord> {
-        let record = self.0.get_mut(digest)?;
-        record.loan = Some(terms);
-        Some(record)
-    }
-
     /// Marks an invitation as used, and returns its new record.
     pub(crate) fn use_up(&mut self, digest: &Digest, by: DomainKey) -> Option<&InvitationRecord> {
         let record = self.0.get_mut(digest)?;

@@ -18,7 +18,7 @@ fn lend(net: &mut Net, to: Option<&str>, cpu: Option<u64>) -> Result<Option<Part
     let OperatorCommand::CreateZone(zone) = zone(1) else { unreachable!() };
     let to = to.map(str::to_owned);
     let limit = Vec::from_iter(cpu.map(|cpu| (Resource::Cpu, quota(cpu, 0).limit.cpu)));
-    net.lend(BETA, OperatorCommand::Lend { zone, to, limit, ttl: DAY, keeps_invitations: false })
+    net.lend(BETA, OperatorCommand::Lend { zone, to, limit, ttl: DAY })
 }
 
 fn join(net: &mut Net, n: u8, token: &PartnerToken) -> Result<(), Refusal> {
@@ -134,13 +134,7 @@ fn the_loan_of_a_second_machine_does_not_replace_the_invitation_to_the_first() {
     let mut net = Net::two();
     let token = lend(&mut net, Some("mira"), Some(4)).unwrap().unwrap();
     let OperatorCommand::CreateZone(zone) = zone(2) else { unreachable!() };
-    let second = OperatorCommand::Lend {
-        zone,
-        to: Some("mira".to_owned()),
-        limit: Vec::new(),
-        ttl: DAY,
-        keeps_invitations: false,
-    };
+    let second = OperatorCommand::Lend { zone, to: Some("mira".to_owned()), limit: Vec::new(), ttl: DAY };
     assert_eq!(net.refused(BETA, second.clone()).code(), Code::Closed);
     join(&mut net, ALPHA, &token).unwrap();
     assert_eq!((granted(&net, ALPHA), net.lend(BETA, second).unwrap().is_none()), (Some(4), true));

@@ -188,8 +188,8 @@ fn every_refused_invitation_has_a_reason() {
     net.join(2, 1, Role::Node, Config::default());
     net.join(3, 1, Role::Catalogue, Config::default());
     for (n, name, ttl, code, expected) in [
-        (2, "beta", DAY, Code::NotAMember, "a node of domain alpha"),
-        (3, "beta", DAY, Code::NotAMember, "a catalogue of domain alpha"),
+        (2, "beta", DAY, Code::NotAMember, "isn't a supernode of domain alpha"),
+        (3, "beta", DAY, Code::NotAMember, "isn't a supernode of domain alpha"),
         (1, "Beta", DAY, Code::Malformed, "'Beta'"),
         (1, "", DAY, Code::Malformed, "lower-case letters"),
         (1, "-beta", DAY, Code::Malformed, "hyphens"),
@@ -230,7 +230,7 @@ fn every_failure_to_accept_has_a_reason() {
     let wrong = PartnerToken { secret: [7; 16], ..token.clone() };
     let elsewhere = PartnerToken { domain: of_alpha.domain.clone(), ..token.clone() };
     for (n, token, name, code, expected) in [
-        (12, &token, "gamma", Code::NotAMember, "a node of domain beta"),
+        (12, &token, "gamma", Code::NotAMember, "isn't a supernode of domain beta"),
         (11, &expired, "gamma", Code::Expired, "gamma"),
         (11, &of_beta, "delta", Code::Malformed, "its own partner"),
         (11, &of_alpha, "other", Code::Malformed, "named 'alpha'"),

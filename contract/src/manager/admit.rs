@@ -124,7 +124,7 @@ impl Manager {
         }
         if order.activate_within > *max_activate_within {
             let text = format!(
-                "the requested activation period of {} exceeds the limit of {max_activate_within}",
+                "the buyer asks for {} to start using the contract, but the seller allows at most {max_activate_within}",
                 order.activate_within
             );
             return refusal(Code::TooLarge, text);

@@ -135,7 +135,7 @@ fn refusal_tells_old_orders_from_those_dated_ahead() {
     let key = Key([1; 16]);
     assert_eq!(
         refused(Time(NOW.0 - 61_000)),
-        format!("order {key} was placed 1m1s ago, more than the 1m allowed: place a new one")
+        format!("order {key} was placed 1m1s ago, more than the 1m allowed: place a new order")
     );
     assert_eq!(
         refused(Time(NOW.0 + 61_000)),

@@ -40,8 +40,7 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
     let replaced = whole.into_iter().flat_map(|limit| Resource::ALL.map(|resource| (resource, limit.of(resource))));
     let limit = replaced.chain(body.change.unwrap_or_default().given()).collect();
     let (before, _) = find(&state, &id, body.to.as_deref()).await?;
-    let (to, ttl, keeps_invitations) = (body.to.clone(), body.ttl(), body.keep_invitations);
-    let command = OperatorCommand::Lend { zone: Zone { info, nodes }, to, limit, ttl, keeps_invitations };
+    let command = OperatorCommand::Lend { zone: Zone { info, nodes }, to: body.to.clone(), limit, ttl: body.ttl() };
     let mut token = match state.0.agent.command(Command::Operate(command)).await? {
         CommandResponse::PartnerInvited(token) => Some(*token),
         CommandResponse::Operated(_) => None,

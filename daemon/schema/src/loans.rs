@@ -24,10 +24,6 @@ pub struct LoanBody {
     pub change: Option<AmountsBody>,
     /// How long the invitation is valid; an hour by default.
     pub ttl: Option<Span>,
-    /// Whether the borrower's unused invitations stay valid, with the new limit, until one of them is used. By default, the
-    /// new invitation replaces them.
-    #[serde(default, rename = "keepInvitations", skip_serializing_if = "std::ops::Not::not")]
-    pub keep_invitations: bool,
 }
 
 impl LoanBody {
@@ -63,7 +59,7 @@ pub struct Lent {
     pub loan: Loan,
     /// The invitation, for `tombolo join`; `null` if the borrower has joined.
     pub token: Option<String>,
-    /// Whether the borrower already had an unused invitation.
+    /// Whether the borrower already had an unused invitation, which no longer works.
     #[serde(default)]
     pub was_invited: bool,
     /// Why the borrower might be unable to reach this node.

@@ -20,8 +20,8 @@ use super::Manager;
 use crate::{
     genesis::DEFAULT_DOMAIN,
     interconnect::{Obstacle, Phase, Role, Side, local_name},
-    messages::{Context, Effect},
-    record::{self, LoanTerms},
+    messages::Context,
+    record::LoanTerms,
 };
 
 /// The name of a borrower until it joins, unless the lender chooses one.
@@ -57,7 +57,7 @@ impl Manager {
         for (invitation, terms) in self.invitations.loans(zone) {
             let (borrower, invited_until) = (invitation.name.clone(), Some(invitation.expires));
             match loans.iter_mut().find(|loan| loan.borrower == borrower) {
-                Some(loan) => loan.invited_until = loan.invited_until.max(invited_until),
+                Some(loan) => loan.invited_until = invited_until,
                 None => loans.push(Loan {
                     borrower,
                     limit: terms.limit,
@@ -86,7 +86,7 @@ impl Manager {
         cx: &mut Context<'_>,
         zone: &ZoneId,
         to: Option<String>,
-        (changes, ttl, keeps_invitations): (Vec<(Resource, Quantity)>, Span, bool),
+        (changes, ttl): (Vec<(Resource, Quantity)>, Span),
         offers: &[Arc<Flavour>],
     ) -> Result<Option<PartnerToken>, Refusal> {
         let known = self.find_loan(zone, to.as_deref())?;
@@ -115,16 +115,7 @@ impl Manager {
             }
         }
         self.check_name(&name, partner.as_ref())?;
-        if !keeps_invitations {
-            return self.issue_invitation(cx, name, ttl, Some(terms)).map(Some);
-        }
-        let earlier = self.invitations.unused(&name);
-        let token = self.add_invitation(cx, name, ttl, Some(terms.clone()))?;
-        for digest in earlier {
-            let changed = self.invitations.lend_with(&digest, terms.clone());
-            cx.emit(Effect::Keep(record::invitation(&digest, changed)));
-        }
-        Ok(Some(token))
+        self.issue_invitation(cx, name, ttl, Some(terms)).map(Some)
     }
 
     /// Ends a loan, and withdraws its invitation. Returns the borrower's contracts in the zone, which outlast the share. While

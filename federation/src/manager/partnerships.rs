@@ -63,23 +63,8 @@ impl Manager {
         }
     }
 
-    /// Creates a token for a valid name, in place of any that was lost.
+    /// Creates a token for a valid name.
     pub(super) fn issue_invitation(
-        &mut self,
-        cx: &mut Context<'_>,
-        name: String,
-        ttl: Span,
-        loan: Option<LoanTerms>,
-    ) -> Result<PartnerToken, Refusal> {
-        // A refused command must not withdraw anything.
-        self.acting_domain()?;
-        self.check_invitation("a partner", ttl)?;
-        self.withdraw_invitations(cx, &name);
-        self.add_invitation(cx, name, ttl, loan)
-    }
-
-    /// Creates another token for a valid name. Only the first one that is used counts.
-    pub(super) fn add_invitation(
         &mut self,
         cx: &mut Context<'_>,
         name: String,
@@ -88,6 +73,8 @@ impl Manager {
     ) -> Result<PartnerToken, Refusal> {
         let domain = self.acting_domain()?;
         self.check_invitation("a partner", ttl)?;
+        // A new token replaces one that was lost.
+        self.withdraw_invitations(cx, &name);
         if self.invitations.count() >= self.config.invitations {
             let text = format!(
                 "there are {} unexpired invitations, including used ones, and the limit is {}: wait until some \
@@ -226,8 +213,6 @@ impl Manager {
                     && let Some(used) = self.invitations.use_up(&digest, domain)
                 {
                     cx.emit(Effect::Keep(record::invitation(&digest, Some(used))));
-                    let name = used.name.clone();
-                    self.withdraw_invitations(cx, &name);
                 }
             }
         }

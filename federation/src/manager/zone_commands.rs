@@ -218,13 +218,13 @@ impl Manager {
                 }
                 Ok(NextStep::Wait(partner, AwaitedEvent::NoZone(zone)))
             }
-            OperatorCommand::Lend { zone, to, limit, ttl, keeps_invitations } => {
+            OperatorCommand::Lend { zone, to, limit, ttl } => {
                 let id = zone.info.id.clone();
                 // Partners that get all zones don't get this one: a loan is for its borrower alone.
                 if self.interconnect().zones().all(|(_, known)| *known != zone) {
                     self.create_zone(cx, &zone)?;
                 }
-                let token = self.lend(cx, &id, to, (limit, ttl, keeps_invitations), &context.offers)?;
+                let token = self.lend(cx, &id, to, (limit, ttl), &context.offers)?;
                 Ok(token.map_or(DONE, |token| NextStep::Invited(Box::new(token))))
             }
             OperatorCommand::EndLoan { zone, to } => {

@@ -36,7 +36,8 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
             |other: &Store| matches!(other, Store::Folder(outer) if outer != path && path.starts_with(outer));
         if written.iter().any(is_around) {
             field.note(format!(
-                "this mount won't show files that containers write through the mount of a parent folder of {shown}"
+                "{shown} and one of its parent folders are mounted separately, so files that containers write to the \
+                 parent's mount won't appear in this one"
             ));
         }
         match (written.contains(store), start) {

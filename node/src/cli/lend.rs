@@ -156,9 +156,7 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
         };
     }
     let change = (!args.amounts.is_empty()).then(|| args.amounts.body());
-    let keep_invitations = args.changes_terms() && !node.client()?.predates_0_4().await?;
-    let body =
-        LoanBody { node: args.node.clone(), to: args.to.clone(), limit, change, ttl: Some(args.ttl), keep_invitations };
+    let body = LoanBody { node: args.node.clone(), to: args.to.clone(), limit, change, ttl: Some(args.ttl) };
     limit::check(&node.client()?, &body, args.yes).await?;
     let mut settings = node.settings()?;
     match (&mut settings, &node.data) {
@@ -212,14 +210,7 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
         limit::warn_of_excess(&node.client()?, &lent).await;
     }
     if lent.was_invited && lent.token.is_some() {
-        let to = option("--to", args.to.as_deref());
-        terminal::eprint_line(&if keep_invitations {
-            format!(
-                "note: the earlier invitation still works, now on these terms; `{command}{to}` replaces that invitation"
-            )
-        } else {
-            "note: the earlier invitation no longer works".to_owned()
-        });
+        terminal::eprint_line("note: the earlier invitation no longer works, so send this one instead");
     }
     print_invitation(lent, args.ttl)
 }
@@ -320,16 +311,6 @@ impl LendArgs {
             && self.limit.is_none()
             && self.amounts.is_empty()
             && self.machine.is_empty()
-    }
-
-    /// Returns whether the command is for more than a new invitation, so that the borrower may already have one.
-    fn changes_terms(&self) -> bool {
-        let changes = self.limit.is_some()
-            || !self.amounts.is_empty()
-            || !self.machine.is_empty()
-            || self.availability.has_terms();
-        // The earlier invitation has the wrong address.
-        changes && self.machine.address.is_none()
     }
 
     /// Returns the command with which a supernode makes this loan of a member's machine.

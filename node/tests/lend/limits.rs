@@ -119,22 +119,12 @@ async fn every_command_warns_of_cores_that_look_like_thousandths() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn invitation_survives_a_change_of_the_loan_and_still_admits_one_borrower() {
+async fn lend_says_when_it_replaces_an_invitation() {
     let sandbox = support::sandbox();
-    let [ben, mira, carla] = ["ben", "mira", "carla"].map(|name| Machine::new(&sandbox, name));
-    let (lost, _) = ben.first(&["lend", "--cpu", "1"]).await;
-    let sent = ben.0.command(&["lend"]).await.unwrap();
-    let changed = ben.0.command(&["lend", "--cpu", "700m"]).await.unwrap();
-    ben.run(&["lend", "--reach", "example.org"]).await;
-
-    mira.first(&["join", sent.stdout.trim()]).await;
-    assert_eq!(mira.0.json(&["loans"]).await.unwrap()[0]["limit"], json!({ "cpu": "700m" }));
-    assert!(sent.stderr.contains("no longer works") && changed.stderr.contains("still works"), "{sent:?} {changed:?}");
-    for token in [&lost, &changed.stdout] {
-        let joined = carla.0.command(&[&["join", token.trim()][..], &super::LOOPBACK].concat()).await.unwrap();
-        assert_eq!(joined.code, Some(1), "{joined:?}");
-    }
-    assert_eq!(support::rows(&ben.0.json(&["loans"]).await.unwrap()).len(), 1);
+    let ben = Machine::new(&sandbox, "ben");
+    let (_, first) = ben.first(&["lend", "--cpu", "1"]).await;
+    let second = ben.0.command(&["lend", "--cpu", "700m"]).await.unwrap().stderr;
+    assert!(!first.contains("no longer works") && second.contains("no longer works"), "{first} {second}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
