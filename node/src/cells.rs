@@ -310,3 +310,8 @@ pub(crate) fn places_of_kept(Intent { kept, .. }: &Intent) -> Vec<String> {
     };
     kept.iter().map(place).collect()
 }
+
+/// Returns the name for a suggested command. It includes the user, since the node's owner may have an intent of the same name.
+pub(crate) fn full_name(intent: &Intent) -> String {
+    orchestrator::intent::full_name(&intent.name, intent.user).cell()
+}

@@ -102,11 +102,6 @@ pub(super) async fn wait_for_change(
     client.get(path(&id.to_string())?.with_query("after", &after.to_string())?.with_query("waitMs", &wait)?).await
 }
 
-/// Returns the name for a suggested command. It includes the user, since the node's owner may have an intent of the same name.
-pub(super) fn full_name(intent: &Intent) -> String {
-    orchestrator::intent::full_name(&intent.name, intent.user).cell()
-}
-
 /// Returns the API path of an intent, by its id, the start of it, or its name.
 pub(super) fn path(id: &str) -> Result<ApiPath, ApiError> {
     ApiPath::from("/v1/intents").push_name("ID", id)

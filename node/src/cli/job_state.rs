@@ -6,8 +6,8 @@ use daemon::api::schema::{Intent, Tasks};
 use kernel::Span;
 
 use super::{
-    cells::{Cell, problem, short_node_id, silence, waiting},
-    intents, names,
+    cells::{Cell, full_name, problem, short_node_id, silence, waiting},
+    names,
 };
 
 /// The most failed tasks that the summary names.
@@ -48,7 +48,7 @@ pub(super) fn obstacle(job: &Intent, tasks: &Tasks) -> Option<String> {
 }
 
 fn outcome(job: &Intent, tasks: &Tasks) -> String {
-    let (left, name) = (tasks.count.saturating_sub(tasks.succeeded + tasks.failed), intents::full_name(job));
+    let (left, name) = (tasks.count.saturating_sub(tasks.succeeded + tasks.failed), full_name(job));
     let mut text = format!("{} succeeded", tasks.succeeded);
     if let Some(first) = tasks.failures.first() {
         let alike = tasks.failures.iter().filter(|other| other.failure == first.failure).take(NAMED_FAILURES);

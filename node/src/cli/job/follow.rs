@@ -34,7 +34,7 @@ use super::{
 use crate::cli::{
     Global,
     api_path::ApiPath,
-    cells::Cell,
+    cells::{Cell, full_name},
     client::Client,
     exit::{JobFailed, is_closed},
     intents,
@@ -109,7 +109,7 @@ impl Follow {
             let job: Intent = read(&client.get(intents::path(&self.selection.name)?).await?)?;
             client.now().learn_names().await;
             let (name, stop, interrupt) =
-                (intents::full_name(&job), intents::path(&job.id.to_string())?.push("stop"), self.interrupt);
+                (full_name(&job), intents::path(&job.id.to_string())?.push("stop"), self.interrupt);
             let mut signals = Signals::watch(interrupt, Client::find(global)?, stop.clone())?;
             let mut follower = Follower::new(self, global.json(), client, job, &signals)?;
             let mut has_reader = true;
@@ -401,7 +401,7 @@ impl<'a> Follower<'a> {
         let note = format!(
             "tasks that resumed on an older version of Tombolo lack their earlier output; `tombolo job logs \
              {}/TASK` shows that output",
-            intents::full_name(&self.job)
+            full_name(&self.job)
         );
         if self.notes.insert(note.clone()) {
             self.progress.note(&self.job, &note);
@@ -415,7 +415,7 @@ impl<'a> Follower<'a> {
             has_any |= std::mem::take(&mut uses.files);
         }
         if has_any {
-            let name = intents::full_name(&self.job);
+            let name = full_name(&self.job);
             let note = format!(
                 "interrupted tasks will run again; to fetch their partial files, run `tombolo job stop {name}` first"
             );

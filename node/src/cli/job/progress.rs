@@ -14,9 +14,8 @@ use daemon::{
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::cli::{
-    cells::{Cell, count, short_node_id},
+    cells::{Cell, count, full_name, short_node_id},
     exit::OWN_ERROR,
-    intents,
     job_state::{obstacle, state},
     port_address, terminal,
 };
@@ -144,7 +143,7 @@ pub(super) fn exit_code(tasks: &Tasks) -> u8 {
 
 /// Returns the lines of `job show`.
 pub(super) fn details(job: &Intent) -> anyhow::Result<Vec<String>> {
-    let name = intents::full_name(job);
+    let name = full_name(job);
     let tasks =
         job.tasks.as_ref().with_context(|| format!("{name} has no tasks: see `tombolo intents show {name}`"))?;
     let running = tasks

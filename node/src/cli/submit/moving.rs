@@ -7,7 +7,7 @@ use daemon::api::schema::Intent;
 use kernel::{IntentId, Span};
 
 use crate::{
-    cells::Cell as _,
+    cells::{Cell as _, full_name},
     cli::{intents, patient::PatientClient, response::read, volume::meter},
 };
 
@@ -18,7 +18,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) async fn follow(client: &mut PatientClient<'_>, id: IntentId, timeout: Option<Span>) -> anyhow::Result<()> {
     let mut fetch = async || -> anyhow::Result<Intent> { read(&client.get(intents::path(&id.to_string())?).await?) };
     let mut intent = fetch().await?;
-    let name = intents::full_name(&intent);
+    let name = full_name(&intent);
     let status = RefCell::default();
     let moved = meter::showing(|| String::clone(&status.borrow()), async {
         while intent.moving {

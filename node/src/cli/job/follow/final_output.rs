@@ -3,7 +3,10 @@
 use std::io::{self, IsTerminal as _};
 
 use super::{Follower, MAX_NOTES};
-use crate::cli::{cells::Cell as _, intents, job::unpacking::Uses};
+use crate::cli::{
+    cells::{Cell as _, full_name},
+    job::unpacking::Uses,
+};
 
 impl Follower<'_> {
     /// Rewrites a file that differs from the task's final output, or else warns about the difference.
@@ -30,7 +33,7 @@ impl Follower<'_> {
             let remedy = if result.whole_output {
                 format!(
                     "`tombolo job logs {}/{} > FILE` saves only the final output",
-                    intents::full_name(&self.job),
+                    full_name(&self.job),
                     result.task
                 )
             } else {

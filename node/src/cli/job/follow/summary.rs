@@ -4,9 +4,8 @@ use anyhow::Context as _;
 
 use super::Follower;
 use crate::cli::{
-    cells::{count, size},
+    cells::{count, full_name, size},
     exit::JobFailed,
-    intents,
     job::{progress, stored},
     job_state,
 };
@@ -46,7 +45,7 @@ impl Follower<'_> {
             (Some(writer), _) => writer.notes(has_all),
             (None, (0, _)) => Vec::new(),
             (None, (files, bytes)) => {
-                let (files, name) = (count(files, "new file"), intents::full_name(&self.job));
+                let (files, name) = (count(files, "new file"), full_name(&self.job));
                 vec![format!("{files}, {}: `tombolo job fetch {name}` writes them here", size(bytes))]
             }
         };
@@ -55,7 +54,7 @@ impl Follower<'_> {
 
     /// Fails unless the result of every selected task that has ended was delivered.
     pub(super) fn ensure_complete(&self) -> anyhow::Result<()> {
-        let name = intents::full_name(&self.job);
+        let name = full_name(&self.job);
         stored::ensure_complete(&name, &self.missing)?;
         let absent = self.unreadable.len() + self.expected.saturating_sub(self.succeeded.len());
         anyhow::ensure!(
@@ -68,7 +67,7 @@ impl Follower<'_> {
 
     /// Deletes the job, unless that would lose something. Returns whether it has.
     async fn remove(&mut self) -> anyhow::Result<bool> {
-        let (tasks, name) = (self.tasks(), intents::full_name(&self.job));
+        let (tasks, name) = (self.tasks(), full_name(&self.job));
         let stored = stored::parse(self.client.get(stored::path(&self.job.id.to_string(), None)?).await)?;
         let reason = if tasks.succeeded + tasks.failed < tasks.count {
             "it has unfinished tasks"
