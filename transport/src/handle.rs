@@ -22,6 +22,7 @@ use crate::{
     circuits::Membership,
     config::Config,
     listen::{self, StartError},
+    pool::{Pool, RelayUse},
     reach,
     request::{self, RequestError},
     session::Sessions,
@@ -79,6 +80,7 @@ pub(crate) struct Shared {
     pub(crate) settings: PendingSettings,
     pub(crate) sessions: Sessions,
     pub(crate) unread: Unread,
+    pub(crate) pool: Pool,
     pub(crate) stopping: CancellationToken,
     pub(crate) stopped: CancellationToken,
 }
@@ -320,6 +322,22 @@ impl Handle {
         self.shared.settings.update(|settings| {
             settings.memberships.insert(node, membership);
         });
+    }
+
+    /// Replaces the supernodes of other domains that share a pool with this node. If two of them can't dial each other, a third
+    /// introduces them for hole punching, and relays their connection until a hole opens.
+    pub fn set_pool_peers(&self, peers: BTreeSet<NodeId>) {
+        *self.shared.pool.peers.lock() = peers;
+    }
+
+    /// Returns the peers whose only connection passes a relay, each with that relay.
+    pub fn relayed_peers(&self) -> BTreeMap<NodeId, NodeId> {
+        self.shared.pool.relayed.lock().clone()
+    }
+
+    /// Returns how much this node relays for others.
+    pub fn relay_use(&self) -> RelayUse {
+        self.shared.pool.relay_use()
     }
 
     /// Listens on a further address of the machine. [`Event::Listening`](crate::Event::Listening) follows.

@@ -17,6 +17,7 @@ use crate::{
     id,
     listen::{self, StartError},
     network::Network,
+    pool::Pool,
     session::Sessions,
     swarm,
     tunnel::Unread,
@@ -74,6 +75,7 @@ async fn start_on(
     let shared = Arc::new(Shared {
         sessions: Sessions::default(),
         unread: Unread::default(),
+        pool: Pool::default(),
         id,
         config,
         settings: PendingSettings::default(),
