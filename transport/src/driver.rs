@@ -8,6 +8,7 @@ mod instances;
 mod introductions;
 mod moves;
 mod network;
+mod relays;
 mod router;
 
 use std::{
@@ -49,6 +50,7 @@ use crate::{
     node_instance::NodeInstance,
     reach,
     redial::{RedialSchedule, Target},
+    relay::{Arrivals, Relaying},
     streams::{Incoming, OpenError, OpenRequest, Outgoing, StreamKind},
     swarm::TUNNELS_PER_PEER,
 };
@@ -57,6 +59,7 @@ use check::Check;
 use duplicate_self::Original;
 use instances::QueryResult;
 use introductions::Introductions;
+use relays::Relays;
 
 /// How long the start waits for listeners to report their addresses; an interface may be slow to come up.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -80,6 +83,8 @@ pub(crate) struct Driver {
     dials: BTreeMap<ConnectionId, Dial>,
     /// Kept peers, and bootstrap addresses not reached yet.
     redials: RedialSchedule,
+    /// Peers that the application wants to keep.
+    kept: BTreeSet<NodeId>,
     /// Peers that the application trusts; untrusted ones can't displace them.
     trusted: BTreeSet<NodeId>,
     /// Open connections.
@@ -93,7 +98,7 @@ pub(crate) struct Driver {
     untrusted_requests: Arc<Semaphore>,
     /// Tasks that handle inbound requests; they end with the driver.
     serving: JoinSet<()>,
-    /// Tasks that serve sessions; they end with the driver, too.
+    /// Tasks that serve sessions or relay connections; they end with the driver, too.
     sessions: JoinSet<()>,
     /// Results of queries about instances of peers.
     query_results: (mpsc::Sender<QueryResult>, mpsc::Receiver<QueryResult>),
@@ -114,6 +119,7 @@ pub(crate) struct Driver {
     /// Whether this node has dialled itself, because its bootstrap addresses include its own.
     has_dialled_itself: bool,
     introductions: Introductions,
+    relays: Relays,
     /// Whether any peer has seen this node at a public address.
     is_seen_in_public: bool,
     /// Ticks for the checks in `moves.rs`.
@@ -175,6 +181,8 @@ struct Connection {
     /// the queue then reuses its key.
     timeout: Option<Key>,
     address: Multiaddr,
+    /// The member of a pool through which it passes.
+    relay: Option<NodeId>,
     /// The address of this node, as the peer reports it.
     seen_at: Option<Multiaddr>,
     /// Whether the peer offers a relay.
@@ -208,9 +216,11 @@ impl Driver {
         swarm: Swarm<Behaviour>,
         commands: mpsc::Receiver<Command>,
         outbox: Outbox,
-        shared: Arc<Shared>,
         members: Members,
+        relaying: Relaying,
+        arrivals: Arrivals,
     ) -> Self {
+        let shared = relaying.shared.clone();
         let config = &shared.config;
         let mut checks = interval(moves::CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -223,12 +233,14 @@ impl Driver {
             requests: Arc::new(Semaphore::new(config.limits.requests - config.limits.untrusted_requests())),
             untrusted_requests: Arc::new(Semaphore::new(config.limits.untrusted_requests())),
             introductions: Introductions::new(members, Rng::from_number(!config.chance)),
+            relays: Relays::new(relaying, arrivals, Rng::from_number(config.chance.wrapping_add(1))),
             swarm,
             commands,
             outbox,
             shared,
             peers: BTreeMap::new(),
             dials: BTreeMap::new(),
+            kept: BTreeSet::new(),
             trusted: BTreeSet::new(),
             links: BTreeMap::new(),
             silences: DelayQueue::new(),
@@ -363,6 +375,7 @@ impl Driver {
                 Some(silent) = poll_fn(|cx| self.silences.poll_expired(cx)) => self.handle_silence(silent.into_inner()),
                 target = self.redials.next_due() => self.redial(target),
                 due = self.introductions.next_due() => self.handle_due(due),
+                peer = self.relays.next_due() => self.handle_member_due(peer),
                 _ = self.checks.tick(), if may_move => self.check_connections(),
                 () = &mut self.router.next_search, if shared.config.map_ports => self.search_router(),
                 Some(result) = self.query_results.1.recv() => self.handle_query_result(result),
@@ -434,7 +447,8 @@ impl Driver {
     }
 
     fn apply_settings(&mut self) {
-        let Settings { addresses, probed, blocked, kept, trusted, memberships } = self.shared.settings.take();
+        let Settings { addresses, probed, blocked, kept, trusted, memberships, pool_peers } =
+            self.shared.settings.take();
         for ((peer, source), addresses) in addresses {
             let elsewhere = (source == Source::Recorded && probed.contains(&peer)).then(|| addresses.clone());
             self.learn(peer, source, addresses);
@@ -456,6 +470,9 @@ impl Driver {
         for (node, membership) in memberships {
             self.set_membership(node, membership);
         }
+        if let Some(peers) = pool_peers {
+            self.set_pool_peers(&peers);
+        }
         for (peer, trust) in trusted {
             if trust {
                 self.trusted.insert(peer)
@@ -476,13 +493,17 @@ impl Driver {
             duplicate_self::duplicate_error(peer)
         } else if self.is_blocked(&peer) {
             OpenError::Blocked(peer)
+        } else if kind == StreamKind::Relay && !self.is_direct(&peer) {
+            OpenError::Unreachable { peer, reason: "there is no direct connection".to_owned() }
         } else {
             let state = self.peers.entry(peer).or_insert_with(|| Peer::new(&self.shared.config.limits));
             let permits = match kind {
-                StreamKind::Tunnel | StreamKind::Library if state.has_capacity(&self.shared.config.limits) => {
+                StreamKind::Tunnel | StreamKind::Library | StreamKind::Relay
+                    if state.has_capacity(&self.shared.config.limits) =>
+                {
                     Some(&state.outgoing_tunnels)
                 }
-                StreamKind::Tunnel | StreamKind::Library => None,
+                StreamKind::Tunnel | StreamKind::Library | StreamKind::Relay => None,
                 StreamKind::Request(_) | StreamKind::Instance | StreamKind::Reach => Some(&state.outgoing),
                 StreamKind::Session => Some(&state.outgoing_sessions),
             };

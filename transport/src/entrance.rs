@@ -58,7 +58,7 @@ impl Transport for Entrance {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<TransportEvent<Self::ListenerUpgrade, io::Error>> {
         let event = ready!(Pin::new(&mut self.network).poll(cx));
         let TransportEvent::Incoming { send_back_addr, .. } = &event else { return Poll::Ready(event) };
-        // Circuits have no address, and count as one.
+        // Circuits and relayed connections have no address, and count as one.
         let from = listen::ip(send_back_addr).unwrap_or(Ipv4Addr::UNSPECIFIED.into());
         let Some(place) = self.places.try_enter(from) else {
             tracing::debug!(%from, "refused a connection: too many handshakes are in progress");

@@ -19,12 +19,13 @@ pub enum Event {
     Connected {
         /// The peer, with a verified key.
         peer: NodeId,
-        /// Address that was dialled, or from which the peer connected.
+        /// Address that was dialled, or from which the peer connected; `/p2p/RELAY/p2p-circuit` for a relayed connection.
         address: String,
-        /// Whether this node dialled.
+        /// Whether this node dialled that address. Never for a relayed connection, whose address is not the peer's.
         dialled: bool,
     },
     /// The connection that `Connected` has just reported is a hole through routers, punched after an introduction by a supernode.
+    /// Also reported if such a hole replaces a relayed connection.
     Punched {
         /// The peer.
         peer: NodeId,

@@ -107,6 +107,7 @@ pub(crate) struct Settings {
     pub(crate) kept: BTreeMap<NodeId, bool>,
     pub(crate) trusted: BTreeMap<NodeId, bool>,
     pub(crate) memberships: BTreeMap<NodeId, Option<Membership>>,
+    pub(crate) pool_peers: Option<BTreeSet<NodeId>>,
 }
 
 impl PendingSettings {
@@ -324,10 +325,15 @@ impl Handle {
         });
     }
 
-    /// Replaces the supernodes of other domains that share a pool with this node. If two of them can't dial each other, a third
-    /// introduces them for hole punching, and relays their connection until a hole opens.
-    pub fn set_pool_peers(&self, peers: BTreeSet<NodeId>) {
-        *self.shared.pool.peers.lock() = peers;
+    /// Replaces the supernodes of other domains that share a pool with this node. The transport keeps a connection to each.
+    /// If two of them can't dial each other, a third introduces them for hole punching, and relays their connection until a hole
+    /// opens.
+    pub fn set_pool_peers(&self, mut peers: BTreeSet<NodeId>) {
+        peers.remove(&self.shared.id);
+        self.shared.settings.update(|settings| {
+            self.shared.pool.replace_peers(&peers);
+            settings.pool_peers = Some(peers);
+        });
     }
 
     /// Returns the peers whose only connection passes a relay, each with that relay.

@@ -48,7 +48,8 @@ pub enum StartError {
 pub(crate) fn parse(address: &str) -> Result<Multiaddr, StartError> {
     let wrong = |reason| StartError::Address { address: address.to_owned(), reason };
     let parsed: Multiaddr = address.parse().map_err(|error| wrong(root(&error)))?;
-    if is_circuit(&parsed) {
+    // An address that begins with a node's id leads through that node (`relay/route.rs`).
+    if is_circuit(&parsed) || matches!(parsed.iter().collect::<Vec<_>>()[..], [Protocol::P2p(_), _, ..]) {
         return Err(wrong("relay (p2p-circuit) addresses can't be used here: use the node's own address".to_owned()));
     }
     if parsed.is_empty() { Err(wrong("it is empty".to_owned())) } else { Ok(parsed) }

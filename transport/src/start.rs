@@ -18,6 +18,7 @@ use crate::{
     listen::{self, StartError},
     network::Network,
     pool::Pool,
+    relay::{Ends, Relaying},
     session::Sessions,
     swarm,
     tunnel::Unread,
@@ -66,9 +67,8 @@ async fn start_on(
     // Ignore addresses that don't parse; another program wrote them.
     let listened: Vec<_> = config.listened.iter().filter_map(|text| listen::parse(text).ok()).collect();
     let bootstrap = config.bootstrap.iter().map(|text| listen::parse_with_peer(text)).collect::<Result<Vec<_>, _>>()?;
-    let members = Members::default();
-    let swarm = swarm::build(&config, key, network, &members).map_err(failed)?;
-    let id = id::node(swarm.local_peer_id()).ok_or_else(|| failed(std::io::Error::other("the key is not ed25519")))?;
+    let id = id::node(&key.public().to_peer_id());
+    let id = id.ok_or_else(|| failed(std::io::Error::other("the key is not ed25519")))?;
 
     let (outbox, events) = Outbox::new(config.limits.events);
     let (commands, inbox) = mpsc::channel(COMMANDS);
@@ -82,7 +82,10 @@ async fn start_on(
         stopping: CancellationToken::new(),
         stopped: CancellationToken::new(),
     });
-    let mut driver = Driver::new(swarm, inbox, outbox, shared.clone(), members);
+    let (members, relaying) = (Members::default(), Relaying { commands: commands.downgrade(), shared: shared.clone() });
+    let (ends, arrivals) = Ends::new(relaying.clone());
+    let swarm = swarm::build(&shared.config, key, network, &members, ends).map_err(failed)?;
+    let mut driver = Driver::new(swarm, inbox, outbox, members, relaying, arrivals);
     driver.listen(listen, &listened, probe).await?;
     driver.probe_original(&listened);
     driver.bootstrap(bootstrap);

@@ -33,6 +33,7 @@ use crate::{
     id, listen,
     network::is_quic,
     peer_stream::PeerStream,
+    relay::Route,
     tunnel::{Flow, Link, SendQueues},
 };
 
@@ -101,10 +102,12 @@ pub(crate) enum StreamKind {
     Instance,
     /// A test of the peer's addresses.
     Reach,
+    /// One half of a relayed connection.
+    Relay,
 }
 
 impl StreamKind {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Request(Protocol::Rear),
         Self::Request(Protocol::Federation),
         Self::Session,
@@ -112,18 +115,25 @@ impl StreamKind {
         Self::Library,
         Self::Instance,
         Self::Reach,
+        Self::Relay,
     ];
 
     /// Returns its version with credit, if it is a kind of tunnel.
     const fn with_credit(self) -> Option<Version> {
         match self {
             Self::Tunnel | Self::Library => Some(Version { kind: self, has_credit: true }),
-            Self::Request(_) | Self::Session | Self::Instance | Self::Reach => None,
+            Self::Request(_) | Self::Session | Self::Instance | Self::Reach | Self::Relay => None,
         }
     }
 
+    /// Returns whether a relayed connection can't carry it. A test of addresses must see where the peer is.
+    const fn needs_direct(self) -> bool {
+        matches!(self, Self::Reach | Self::Relay)
+    }
+
+    /// Returns its first version.
     const fn plain(self) -> Version {
-        Version { kind: self, has_credit: false }
+        Version { kind: self, has_credit: matches!(self, Self::Relay) }
     }
 }
 
@@ -153,6 +163,7 @@ impl AsRef<str> for StreamKind {
             Self::Library => "/tombolo/library/1",
             Self::Instance => "/tombolo/life/1",
             Self::Reach => "/tombolo/reach/1",
+            Self::Relay => "/tombolo/relay/1",
         }
     }
 }
@@ -194,6 +205,7 @@ pub(crate) enum HandlerCommand {
 #[derive(Default)]
 pub(crate) struct Behaviour {
     connections: BTreeMap<PeerId, Vec<ConnectionId>>,
+    relayed: BTreeSet<ConnectionId>,
     kept: BTreeSet<PeerId>,
     queue: VecDeque<ToSwarm<(ConnectionId, Incoming), HandlerCommand>>,
 }
@@ -223,6 +235,24 @@ impl Behaviour {
         }
     }
 
+    /// Lets a direct connection that has just responded count as newer than the peer's relayed ones.
+    pub(crate) fn prefer_direct(&mut self, peer: &NodeId, responded: ConnectionId) {
+        let peer = id::peer(peer);
+        let connections = self.connections.get_mut(&peer).filter(|known| known.contains(&responded));
+        if let Some(connections) = connections.filter(|_| !self.relayed.contains(&responded)) {
+            connections.sort_by_key(|connection| !self.relayed.contains(connection));
+            self.update_relayed(peer);
+        }
+    }
+
+    /// Keeps a peer's relayed connections open only while new streams take one of them.
+    fn update_relayed(&mut self, peer: PeerId) {
+        let mut connections = self.connections.get(&peer).cloned().unwrap_or_default();
+        let keep = self.kept.contains(&peer) && connections.last().is_some_and(|last| self.relayed.contains(last));
+        connections.retain(|connection| self.relayed.contains(connection));
+        connections.into_iter().for_each(|connection| self.order(peer, connection, HandlerCommand::Keep(keep)));
+    }
+
     /// Sets whether a peer's idle connections stay open.
     pub(crate) fn keep(&mut self, peer: PeerId, keep: bool) {
         let changed = if keep { self.kept.insert(peer) } else { self.kept.remove(&peer) };
@@ -230,6 +260,7 @@ impl Behaviour {
             for connection in self.connections.get(&peer).cloned().unwrap_or_default() {
                 self.order(peer, connection, HandlerCommand::Keep(keep));
             }
+            self.update_relayed(peer);
         }
     }
 
@@ -243,6 +274,7 @@ impl Behaviour {
         Ok(Handler {
             peer: node,
             is_circuit,
+            is_relayed: Route::of(address).is_some(),
             plain_flow: if is_quic(address) { Flow::Quic } else { Flow::Yamux },
             has_credit: None,
             turns: is_quic(address).then(Arc::default),
@@ -284,6 +316,8 @@ impl NetworkBehaviour for Behaviour {
                 if !endpoint.is_relayed() =>
             {
                 self.connections.entry(peer_id).or_default().push(connection_id);
+                self.relayed.extend(Route::relay_of(endpoint).map(|_| connection_id));
+                self.update_relayed(peer_id);
             }
             FromSwarm::ConnectionClosed(ConnectionClosed { peer_id, connection_id, .. }) => {
                 if let Some(connections) = self.connections.get_mut(&peer_id) {
@@ -292,6 +326,8 @@ impl NetworkBehaviour for Behaviour {
                         self.connections.remove(&peer_id);
                     }
                 }
+                self.relayed.remove(&connection_id);
+                self.update_relayed(peer_id);
             }
             _ => {}
         }
@@ -312,6 +348,7 @@ pub(crate) struct Handler {
     peer: NodeId,
     /// A circuit through a relay accepts no streams, and the behaviour opens none over it.
     is_circuit: bool,
+    is_relayed: bool,
     /// The flow control of streams without credit.
     plain_flow: Flow,
     /// Whether the peer's tunnels have credit; `None` until it has listed its protocols.
@@ -347,6 +384,7 @@ impl ConnectionHandler for Handler {
 
     fn listen_protocol(&self) -> SubstreamProtocol<StreamProtocols> {
         let kinds = StreamKind::ALL.into_iter().filter(|_| !self.is_circuit);
+        let kinds = kinds.filter(|kind| !(self.is_relayed && kind.needs_direct()));
         let versions = kinds.flat_map(|kind| kind.with_credit().into_iter().chain([kind.plain()]));
         SubstreamProtocol::new(StreamProtocols(versions.collect()), ())
     }

@@ -27,6 +27,7 @@ use crate::{
     network::{MAX_STREAMS, Network},
     proxy::WithProxy,
     quic::{Endpoints, Quic},
+    relay::Ends,
     streams,
 };
 
@@ -46,6 +47,7 @@ pub(crate) fn build(
     key: &Keypair,
     mut network: Network,
     members: &Members,
+    ends: Ends,
 ) -> io::Result<Swarm<Behaviour>> {
     let mut behaviour = behaviour(config, key)?;
     if let Some(least) = config.hole_punching {
@@ -57,6 +59,8 @@ pub(crate) fn build(
         behaviour.circuits = Some(client).into();
         behaviour.dcutr = Some(circuits::dcutr(me, least)).into();
     }
+    let through_pool = TransportTimeout::new(upgraded(ends, key)?, config.connect_within.to_std());
+    let network = through_pool.or_transport(network).map(|either, _| either.into_inner()).boxed();
     let network = Entrance::new(network, config.limits.pending_in as usize).boxed();
     let swarm_config = swarm::Config::with_tokio_executor()
         .with_idle_connection_timeout(config.idle_timeout.to_std())

@@ -5,6 +5,7 @@ mod common;
 mod connections;
 mod introductions;
 mod proxy;
+mod relays;
 mod requests;
 mod sessions;
 mod strangers;

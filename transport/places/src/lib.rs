@@ -18,6 +18,7 @@ use std::{
     time::Duration,
 };
 
+pub use clock::now;
 pub use origin::Origin;
 use parking_lot::Mutex;
 pub use seated::Seated;

@@ -20,17 +20,17 @@ use crate::{
 const VISITS: u32 = 4;
 
 impl Driver {
-    /// Adds addresses of a peer to the address book. If the peer is wanted but not connected, dials the new ones
+    /// Adds addresses of a peer to the address book. If the peer is wanted but not connected directly, dials the new ones
     /// immediately.
     pub(super) fn learn(&mut self, peer: NodeId, source: Source, addresses: Vec<Multiaddr>) {
         if peer == self.shared.id {
             return;
         }
         let new = self.book.add(peer, source, addresses);
-        if new.is_empty() || self.is_connected(&peer) {
+        if new.is_empty() || self.is_direct(&peer) {
             return;
         }
-        if source != Source::Announced && self.is_dialling(&peer) {
+        if source != Source::Announced && self.is_dialling(&peer) || self.is_connected(&peer) {
             // The open dial may take long to fail: QUIC gets no reply from a closed port.
             self.dial_at(
                 Dial { address: None, peer: Some(peer), is_probe: false, response: None, addresses: Vec::new() },
@@ -58,6 +58,17 @@ impl Driver {
 
     /// Starts or stops keeping a connection with a peer.
     pub(super) fn keep(&mut self, peer: NodeId, keep: bool) {
+        if keep {
+            self.kept.insert(peer)
+        } else {
+            self.kept.remove(&peer)
+        };
+        self.update_keeping(peer);
+    }
+
+    /// Keeps a connection with a peer if the application wants that, or the two share a pool.
+    pub(super) fn update_keeping(&mut self, peer: NodeId) {
+        let keep = self.kept.contains(&peer) || self.relays.is_member(&peer);
         self.swarm.behaviour_mut().streams.keep(id::peer(&peer), keep);
         let target = Target::Peer(peer);
         if !keep {
@@ -102,6 +113,7 @@ impl Driver {
         dial.addresses.clone_from(&addresses);
         if let Some(peer) = dial.peer.filter(|_| !dial.is_probe) {
             self.introductions.plan(peer);
+            self.relays.plan(peer);
         }
         // Use a new local port for TCP. If two nodes dialled each other from their listening ports at the same moment,
         // they would share one connection that each believes to have opened. `quic_port.rs` decides for QUIC.
@@ -136,10 +148,8 @@ impl Driver {
         }
         match (peer, address) {
             (Some(peer), _) => {
-                if !self.is_connected(&peer) && !self.is_dialling(&peer) {
-                    self.fail_waiting(&peer, &OpenError::Unreachable { peer, reason });
-                    self.redials.failed(&Target::Peer(peer));
-                    self.outbox.send_event(Event::Unreachable { peer });
+                if !self.fall_back_on_relays(peer, &reason) {
+                    self.give_up(peer, reason);
                 }
             }
             (None, Some(address)) if self.former.contains(&address) => {
@@ -155,6 +165,15 @@ impl Driver {
                 }
             }
             (None, None) => {}
+        }
+    }
+
+    /// Reports a peer as unreachable, unless another dial has succeeded or still may.
+    pub(super) fn give_up(&mut self, peer: NodeId, reason: String) {
+        if !self.is_connected(&peer) && !self.is_dialling(&peer) {
+            self.fail_waiting(&peer, &OpenError::Unreachable { peer, reason });
+            self.redials.failed(&Target::Peer(peer));
+            self.outbox.send_event(Event::Unreachable { peer });
         }
     }
 

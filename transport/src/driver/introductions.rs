@@ -14,6 +14,7 @@ use std::{
 
 use kernel::{Backoff, NodeId, Reach, Rng, Span};
 use libp2p::{
+    Multiaddr,
     core::transport::ListenerId,
     multiaddr::Protocol,
     relay,
@@ -209,7 +210,11 @@ impl Driver {
     /// Returns whether a supernode can tell others over this connection how to dial this node.
     fn can_introduce(&self, link: &Connection) -> bool {
         let (Some(least), Some(seen)) = (self.shared.config.hole_punching, &link.seen_at) else { return false };
-        link.has_relay && circuits::can_be_punched(seen, least)
+        self.offers_relay(link) && circuits::can_be_punched(seen, least)
+    }
+
+    fn offers_relay(&self, link: &Connection) -> bool {
+        link.relay.is_none() && (link.has_relay || self.relays.is_member(&link.peer))
     }
 
     /// Asks a supernode to pass on circuits of other members, if that can lead to holes.
@@ -229,9 +234,9 @@ impl Driver {
     }
 
     /// Returns whether a supernode with a relay is connected over the internet, but only by TCP: one lost packet lets TCP win a dial.
-    fn lacks_quic(&self, supernode: &NodeId) -> bool {
+    pub(super) fn lacks_quic(&self, supernode: &NodeId) -> bool {
         let links = || self.links.values().filter(|link| link.peer == *supernode);
-        let is_distant = |link: &Connection| link.has_relay && listen::reach(&link.address) == Reach::World;
+        let is_distant = |link: &Connection| self.offers_relay(link) && listen::reach(&link.address) == Reach::World;
         self.shared.config.hole_punching.is_some()
             && links().any(is_distant)
             && !links().any(|link| is_quic(&link.address))
@@ -243,13 +248,17 @@ impl Driver {
         (state.is_quic_planned, state.quic_dials) =
             (false, if lacks_quic { state.quic_dials.saturating_add(1) } else { 0 });
         if lacks_quic {
-            let mut addresses = self.book.of(&supernode);
-            addresses.retain(|address| is_quic(address) && listen::reach(address) == Reach::World);
-            // Not among `dials`: where UDP is blocked, it would hold up a redial until its timeout.
-            let options = DialOpts::peer_id(id::peer(&supernode)).addresses(addresses).condition(PeerCondition::Always);
-            let _ = self.swarm.dial(options.allocate_new_port().build());
+            self.dial_over_quic(supernode);
             self.reserve(supernode);
         }
+    }
+
+    pub(super) fn dial_over_quic(&mut self, supernode: NodeId) {
+        let mut addresses = self.book.of(&supernode);
+        addresses.retain(|address| is_quic(address) && listen::reach(address) == Reach::World);
+        // Not among `dials`: where UDP is blocked, it would hold up a redial until its timeout.
+        let options = DialOpts::peer_id(id::peer(&supernode)).addresses(addresses).condition(PeerCondition::Always);
+        let _ = self.swarm.dial(options.allocate_new_port().build());
     }
 
     /// Catches up on the introductions that were impossible without a reservation.
@@ -266,12 +275,17 @@ impl Driver {
         }
     }
 
-    /// Tells DCUtR the addresses at which supernodes see this node. Identify would replace their ports by the listening ones,
+    /// Returns the addresses at which supernodes and the members of its pools see this node, if others can punch holes there.
+    pub(super) fn candidates(&self) -> impl Iterator<Item = &Multiaddr> {
+        let is_believed = |peer| self.introductions.is_supernode(peer) || self.relays.is_member(peer);
+        let fitting = self.links.values().filter(move |it| is_believed(&it.peer) && self.can_introduce(it));
+        fitting.filter_map(|link| link.seen_at.as_ref())
+    }
+
+    /// Tells DCUtR this node's public addresses. Identify would replace their ports by the listening ones,
     /// which is wrong behind routers that change ports.
     pub(super) fn offer_candidates(&mut self) {
-        let fitting =
-            self.links.values().filter(|it| self.introductions.is_supernode(&it.peer) && self.can_introduce(it));
-        for seen in fitting.filter_map(|link| link.seen_at.clone()).collect::<Vec<_>>() {
+        for seen in self.candidates().cloned().collect::<Vec<_>>() {
             let candidate = FromSwarm::NewExternalAddrCandidate(NewExternalAddrCandidate { addr: &seen });
             self.swarm.behaviour_mut().dcutr.as_mut().into_iter().for_each(|it| it.inner.on_swarm_event(candidate));
         }

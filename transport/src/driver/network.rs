@@ -24,6 +24,7 @@ use crate::{
     event::Event,
     id, listen, reach,
     redial::Target,
+    relay::Route,
     serve,
     session::{self, Admission},
     streams::{Incoming, StreamKind},
@@ -50,8 +51,9 @@ impl Driver {
                 match self.dials.remove(&connection_id) {
                     Some(dial) => self.handle_dial_failed(dial, &error),
                     None => {
-                        tracing::debug!(%error, "a dial of an introduction failed");
+                        tracing::debug!(%error, "a dial of an introduction, or through a relay, failed");
                         self.introductions.dial_failed(connection_id);
+                        self.relay_failed(connection_id);
                     }
                 }
             }
@@ -117,13 +119,13 @@ impl Driver {
     /// Stores the address at which a peer sees this node. The application asks peers for everything else, and decides whether to
     /// believe it.
     fn handle_identified(&mut self, connection: ConnectionId, info: identify::Info) {
-        if let Some(link) = self.links.get_mut(&connection) {
+        if let Some(link) = self.links.get_mut(&connection).filter(|link| link.relay.is_none()) {
             self.is_seen_in_public |= listen::reach(&info.observed_addr) == Reach::World;
             link.has_relay = info.protocols.contains(&relay::HOP_PROTOCOL_NAME);
             link.seen_at = Some(info.observed_addr);
             let peer = link.peer;
             self.notice_move(connection);
-            if self.introductions.is_supernode(&peer) {
+            if self.introductions.is_supernode(&peer) || self.relays.is_member(&peer) {
                 self.offer_candidates();
                 self.reserve(peer);
             }
@@ -147,18 +149,23 @@ impl Driver {
             }
             return;
         }
-        let mut address = endpoint.get_remote_address().clone();
+        let relay = Route::relay_of(endpoint);
+        let mut address = relay.map_or_else(|| endpoint.get_remote_address().clone(), Route::shown);
         if let Ok((bare, Some(_))) = address_book::split(address.clone()) {
             address = bare;
         }
-        let dialled = endpoint.is_dialer();
+        let (dialled, was_relayed) = (endpoint.is_dialer(), self.relay_of(&peer).is_some());
+        let has_dialled_address = dialled && relay.is_none();
         let dial = self.dials.remove(&connection);
         let is_punched = dial.is_none()
+            && relay.is_none()
             && (self.introductions.is_introducing(&peer) || dialled && !self.introductions.is_supernode(&peer));
-        self.introductions.connected(&peer);
+        if relay.is_none() {
+            self.introductions.connected(&peer);
+        }
         let number = self.connections_with(&peer) + 1;
         // A hole closes with its connection.
-        if dialled && !is_punched {
+        if has_dialled_address && !is_punched {
             self.book.reached(peer, address.clone());
         }
         let timer = self.silences.insert(connection, self.shared.config.silence_timeout().to_std());
@@ -173,27 +180,34 @@ impl Driver {
             dialled,
             timeout: Some(timer),
             address: address.clone(),
+            relay,
             seen_at: None,
             has_relay: false,
             check: Check::FIRST,
             is_settled: is_first,
             has_answered: false,
-            is_probe: dial.as_ref().is_some_and(|dial| dial.is_probe),
+            // A direct connection is never needless beside relayed ones.
+            is_probe: !was_relayed && dial.as_ref().is_some_and(|dial| dial.is_probe),
             is_refused: false,
             refusal: CancellationToken::new(),
         };
         self.links.insert(connection, link);
         self.redials.reached(&Target::Peer(peer));
+        self.path_opened(peer, relay.is_some(), dialled);
         self.make_room(peer);
         self.limit_untrusted();
         if is_first {
             self.release_streams(peer);
-            self.outbox.send_event(Event::Connected { peer, address: address.to_string(), dialled });
-            if is_punched {
-                self.outbox.send_event(Event::Punched { peer });
-            }
+            self.outbox.send_event(Event::Connected {
+                peer,
+                address: address.to_string(),
+                dialled: has_dialled_address,
+            });
         } else {
             self.query_instances(peer);
+        }
+        if is_punched && (is_first || was_relayed) {
+            self.outbox.send_event(Event::Punched { peer });
         }
         if let Some(dial) = dial {
             if let Some(response) = dial.response {
@@ -249,6 +263,7 @@ impl Driver {
         }
         let Some(peer) = id::node(peer_id) else { return };
         self.shared.sessions.forget(&peer);
+        self.path_closed(peer);
         let left = self.connections_with(&peer);
         if left > 0 {
             if let Some(state) = self.peers.get_mut(&peer) {
@@ -289,7 +304,10 @@ impl Driver {
                     self.requery(peer, event.connection);
                     let millis = round_trip.as_micros().div_ceil(1000);
                     let span = Span::millis(u64::try_from(millis).unwrap_or(u64::MAX));
-                    self.outbox.try_send_event(Event::RoundTrip { peer, span });
+                    let is_relayed = self.links.get(&event.connection).is_some_and(|link| link.relay.is_some());
+                    if !is_relayed || !self.is_direct(&peer) {
+                        self.outbox.try_send_event(Event::RoundTrip { peer, span });
+                    }
                 }
             }
             // Without pings, there is no way to tell whether the peer is alive.
@@ -361,15 +379,21 @@ impl Driver {
                     }
                 });
             }
-            StreamKind::Tunnel | StreamKind::Library => {
+            StreamKind::Relay if !self.shared.pool.contains(&peer) => {
+                tracing::debug!(%peer, "refused to relay: the peer is in none of this node's pools");
+            }
+            StreamKind::Tunnel | StreamKind::Library | StreamKind::Relay => {
                 // Dropping the tunnel resets it, which the peer notices immediately.
                 let permit =
                     state.has_capacity(&self.shared.config.limits).then(|| state.tunnels.clone().try_acquire_owned());
                 let Some(Ok(permit)) = permit else {
                     return tracing::debug!(%peer, "refused a tunnel: too many are open");
                 };
-                if let Some(queue) = self.outbox.queue() {
-                    let tunnel = Tunnel::new(stream.compat(), permit, peer, link, &self.shared.unread);
+                let tunnel = Tunnel::new(stream.compat(), permit, peer, link, &self.shared.unread);
+                if kind == StreamKind::Relay {
+                    let serving = self.relays.relaying.clone().serve(peer, tunnel, self.relays.arrivals.clone());
+                    self.sessions.spawn(async move { drop(serving.await) });
+                } else if let Some(queue) = self.outbox.queue() {
                     let _ = queue.try_send(match kind {
                         StreamKind::Library => Event::OpenedLibrary { peer, stream: tunnel },
                         _ => Event::Opened { peer, tunnel },

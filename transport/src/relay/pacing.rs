@@ -1,0 +1,288 @@
+//! Keeps the queue of a relayed connection short.
+//!
+//! All its streams share one sequence of bytes, and the windows of its two tunnels hold megabytes. Before a slow link, a download
+//! would fill them, and requests and pings would wait behind it for many seconds. So the far end confirms what arrives, and the
+//! sender has only as much on its way as the path delivers in one round trip and [`QUEUE`].
+//!
+//! ```text
+//! frame    length: u16  units that have arrived since the last frame: u16  data        (numbers big-endian)
+//! ```
+
+use std::{
+    collections::VecDeque,
+    io,
+    pin::Pin,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    time::Instant,
+};
+
+/// The time that data may wait in queues. With less, other traffic on the same links would push the connection aside.
+const QUEUE: Duration = Duration::from_millis(250);
+/// The receiver confirms data in units of so many bytes.
+const UNIT: usize = 16 << 10;
+/// Bounds of the bytes on their way. The upper one is the largest window of a tunnel.
+const LEAST_WINDOW: usize = 4 * UNIT;
+const MOST_WINDOW: usize = 4 << 20;
+const HEAD: usize = 4;
+/// The longest frame that this node sends: a tunnel takes it in one write.
+pub(super) const MAX_FRAME: usize = 32 << 10;
+
+/// One end of a relayed connection. One task must do both its reading and its writing, as Yamux does.
+pub(crate) struct Paced<S> {
+    stream: S,
+    window: Window,
+    /// A frame, and how much of it the stream has taken.
+    frame: Vec<u8>,
+    written: usize,
+    /// The start of an inbound frame's head, and the missing data of the current frame.
+    head: Vec<u8>,
+    missing: usize,
+    /// Data for the reader, and how much of the first piece it has taken.
+    pieces: VecDeque<Vec<u8>>,
+    taken: usize,
+    unread: usize,
+    /// Bytes that have arrived, and are not confirmed yet.
+    arrived: usize,
+    has_ended: bool,
+}
+
+/// The sender's account.
+struct Window {
+    size: usize,
+    unconfirmed: usize,
+    /// For each whole unit on its way: when it left, and the bytes that were on their way then.
+    units: VecDeque<(Instant, usize)>,
+    shortest_trip: Duration,
+}
+
+impl Window {
+    const fn room(&self) -> usize {
+        self.size.saturating_sub(self.unconfirmed)
+    }
+
+    fn sent(&mut self, bytes: usize) {
+        self.unconfirmed += bytes;
+        self.units.resize(self.unconfirmed / UNIT, (places::now(), self.unconfirmed));
+    }
+
+    fn confirmed(&mut self, units: usize) -> io::Result<()> {
+        if units > self.units.len() {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the peer confirmed more data than was sent"));
+        }
+        self.unconfirmed -= units * UNIT;
+        if let Some((left, delivered)) = self.units.drain(..units).next_back() {
+            let trip = places::now().duration_since(left).max(Duration::from_micros(1));
+            self.shortest_trip = self.shortest_trip.min(trip);
+            let size = delivered as f64 * (self.shortest_trip + QUEUE).div_duration_f64(trip);
+            // A link may let a short burst through at once, so the window only doubles in a round trip.
+            self.size = (size as usize).min(self.size + units * UNIT).clamp(LEAST_WINDOW, MOST_WINDOW);
+        }
+        Ok(())
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Paced<S> {
+    pub(super) const fn new(stream: S) -> Self {
+        Self {
+            stream,
+            window: Window { size: LEAST_WINDOW, unconfirmed: 0, units: VecDeque::new(), shortest_trip: Duration::MAX },
+            frame: Vec::new(),
+            written: 0,
+            head: Vec::new(),
+            missing: 0,
+            pieces: VecDeque::new(),
+            taken: 0,
+            unread: 0,
+            arrived: 0,
+            has_ended: false,
+        }
+    }
+
+    fn queue_frame(&mut self, data: &[u8]) {
+        let units = (self.arrived / UNIT).min(u16::MAX.into());
+        self.arrived -= units * UNIT;
+        self.frame = [&(data.len() as u16).to_be_bytes(), &(units as u16).to_be_bytes(), data].concat();
+        self.window.sent(data.len());
+    }
+
+    /// Sends the current frame, and the confirmations that are due.
+    fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        loop {
+            if self.written == self.frame.len() {
+                (self.frame, self.written) = (Vec::new(), 0);
+                if self.arrived < UNIT {
+                    return Poll::Ready(Ok(()));
+                }
+                self.queue_frame(&[]);
+            }
+            match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.frame[self.written..]))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                written => self.written += written,
+            }
+        }
+    }
+
+    /// Reads once from the stream, and confirms what has arrived.
+    fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut bytes = [const { std::mem::MaybeUninit::uninit() }; MAX_FRAME];
+        let mut buf = ReadBuf::uninit(&mut bytes);
+        ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buf))?;
+        let mut rest = buf.filled();
+        self.has_ended = rest.is_empty();
+        let mut piece = Vec::new();
+        while !rest.is_empty() {
+            let wanted = if self.missing > 0 { self.missing } else { HEAD - self.head.len() };
+            let part;
+            (part, rest) = rest.split_at(wanted.min(rest.len()));
+            if self.missing > 0 {
+                self.missing -= part.len();
+                piece.extend_from_slice(part);
+                continue;
+            }
+            self.head.extend_from_slice(part);
+            if let [l0, l1, u0, u1] = self.head[..] {
+                self.head.clear();
+                self.missing = u16::from_be_bytes([l0, l1]).into();
+                self.window.confirmed(u16::from_be_bytes([u0, u1]).into())?;
+            }
+        }
+        self.arrived += piece.len();
+        self.unread += piece.len();
+        match self.pieces.back_mut() {
+            Some(last) if last.len() < UNIT => last.append(&mut piece),
+            _ if piece.is_empty() => {}
+            _ => self.pieces.push_back(piece),
+        }
+        // After a failure, the reader still gets the last data.
+        let _ = self.poll_send(cx);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Paced<S> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        let room = this.window.room();
+        let _ = this.poll_send(cx);
+        let mut received = Poll::Ready(());
+        while this.unread == 0 && !this.has_ended && received.is_ready() {
+            received = this.poll_receive(cx)?;
+        }
+        if room == 0 && this.window.room() > 0 {
+            // The writer may wait for the confirmation that was just read.
+            cx.waker().wake_by_ref();
+        }
+        if let Some(piece) = this.pieces.front() {
+            let bytes = (piece.len() - this.taken).min(buf.remaining());
+            buf.put_slice(&piece[this.taken..][..bytes]);
+            (this.taken, this.unread) = (this.taken + bytes, this.unread - bytes);
+            if this.taken == piece.len() {
+                this.pieces.pop_front();
+                this.taken = 0;
+            }
+        }
+        received.map(Ok)
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Paced<S> {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+        let this = self.get_mut();
+        // Yamux doesn't read while it has a reply to write, so the writer has to fetch the confirmations itself.
+        while this.poll_send(cx)?.is_pending() || this.window.room() == 0 {
+            if this.has_ended {
+                return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
+            }
+            if this.unread >= 2 * MOST_WINDOW {
+                // The reader's next call makes room, and reads the confirmations.
+                return Poll::Pending;
+            }
+            let unread = this.unread;
+            ready!(this.poll_receive(cx))?;
+            if unread == 0 && this.unread > 0 {
+                // The reader may wait for it.
+                cx.waker().wake_by_ref();
+            }
+        }
+        let length = data.len().min(this.window.room()).min(MAX_FRAME - HEAD);
+        this.queue_frame(&data[..length]);
+        let _ = this.poll_send(cx)?;
+        Poll::Ready(Ok(length))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_send(cx))?;
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_send(cx))?;
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use std::sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    };
+
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _, duplex},
+        time::sleep,
+    };
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_path_stays_busy_with_a_short_queue() {
+        const PER_SECOND: usize = 100 * UNIT;
+        let (near, far) = duplex(64 << 20);
+        let (mut near, mut far, sent) = (Paced::new(near), Paced::new(far), Arc::new(AtomicUsize::new(0)));
+        let counter = Arc::clone(&sent);
+        tokio::spawn(async move {
+            while let Ok(bytes) = near.write(&[7; UNIT]).await {
+                counter.fetch_add(bytes, Ordering::Relaxed);
+            }
+        });
+        for read in 1..1000 {
+            far.read_exact(&mut [0; UNIT]).await.unwrap();
+            // In virtual time.
+            sleep(Duration::from_millis(10)).await;
+            let queued = sent.load(Ordering::Relaxed) - read * UNIT;
+            assert!(queued < PER_SECOND / 2 && (read < 100 || queued > PER_SECOND / 8), "{queued} after {read}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn both_ends_can_write_before_they_read() {
+        let data: Vec<u8> = (0..1 << 20).map(|number: u32| (number % 251) as u8).collect();
+        let exchange = async |stream| {
+            let (mut stream, mut read) = (Paced::new(stream), vec![0; data.len()]);
+            stream.write_all(&data).await.unwrap();
+            let (mut reader, mut writer) = tokio::io::split(stream);
+            tokio::try_join!(reader.read_exact(&mut read), writer.flush()).unwrap();
+            assert!(read == data);
+            (reader, writer)
+        };
+        // An odd size splits the heads of frames.
+        let (near, far) = duplex(1021);
+        let both = async { tokio::join!(exchange(near), exchange(far)) };
+        Box::pin(tokio::time::timeout(Duration::from_secs(60), both)).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_false_confirmation_ends_the_connection() {
+        let (near, mut far) = duplex(64);
+        far.write_all(&[0, 0, 0, 1]).await.unwrap();
+        assert_eq!(Paced::new(near).read_u8().await.unwrap_err().kind(), io::ErrorKind::InvalidData);
+    }
+}
