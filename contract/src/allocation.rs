@@ -31,11 +31,12 @@ fn granted(order: &Order, away: Option<Span>) -> AllocationId {
 pub(crate) struct DataNames(BTreeMap<AllocationId, AllocationId>);
 
 impl DataNames {
-    pub(crate) fn note(&mut self, name: AllocationId, allocation: Option<AllocationId>) {
+    /// Notes where a name leads; returns the allocation that is gone, if it leads nowhere any more.
+    pub(crate) fn note(&mut self, name: AllocationId, allocation: Option<AllocationId>) -> Option<AllocationId> {
         match allocation {
-            Some(allocation) => self.0.insert(name, allocation),
+            Some(allocation) => self.0.insert(name, allocation).and(None),
             None => self.0.remove(&name),
-        };
+        }
     }
 
     /// Returns the existing allocation that an order leads to. Data that was found after a restore has its id as its name.

@@ -29,6 +29,7 @@
 //! | `contracts.rs`, `contract_entry.rs` | all contracts, and a single one |
 //! | `pending_releases.rs` | RELEASEs to repeat until the other party answers |
 //! | `keys.rs` | keys of closed and refused orders |
+//! | `labels.rs` | the labels by which the new key of a loan finds the data of the old one |
 //! | `lapses.rs` | the time for which buyers keep capacity without use, and their pauses |
 //! | `standbys.rs` | the sellers that have standby orders from this node |
 //! | `relay.rs` | a relay's orders to the next hop and its own promises; pure functions |
@@ -47,6 +48,7 @@ mod contract_entry;
 mod contracts;
 mod holds;
 mod keys;
+mod labels;
 mod lapses;
 mod manager;
 pub mod messages;

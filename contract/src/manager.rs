@@ -59,6 +59,7 @@ use crate::{
     contracts::Contracts,
     holds::Holds,
     keys::Keys,
+    labels::Labels,
     lapses::Lapses,
     messages::{Context, Effect, Input},
     own_orders::OwnOrders,
@@ -98,6 +99,7 @@ pub struct Manager {
 
     pub(crate) sales: Sales,
     data_names: DataNames,
+    labels: Labels,
     pub(crate) own_orders: OwnOrders,
     pub(crate) holds: Holds,
     pub(crate) contracts: Contracts,
@@ -147,6 +149,7 @@ impl Manager {
             no_expiry_before: Time::default(),
             sales: Sales::default(),
             data_names: DataNames::default(),
+            labels: Labels::default(),
             own_orders: OwnOrders::default(),
             holds: Holds::default(),
             contracts: Contracts::default(),
@@ -315,7 +318,12 @@ impl Manager {
                 self.look_up(cx, inquiry, contract, &customer, trace);
             }
             ToContract::Activated { contract } => self.activated(cx, contract),
-            ToContract::DataAt { name, allocation } => self.data_names.note(name, allocation),
+            ToContract::DataAt { name, allocation } => {
+                let gone = self.data_names.note(name, allocation);
+                cx.emit_all(gone.and_then(|id| self.labels.remove(&id)).map(Effect::Keep));
+            }
+            ToContract::Lineages(lineages) => self.labels.lineages = lineages,
+            ToContract::SumUsage => self.sum_partner_usage(cx),
             ToContract::Resolved { allocation, route, share } => self.resolved(cx, allocation, route, share),
             ToContract::OverQuota { allocation, route, share, excess, refusal } => {
                 let route = if self.note_excess(allocation, excess) { Ok(route) } else { Err(refusal) };

@@ -171,7 +171,7 @@ pub(crate) const USAGE_PREFIX: &[u8] = b"usage/";
 /// Returns whether the Contract Manager restores the row with this key in the table `starts`. Earlier programs ignore unknown keys
 /// there, and nowhere else.
 pub fn is_own_start_row(key: &[u8]) -> bool {
-    key == RETENTION_KEY || key.starts_with(USAGE_PREFIX)
+    key == RETENTION_KEY || key.starts_with(USAGE_PREFIX) || key.starts_with(crate::labels::LABEL_PREFIX)
 }
 
 /// A closed key (table `keys`, under the order's name).

@@ -76,6 +76,8 @@ pub(crate) struct PendingReserve {
     pub(crate) resolving: bool,
     /// The amounts by which a standby order exceeds its partner's quota.
     pub(crate) excess: Option<Box<kernel::Resources>>,
+    /// The partner that the order is for, and the label of its data.
+    pub(crate) label: Option<Box<(kernel::DomainKey, Key)>>,
     /// Set once it is released: the reason, and the callers that wait for the capacity.
     pub(crate) early_release: Option<(EndReason, Waiters)>,
 }

@@ -9,6 +9,7 @@
 //! | `account.rs` | who used whose capacity |
 //! | `sums.rs` | amounts, days, and the stored sums |
 //! | `meters.rs` | the running meters, also across downtime and clock jumps |
+//! | `monthly.rs` | the sums of each month and partner, for receipts |
 //! | `peers.rs` | the names of other parties |
 //! | `backfill.rs` | the first sums, from the contracts of an earlier version |
 //! | `row.rs` | the keys of the rows |
@@ -16,6 +17,7 @@
 mod account;
 mod backfill;
 mod meters;
+pub(crate) mod monthly;
 mod peers;
 mod row;
 mod sums;

@@ -58,6 +58,10 @@ impl Executor for Executors {
         self.tunnels.perform_network_action(action);
     }
 
+    fn set_pool_peers(&mut self, peers: &std::collections::BTreeSet<kernel::NodeId>) {
+        self.net.set_pool_peers(peers.clone());
+    }
+
     fn prepare(&mut self, output: &Output) {
         if let Output::SendContractRequest { contract, .. } = output {
             self.tunnels.expect_request(contract);

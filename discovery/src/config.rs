@@ -169,8 +169,8 @@ kernel::settings! {
         pub subscribe: Vec<Subscribe>,
         /// The offers that a supernode shows to partners; none by default. Write one `[[discovery.expose]]` table for
         /// each rule, after the other settings of `[discovery]`. `partners` lists your names for the partners, or "*"
-        /// for all. `what` filters the offers as in `tombolo discover`, and matches all of them by default. `resale`
-        /// says whether the rule also applies to offers from other partners.
+        /// for all except the members of your pools. `what` filters the offers as in `tombolo discover`, and matches all
+        /// of them by default. `resale` says whether the rule also applies to offers from other partners.
         pub expose: Vec<Expose>,
     }
 }
@@ -194,6 +194,11 @@ impl Expose {
     /// Returns whether this rule applies to the partner with this name.
     pub fn is_for(&self, partner: &str) -> bool {
         self.partners.iter().any(|name| name == "*" || name == partner)
+    }
+
+    /// Returns whether this rule applies to a partner. A member of a pool must be named.
+    pub(crate) fn applies_to(&self, partner: &manager_messages::Partner) -> bool {
+        if partner.is_of_pool { self.partners.contains(&partner.name) } else { self.is_for(&partner.name) }
     }
 }
 

@@ -223,7 +223,7 @@ impl VisibilityState {
             Viewer::Me | Viewer::Member => None,
             Viewer::Partner(domain) => self.partner(&domain).filter(|partner| partner.on),
         };
-        let is_for = |rule: &&Expose| partner.is_some_and(|partner| rule.is_for(&partner.name));
+        let is_for = |rule: &&Expose| partner.is_some_and(|partner| rule.applies_to(partner));
         let terms = |zone: &'a OpenZone| Some((&zone.id, zone.viewers.get(&partner?.domain.key)?));
         let zone_terms = self.zones.iter().filter_map(terms).collect();
         ViewerFilter {

@@ -7,7 +7,9 @@ use rear_proto::{
     Flavour,
     flavour::Party,
     governance::Change,
+    membership::Token,
     operator::{Description, Federator, Quota, Zone, ZoneId},
+    partner::PartnerToken,
     user::UserName,
 };
 
@@ -154,6 +156,22 @@ pub enum OperatorCommand {
     },
     /// Register all zones that a partner shares, also later ones.
     Borrow(String),
+    /// Remove a borrower of this zone as a partner, and keep its loans for the next key that borrows under its name.
+    ReplaceBorrower { zone: ZoneId, name: String },
+    /// Create the reply to the token of a domain that can't be reached, with the local name for that domain.
+    Reply(Box<PartnerToken>, String),
+    /// Get a new certificate with a token. This doesn't need a supernode.
+    Rejoin(Box<Token>),
+    /// Create a pool with this name.
+    FoundPool(String),
+    /// Invite a domain to a pool. The response is an invitation, unless the domain has joined.
+    InviteToPool { pool: FederationId, name: String, ttl: Span },
+    /// Withdraw an unused invitation to a pool.
+    UninviteFromPool { pool: FederationId, name: String },
+    /// Create a zone unless it exists, and share it with a pool. The amounts change as for `Lend`.
+    LendToPool { zone: Zone, pool: FederationId, limit: Vec<(Resource, Quantity)> },
+    /// Exchange signed sums with the connected partners now.
+    SignUsage,
 }
 
 /// The result of an operator command.

@@ -24,9 +24,11 @@
 //! | subject | files |
 //! |---|---|
 //! | founding and joining a domain | `genesis.rs` |
-//! | certificates | `domain_trust.rs`, `manager/issuing.rs` |
-//! | partners by invitation, and by request | `manager/partnerships.rs`, `manager/partner_requests.rs`, `manager/http_requests.rs` |
-//! | loans, which are invitations that include a shared zone | `manager/loans.rs` |
+//! | certificates | `domain_trust.rs`, `manager/issuing.rs`, `manager/renewal.rs`, `manager/rejoining.rs` |
+//! | partners by invitation, and by request | `manager/inviting.rs`, `manager/partnerships.rs`, `manager/partner_requests.rs`, `manager/http_requests.rs` |
+//! | loans, which are invitations that include a shared zone | `manager/loans.rs`, `manager/successions.rs` |
+//! | pools, whose members become partners by themselves | `manager/pools.rs` |
+//! | signed monthly sums | `receipt.rs`, `manager/receipts.rs` |
 //! | automatic registration of a lender's zones | `interconnect/borrowing.rs` |
 //! | nodes of other domains | `manager/foreign_nodes.rs` |
 //! | the addresses revealed to other domains | `manager/outer_addresses.rs` |
@@ -56,6 +58,7 @@ mod member_table;
 pub mod messages;
 mod partners;
 mod quota_use;
+pub mod receipt;
 mod record;
 mod secrets;
 mod timers;
@@ -68,8 +71,8 @@ pub use catalogues::{CatalogueAddress, ParseCatalogueError};
 pub use clocks::ClockProblem;
 pub use config::Config;
 pub use manager::{
-    Duplicate, IntroducedDomain, Loan, Manager, NetworkAccess, NetworkCaller, PartnerRequestView, Status, is_node_name,
-    loan_zone,
+    Duplicate, IntroducedDomain, Loan, MAX_POOL_MEMBERS, Manager, NetworkAccess, NetworkCaller, PartnerRequestView,
+    PoolView, Status, TokenKind, is_node_name, loan_zone,
 };
 pub use messages::{Effect, Input};
 pub use record::{owner, owner_role};

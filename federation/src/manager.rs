@@ -11,6 +11,7 @@ mod hello;
 mod http_partners;
 mod http_requests;
 mod introductions;
+mod inviting;
 mod issuer_commands;
 mod issuing;
 mod loans;
@@ -25,7 +26,10 @@ mod partner_sharing;
 mod partnerships;
 mod peer;
 mod peer_exchange;
+mod pools;
 mod quotas;
+mod receipts;
+mod rejoining;
 mod renewal;
 mod renewals;
 mod replication;
@@ -35,6 +39,7 @@ mod restore;
 mod rosters;
 mod shares;
 mod status;
+mod successions;
 mod user_limits;
 mod waiting;
 mod zone_commands;
@@ -71,10 +76,12 @@ use crate::{
 };
 pub use duplicates::Duplicate;
 pub use introductions::IntroducedDomain;
+pub use inviting::TokenKind;
 pub use loans::Loan;
 pub use names::is_node_name;
 pub use networks::{NetworkAccess, NetworkCaller};
 pub use partner_requests::PartnerRequestView;
+pub use pools::{MAX_POOL_MEMBERS, PoolView};
 pub use shares::loan_zone;
 pub use status::Status;
 
@@ -85,9 +92,12 @@ use partner_links::LinkState;
 use partner_requests::PartnerRequests;
 use partnerships::PendingAcceptance;
 use peer::Peer;
+use pools::Pools;
+use receipts::{Offer, Receipts};
 use replication::Replication;
 use requests::PendingRequest;
 use restore::Restored;
+use successions::Succession;
 
 /// The Federation Manager.
 #[derive(Debug)]
@@ -155,9 +165,13 @@ pub struct Manager {
     news_rounds: RoundLimit,
     renewals_tried: u64,
     restored: Restored,
-    /// Boxed, like `federations` and `replication`: only supernodes fill them.
+    /// Boxed, like several of the next fields: only supernodes fill them.
     links: Box<LinkState>,
     federations: Box<FederationSync>,
+    pools: Box<Pools>,
+    receipts: Box<Receipts>,
+    /// The loans that have moved to another key, by their first key.
+    successions: BTreeMap<DomainKey, Succession>,
     partner_requests: PartnerRequests,
     replication: Box<Replication>,
     clock_trouble: Option<ClockProblem>,
@@ -212,6 +226,9 @@ impl Manager {
             restored: Restored::default(),
             links: Box::default(),
             federations: Box::default(),
+            pools: Box::default(),
+            receipts: Box::default(),
+            successions: BTreeMap::new(),
             partner_requests: PartnerRequests::default(),
             replication: Box::default(),
             clock_trouble: None,
@@ -260,6 +277,9 @@ impl Manager {
                     self.name(&node).map(|name| manager_messages::ToContract::Named { node, name: name.to_owned() });
                 cx.emit_all(named.map(Effect::Contract));
             }
+            ToFederation::UsageChanged if self.role == Role::Supernode => self.plan_signing(cx.now),
+            ToFederation::UsageChanged => {}
+            ToFederation::Usage(usage) => self.usage_summed(cx, &usage),
             ToFederation::ReturnQuota { order } => self.return_quota(cx, order),
         }
     }
@@ -298,8 +318,9 @@ impl kernel::Manager for Manager {
             Input::PeerFrom { node, address } => drop(self.partner_requests.sources.insert(node, address)),
             Input::PeerDown { node } => self.peer_down(cx, &node),
             Input::PeerRequest { ticket, from, request } => {
+                let offer = Offer::of(from, &request);
                 let answer = self.handle_request(cx, from, request).unwrap_or_else(Response::from);
-                cx.emit(Effect::Reply { ticket, answer });
+                self.reply_with_usage(cx, ticket, offer, answer);
             }
             Input::PeerResponse { request_id, from, answer } => match self.take_pending(request_id, from) {
                 Some(PendingRequest::Hello) => self.handle_hello_response(cx, request_id, from, answer),
@@ -312,6 +333,9 @@ impl kernel::Manager for Manager {
                 Some(PendingRequest::Ping(ticket, at)) => self.handle_ping_response(cx, ticket, from, at, answer),
                 Some(PendingRequest::Keeping) => self.handle_keeping_response(now, from, &answer),
                 Some(PendingRequest::Minutes(federation)) => self.handle_sync_response(cx, from, federation, answer),
+                Some(PendingRequest::Rejoin(ticket)) => self.handle_rejoin_response(cx, ticket, from, answer),
+                Some(PendingRequest::Meet(member)) => self.handle_meet_response(cx, member, from, answer),
+                Some(PendingRequest::Usage) => self.handle_usage_response(cx, from, answer),
                 None => {}
             },
             Input::Addresses(addresses) => self.addresses_changed(cx, addresses),
@@ -386,6 +410,8 @@ impl kernel::Manager for Manager {
                         cx.emit(Effect::Keep(record::invitation(&digest, None)));
                     }
                 }
+                // A forgotten member would become a partner again.
+                Timer::PartnerEnds(domain) if self.is_pool_member(&domain) => {}
                 Timer::PartnerEnds(domain) => self.forget_partner(cx, &domain),
                 Timer::Share => self.share(cx),
                 Timer::ShareWith(node) => self.share_with(cx, node),
@@ -397,6 +423,9 @@ impl kernel::Manager for Manager {
                 Timer::Apply(domain) => drop(self.contact_planned(cx, None, domain)),
                 Timer::Count => self.count_votes(cx),
                 Timer::GovernanceSync => self.send_new_messages(cx),
+                Timer::Pools => self.tend_pools(cx),
+                Timer::Meet(member) => self.meet(cx, member),
+                Timer::Sign => self.sign_usage(cx, None),
             }
         }
     }

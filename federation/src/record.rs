@@ -49,6 +49,12 @@ pub(crate) const PARTNER_LINK: &[u8] = b"edge/";
 pub(crate) const QUOTA_USE: &[u8] = b"stake/";
 /// Key of the zones that are shared with federations.
 pub(crate) const FEDERATION_SHARES: &[u8] = b"federation-shares";
+/// Key of the admissions to pools that aren't decided yet.
+pub(crate) const ADMISSIONS: &[u8] = b"admissions";
+/// Prefix for the first key of a loan that has moved to another key.
+pub(crate) const SUCCESSION: &[u8] = b"succession/";
+/// Prefix for a partner's supernode and a month.
+pub(crate) const RECEIPTS: &[u8] = b"receipts/";
 
 /// Prefix for the id of a forgotten federation.
 pub(crate) const FORGOTTEN: &[u8] = b"forgotten/";
@@ -294,7 +300,18 @@ pub(crate) struct InvitationRecord {
     pub(crate) expires: Time,
     /// The domain that has accepted it.
     pub(crate) used: Option<DomainKey>,
-    pub(crate) loan: Option<LoanTerms>,
+    pub(crate) grant: Grant,
+}
+
+/// What a domain gets when it accepts an invitation, besides the partnership. Add new variants at the end.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Grant {
+    Nothing,
+    Loan(LoanTerms),
+    /// Its admission to a pool.
+    Pool(FederationId),
+    /// This domain as a borrower: the invitation is the reply to one of that domain, which couldn't be reached.
+    Reply(DomainKey),
 }
 
 /// The share that a domain gets when it accepts an invitation.
@@ -315,14 +332,16 @@ pub(crate) struct ForeignRecord {
 impl Record for SecretRecord {}
 impl Record for StoredPartnerRecord {}
 impl Record for InvitationRecord {
-    const VERSION: u16 = 2;
+    const VERSION: u16 = 3;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
-        if version != 1 {
-            return Err(format!("unknown version {version}"));
-        }
-        let (name, expires, used) = codec::decode(bytes).map_err(|error| error.to_string())?;
-        Ok(Self { name, expires, used, loan: None })
+        let read = match version {
+            1 => codec::decode(bytes).map(|(name, expires, used)| (name, expires, used, None)),
+            2 => codec::decode(bytes),
+            _ => return Err(format!("unknown version {version}")),
+        };
+        let (name, expires, used, loan) = read.map_err(|error| error.to_string())?;
+        Ok(Self { name, expires, used, grant: loan.map_or(Grant::Nothing, Grant::Loan) })
     }
 }
 impl Record for ForeignRecord {}
@@ -437,7 +456,14 @@ mod tests {
         let body = codec::encode(&("beta", Time(7), Some(DomainKey([3; 32]))));
         let read: InvitationRecord = decode(Table::Partners, &[&[1, 0], &body[..]].concat()).unwrap();
         assert_eq!((&*read.name, read.expires, read.used), ("beta", Time(7), Some(DomainKey([3; 32]))));
-        assert!(read.loan.is_none());
+        assert!(matches!(read.grant, Grant::Nothing));
+    }
+
+    #[test]
+    fn an_invitation_of_version_2_keeps_its_loan() {
+        let body = codec::encode(&("beta", Time(7), None::<()>, Some(("zone0001", Resources::default(), true))));
+        let read: InvitationRecord = decode(Table::Partners, &[&[2, 0], &body[..]].concat()).unwrap();
+        assert!(matches!(read.grant, Grant::Loan(terms) if terms.zone.as_str() == "zone0001" && terms.is_named));
     }
 
     #[test]

@@ -45,6 +45,12 @@ pub(crate) enum Timer {
     Count,
     /// Send new governance messages.
     GovernanceSync,
+    /// Take the steps that are due in pools.
+    Pools,
+    /// Ask this member of a pool to become a partner.
+    Meet(DomainKey),
+    /// Sign the usage with partners.
+    Sign,
 }
 
 impl Timer {
@@ -70,7 +76,10 @@ impl Timer {
             | Self::Waiting
             | Self::Apply(_)
             | Self::Count
-            | Self::GovernanceSync => false,
+            | Self::GovernanceSync
+            | Self::Pools
+            | Self::Meet(_)
+            | Self::Sign => false,
         }
     }
 }
@@ -96,6 +105,8 @@ impl kernel::TimerKey for Timer {
             Self::Apply(_) => "partner-request",
             Self::Count => "count-votes",
             Self::GovernanceSync => "minutes",
+            Self::Pools | Self::Meet(_) => "pools",
+            Self::Sign => "receipts",
         }
     }
 }

@@ -14,14 +14,14 @@ use crate::{
 };
 
 /// Lets beta lend its zone 1.
-fn lend(net: &mut Net, to: Option<&str>, cpu: Option<u64>) -> Result<Option<PartnerToken>, Refusal> {
+pub(crate) fn lend(net: &mut Net, to: Option<&str>, cpu: Option<u64>) -> Result<Option<PartnerToken>, Refusal> {
     let OperatorCommand::CreateZone(zone) = zone(1) else { unreachable!() };
     let to = to.map(str::to_owned);
     let limit = Vec::from_iter(cpu.map(|cpu| (Resource::Cpu, quota(cpu, 0).limit.cpu)));
     net.lend(BETA, OperatorCommand::Lend { zone, to, limit, ttl: DAY })
 }
 
-fn join(net: &mut Net, n: u8, token: &PartnerToken) -> Result<(), Refusal> {
+pub(crate) fn join(net: &mut Net, n: u8, token: &PartnerToken) -> Result<(), Refusal> {
     net.connect(n, BETA);
     net.partner_accept(n, token, "beta")?;
     net.done(n, OperatorCommand::Borrow("beta".to_owned()));
@@ -30,7 +30,7 @@ fn join(net: &mut Net, n: u8, token: &PartnerToken) -> Result<(), Refusal> {
 }
 
 /// Returns the cores that beta has granted to a borrower.
-fn granted(net: &Net, n: u8) -> Option<u64> {
+pub(crate) fn granted(net: &Net, n: u8) -> Option<u64> {
     net.link(n, "beta").granted(&zone_id(1)).map(|grant| grant.quota.limit.cpu.to_units())
 }
 
@@ -38,7 +38,7 @@ fn borrowers(net: &Net) -> Vec<(String, bool)> {
     net.nodes[&BETA].manager.loans(&zone_id(1)).into_iter().map(|loan| (loan.borrower, loan.has_joined)).collect()
 }
 
-fn end(to: Option<&str>) -> OperatorCommand {
+pub(crate) fn end(to: Option<&str>) -> OperatorCommand {
     OperatorCommand::EndLoan { zone: zone_id(1), to: to.map(str::to_owned) }
 }
 

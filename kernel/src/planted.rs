@@ -212,6 +212,8 @@ mutations! {
     NewestStandbyWins = "newest-standby-wins",
     /// A node that restarts after midnight counts the usage before midnight again.
     CountTwice = "count-twice",
+    /// A member of a pool approves the partnership request of a former member by itself.
+    ApproveFormer = "approve-former",
 }
 
 impl From<Bug> for Mutation {

@@ -2,6 +2,8 @@
 
 mod data;
 mod limits;
+mod pools;
+mod repair;
 
 use std::{
     fs,

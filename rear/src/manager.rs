@@ -367,6 +367,7 @@ impl Manager {
             ToRear::Bind { allocation, contract } => self.bind(cx, allocation, contract),
             ToRear::Close { allocation, reason: _ } => self.close(cx, allocation),
             ToRear::Vacate { allocation } => self.vacate(cx, allocation),
+            ToRear::EndSale { contract } => self.end_contract(cx, contract),
 
             ToRear::Forward { allocation, buyer, seller, resources } => {
                 self.forward(cx, allocation, buyer, seller, resources);

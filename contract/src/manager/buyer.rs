@@ -6,7 +6,7 @@ use rear_proto::{
     Code, Endorsement, Extensions, Order, Purchase, Refusal, Response, Signed, Trace, away,
     extensions::{
         Extended as _,
-        order::{PROBE, USER, WORKLOAD},
+        order::{DATA_LABEL, PROBE, USER, WORKLOAD},
     },
     local::PathNews,
     membership::Role,
@@ -66,6 +66,9 @@ impl Manager {
         }
         if self.role == Role::Supernode && !plan.is_of_domain {
             self.add_holder(&mut order, Holder::new(self.me, plan.user), true);
+            if let Some(label) = plan.data_label {
+                order.set(DATA_LABEL, &(label.key, label.inherits));
+            }
         }
         if let Some(workload) = plan.workload {
             // Without this node's secret, a seller could guess the names behind the id.

@@ -48,6 +48,7 @@ impl Manager {
         let (name, link, side) = (entry.name(), entry.record.link, entry.record.side);
         if let Some(row) = first_activation {
             cx.emit(Effect::Keep(row));
+            cx.emit_all(self.labels.used(entry.allocation(&self.data_names), cx.now).map(Effect::Keep));
             self.meter_contract(cx, id);
         }
         self.sales.activate(&name);

@@ -3,14 +3,14 @@
 use std::{collections::BTreeSet, ops::Range};
 
 use kernel::{AllocationId, ContractId, NodeId, Resources, Time};
-use manager_messages::ToFederation;
+use manager_messages::{PartnerUsage, ToFederation};
 use rear_proto::{RecordError, Table, record::decode, user::UserName};
 
 use super::Manager;
 use crate::{
     contract_entry::ContractEntry,
     messages::{Context, Effect},
-    usage::{Account, Amounts, Day, Meter, Peer, RowKey, Subject, Sum},
+    usage::{Account, Amounts, Day, Meter, Peer, RowKey, Subject, Sum, monthly},
 };
 
 impl Manager {
@@ -38,6 +38,9 @@ impl Manager {
         let Some(meter) = self.meter_for(cx.now, &id) else { return };
         self.meters.start(Subject::Contract(id), meter);
         meter.account.nodes().for_each(|node| self.find_name(cx, node));
+        if self.partner_node(&meter.account).is_some() {
+            cx.emit(Effect::Federation(ToFederation::UsageChanged));
+        }
     }
 
     fn meter_for(&self, now: Time, id: &ContractId) -> Option<Meter> {
@@ -98,5 +101,27 @@ impl Manager {
         let nodes = self.usage(cx.now, Day::ALL).flat_map(|(_, account, _)| account.nodes());
         let unnamed: BTreeSet<_> = nodes.filter(|node| self.peers.get(node).is_none()).collect();
         unnamed.into_iter().for_each(|node| self.find_name(cx, node));
+        if self.peers.iter().any(|(_, peer)| peer.partner.is_some()) {
+            cx.emit(Effect::Federation(ToFederation::UsageChanged));
+        }
+    }
+
+    /// Returns the other party of an account, if that is a partner's supernode.
+    fn partner_node(&self, account: &Account) -> Option<NodeId> {
+        account.peer.filter(|node| self.peers.get(node).is_some_and(|peer| peer.partner.is_some()))
+    }
+
+    /// Sends Federation the sums that it may sign.
+    pub(super) fn sum_partner_usage(&self, cx: &mut Context<'_>) {
+        let first = monthly::first_day(cx.now);
+        let usage = self.usage(cx.now, first..Day::ALL.end);
+        let of_partners =
+            usage.filter_map(|(day, account, sum)| Some((self.partner_node(&account)?, day, account, sum)));
+        let usage = PartnerUsage {
+            months: monthly::month_of(first)..=monthly::month_of(Day::of(cx.now)),
+            sums: monthly::add_up(of_partners),
+            is_growing: self.accounts_in_use().any(|account| self.partner_node(&account).is_some()),
+        };
+        cx.emit(Effect::Federation(ToFederation::Usage(Box::new(usage))));
     }
 }

@@ -16,6 +16,7 @@ use super::Manager;
 use crate::{
     allocation::forwarding,
     contract_entry::ContractEntry,
+    labels::LABEL_PREFIX,
     messages::{Context, Effect},
     own_orders::{OwnOrder, Stage},
     pending_releases::{Notify, ReleaseSubject},
@@ -72,6 +73,10 @@ impl Manager {
                 self.keys.restore(name()?, record);
             }
             Table::Starts if is_usage_row(key) => self.restore_usage(key, value)?,
+            Table::Starts if key.starts_with(LABEL_PREFIX) => {
+                let id = key.last_chunk().ok_or_else(|| damaged("its key contains no allocation id"))?;
+                self.labels.restore(AllocationId(*id), value)?;
+            }
             Table::Starts if is_own_start_row(key) => self.retention.restore_record(decode(table, value)?),
             _ => return Err(damaged("the Contract Manager does not use this table")),
         }

@@ -9,7 +9,7 @@ use rear_proto::{
     Code, Contract, Endorsement, Mode, Order, Party, Refusal, Reserved, Response, Signed, Trace, away,
     extensions::{
         Extended as _, contract, hold,
-        order::{EXCESS, PROBE, STANDBY, WORKLOAD},
+        order::{DATA_LABEL, EXCESS, PROBE, STANDBY, WORKLOAD},
         reserve::AGE,
     },
     local::{Caller, Side},
@@ -86,6 +86,7 @@ impl Manager {
             since: self.promises_count_from(now, reserve.get(AGE)),
             resolving,
             excess: order.get(EXCESS).filter(|_| matches!(caller, Caller::Member(Role::Supernode))).map(Box::new),
+            label: None,
             early_release: None,
         };
         let order = reserve.order.digest();
@@ -115,8 +116,15 @@ impl Manager {
         let holder = self.holder_of(pending);
         let excess = pending.excess.clone();
         let is_probe = order.mode == Mode::Hold && order.has(PROBE);
-        let (allocation, data) = (self.data_names.allocation(order, away), data_name(order));
-        let customer = Box::new(match share.or_else(|| relay::share_of(order, &pending.caller)) {
+        // The supernode that the order has entered the domain by scopes its label.
+        let scope = |label| share.as_ref().map_or(label, |share| self.labels.scoped(&share.partner, &label));
+        let (label, inherits) = order.get(DATA_LABEL).map_or((None, false), |it| (Some(scope(it.0)), it.1));
+        let share = share.or_else(|| relay::share_of(order, &pending.caller));
+        let label = share.as_ref().map(|share| share.partner).zip(label);
+        let inherited = || label.and_then(|(partner, label)| self.labels.inherited(&partner, &label));
+        let known = self.data_names.find(order).or_else(|| inherited().filter(|_| inherits && !order.returns()));
+        let (allocation, data) = (known.unwrap_or_else(|| self.data_names.allocation(order, away)), data_name(order));
+        let customer = Box::new(match share {
             Some(share) => Customer::Partner(share),
             None if pending.abroad => Customer::Foreign,
             None => Customer::Domain,
@@ -128,6 +136,9 @@ impl Manager {
         if let Some(earlier) = self.sales.set_allocation(name, allocation) {
             // The buyer has lost contact through its earlier contract, and comes back by another path.
             return self.replace_sale(cx, name, earlier);
+        }
+        if let Some(Sale { phase: Phase::Requested(pending), .. }) = self.sales.get_mut(name) {
+            pending.label = label.map(Box::new);
         }
         self.yield_to_members(cx, name);
         cx.emit(Effect::StepDone(trace, Action::ContractDrawn));
@@ -177,7 +188,8 @@ impl Manager {
             return cx.emit(Effect::Rear(ToRear::Close { allocation, reason: EndReason::Released }));
         };
         let Some(pending) = self.sales.get_mut(&name).and_then(Sale::take_request) else { return };
-        let PendingReserve { order: signed, abroad, waiters, trace, early_release, .. } = pending;
+        let PendingReserve { order: signed, abroad, waiters, trace, early_release, label, .. } = pending;
+        cx.emit_all(label.and_then(|it| self.labels.ordered(allocation, it.0, it.1)).map(Effect::Keep));
         let (Some(order), None) = (signed.claimed().cloned(), &early_release) else {
             let (reason, released) = early_release.unwrap_or((EndReason::Released, Waiters::default()));
             return self.return_grant(cx, name, reason, waiters, released);

@@ -34,7 +34,7 @@ pub(super) fn domain(number: u8) -> DomainKey {
 
 pub(super) fn partner(number: u8, supernode: NodeId) -> Partner {
     let domain = Domain { key: domain(number), name: format!("domain {number}") };
-    Partner { name: domain.name.clone(), domain, on: true, supernodes: vec![supernode] }
+    Partner { name: domain.name.clone(), domain, on: true, is_of_pool: false, supernodes: vec![supernode] }
 }
 
 pub(super) fn credentials(node: NodeId) -> Credentials {
@@ -82,6 +82,7 @@ pub(super) fn order_plan(seller: NodeId, key: u8, mode: Mode) -> OrderPlan {
         is_of_domain: false,
         user: None,
         is_probe: false,
+        data_label: None,
         workload: None,
         standby: None,
         key: Key([key; 16]),

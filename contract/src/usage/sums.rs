@@ -5,6 +5,7 @@ use std::{
     ops::Range,
 };
 
+use jiff::{Timestamp, civil::Date, tz::Offset};
 use kernel::{Resources, Time};
 use rear_proto::{
     Record, Row,
@@ -32,6 +33,11 @@ impl Day {
     pub const fn start(self) -> Time {
         Time(self.0.saturating_mul(DAY_MILLIS))
     }
+
+    pub fn date(self) -> Date {
+        let start = i64::try_from(self.start().0).ok().and_then(|it| Timestamp::from_millisecond(it).ok());
+        Offset::UTC.to_datetime(start.unwrap_or(Timestamp::MAX)).date()
+    }
 }
 
 /// Capacity and its price, each multiplied by milliseconds.
@@ -53,6 +59,14 @@ impl Amounts {
             gpus: resources.gpu.to_units().into(),
             monthly_price: price.map_or(0, monthly),
         }
+    }
+
+    /// Returns the hours of cores, GiB and GPUs, each rounded to the nearest millionth.
+    pub fn microhours(&self) -> [u64; 3] {
+        // A millionth of an hour has 3.6 milliseconds.
+        [(self.millicores, 1000), (self.memory_bytes, 1 << 30), (self.gpus, 1)].map(|(sum, unit): (u128, u128)| {
+            (sum.saturating_mul(10).saturating_add(18 * unit) / (36 * unit)).try_into().unwrap_or(u64::MAX)
+        })
     }
 
     /// Returns the cost, rounded to the nearest millionth.

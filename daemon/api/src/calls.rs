@@ -42,6 +42,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
              usage")
         .list(Read, "/v1/hosted/data", super::ps::stored, "The disk space of the workloads on this machine, including kept data")
         .list(Read, "/v1/usage", accounting::report, "Hours and costs by month, day, partner and user")
+        .list(Read, "/v1/receipts", super::receipts::list, "The monthly sums that this node and its partners have signed")
+        .post(Operate, "/v1/receipts", super::receipts::sign, "Signs the usage up to now with all connected partners")
         .list(Read, "/v1/hosted", overview::hosted, "Workloads of other nodes that run here")
         .list(Read, "/v1/virtual-nodes", overview::virtual_nodes, "The virtual nodes in this node's Kubernetes cluster")
         .get(Read, "/metrics", routes::metrics, "Metrics for Prometheus")
@@ -205,6 +207,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .delete(Admin, "/v1/domain/members/{node}", routes::remove, "Removes a node from the domain")
         .get(Read, "/v1/domain/names", routes::names, "The names of the domain's nodes, by their ids")
         .post(Admin, "/v1/domain/invite", routes::invite, "Creates a token with which one node can join")
+        .post(Admin, "/v1/domain/rejoin", super::joining::rejoin, "Replaces this node's expired certificate, using a new token")
         .group("Partners")
         .list(Read, "/v1/partners", partners::list, "Partner domains")
         .post(Admin, "/v1/partners", operators::plan, "Adds a partner, with the details that its operator has provided")
@@ -254,9 +257,15 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(
             Admin,
             "/v1/loans/accept",
-            super::loans::accept,
-            "Accepts a lender's invitation, and requests access to its zones",
+            super::joining::accept,
+            "Accepts an invitation to borrow or to join a pool, and requests access to the inviter's zones",
         )
+        .post(Admin, "/v1/loans/reply", super::joining::reply, "Creates a token with which an inviter that can't be reached \
+             connects to this node instead")
+        .list(Read, "/v1/pools", super::pools::list, "The pools that this domain belongs to or is joining")
+        .post(Admin, "/v1/pools", super::pools::found, "Founds a pool")
+        .post(Admin, "/v1/pools/{pool}/invitations", super::pools::invite, "Invites a domain to a pool that this one has founded")
+        .delete(Admin, "/v1/pools/{pool}/invitations/{name}", super::pools::uninvite, "Withdraws an unused invitation to a pool")
         .group("Zones")
         .get(Read, "/v1/federator", zones::federator, "The details that partners see about this domain")
         .put(Admin, "/v1/federator", zones::describe, "Changes the details that partners see about this domain")

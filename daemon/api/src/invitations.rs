@@ -1,14 +1,47 @@
-//! Writes the command with which an operator accepts an invitation, and warns if other machines can't reach this node.
+//! Prepares invitations for people: proposes names, writes the command that accepts one, and warns if this node can't be reached.
 
+use agent::{Command, CommandResponse, Managers};
 use daemon_files::config::DEFAULT_DOMAIN;
-use kernel::Reach;
+use daemon_http::problem::Problem;
+use federation::commands::OperatorCommand;
+use kernel::{Reach, Span, Time};
 use rear_proto::flavour::Domain;
 use rear_proto::limits;
 use rear_proto::membership::Token;
 use rear_proto::partner::PartnerToken;
 
+use super::{State, answer::unexpected};
+
 /// The most letters of a proposed name.
 const MAX_NAME: usize = 32;
+
+/// Runs a command that may create a token for another domain, and returns that.
+pub(crate) async fn issue(state: &State, command: OperatorCommand) -> Result<Option<PartnerToken>, Problem> {
+    let mut token = match state.0.agent.command(Command::Operate(command)).await? {
+        CommandResponse::PartnerInvited(token) => *token,
+        CommandResponse::Operated(_) => return Ok(None),
+        other => return Err(unexpected(&other)),
+    };
+    let me = state.0.id;
+    if let Some(name) = state.0.agent.read(move |managers, _| managers.federation.name(&me).map(str::to_owned)).await? {
+        replace_default_name(&mut token, name);
+    }
+    Ok(Some(token))
+}
+
+/// Returns the token that tells a partner this node's addresses, and whether the partner is connected.
+pub(crate) async fn reconnection(
+    state: &State,
+    partner: String,
+    ttl: Span,
+) -> Result<Option<(PartnerToken, bool)>, Problem> {
+    let query = move |managers: &Managers, now: Time| {
+        let token = managers.federation.reconnection(&partner, now + ttl)?;
+        let view = managers.federation.partners(now).find(|it| it.name == partner)?;
+        Some((token, view.supernodes.iter().any(|(_, is_connected)| *is_connected)))
+    };
+    Ok(state.0.agent.read(query).await?)
+}
 
 /// Returns the command that makes another machine a node of this domain.
 pub(crate) fn join_command(token: &Token) -> String {
@@ -54,6 +87,17 @@ pub(crate) fn warning(addresses: &[String]) -> Option<String> {
         }
         Reach::World => return None,
     };
+    Some(text.to_owned())
+}
+
+/// As [`warning`], for the invitations of `tombolo lend`, which has an option for the address.
+pub(crate) fn partner_warning(addresses: &[String]) -> Option<String> {
+    if addresses.iter().map(|address| Reach::of_address(address)).max() != Some(Reach::Site) {
+        return warning(addresses);
+    }
+    let text = "this node only has addresses in its own network or VPN. For a machine elsewhere, forward the node's port at the \
+                router and add --address HOST, unless that machine can be reached itself: then `join` there prints a line \
+                for you";
     Some(text.to_owned())
 }
 

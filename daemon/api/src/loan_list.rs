@@ -81,6 +81,7 @@ fn lent(managers: &Managers, now: Time, me: NodeId, partners: &Partners) -> Vec<
                 used: Amounts(used.unwrap_or_default()),
                 stored_bytes: key.filter(|_| is_measured).map(|key| managers.rear.filled_by(key, id)),
                 invited_until,
+                pool: loan.pool,
                 resumes_at: closed.and_then(|closed| closed.until),
             });
         }
@@ -114,6 +115,7 @@ fn borrowed(managers: &Managers, now: Time, lender: &PartnerView) -> Vec<LoanSta
             used: Amounts(contracts.fold(Resources::default(), |sum, it| sum.saturating_add(&it.partition))),
             stored_bytes: None,
             invited_until: None,
+            pool: None,
             resumes_at: closed.and_then(|closed| closed.until),
         }
     });

@@ -1,4 +1,6 @@
-//! `/v1/loans`: lends a machine by one invitation, ends such a loan, and accepts one.
+//! `/v1/loans`: lends a machine to a borrower or a pool, and ends such a loan.
+
+use std::{collections::BTreeSet, time::Duration};
 
 use agent::{Command, CommandResponse, Managers};
 use daemon_http::{
@@ -6,26 +8,32 @@ use daemon_http::{
     problem::Problem,
 };
 use federation::{
+    PoolView,
     commands::{CommandResult, OperatorCommand},
     interconnect::Obstacle,
 };
 use futures::future::{join_all, try_join_all};
-use kernel::{AllocationId, NodeId, Resource, Time};
+use kernel::{AllocationId, DomainKey, NodeId, Resource, Time};
 use rear_proto::{
     Code, Extensions, Refusal, limits,
     operator::{Nodes, Quota, Zone, ZoneId, ZoneInfo},
-    partner::PartnerToken,
 };
 use schemars::JsonSchema;
 use serde::Deserialize;
+use tokio::time::{sleep, timeout};
 
 use super::{
     State,
     answer::{Answer, operate, unexpected, unexpected_result},
-    invitations, partners, resolve,
-    schema::{BorrowBody, EndLoanBody, Flavour, Lent, Loan, LoanBody, LoanEnded, LoanLimit, Partner},
+    invitations, resolve,
+    schema::{EndLoanBody, Flavour, Lent, Loan, LoanBody, LoanEnded, LoanLimit, Reconnection},
     zones,
 };
+
+/// Jobs get up to a minute to save their work when a loan ends.
+const END_TIMEOUT: Duration = Duration::from_secs(75);
+/// The time between two checks whether they have ended.
+const END_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Lends a machine, changes the limit of a loan, or replaces its invitation.
 pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Lent> {
@@ -39,36 +47,57 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
     let whole = body.limit.map(|limit| limit.or(Quota::UNLIMITED));
     let replaced = whole.into_iter().flat_map(|limit| Resource::ALL.map(|resource| (resource, limit.of(resource))));
     let limit = replaced.chain(body.change.unwrap_or_default().given()).collect();
-    let (before, _) = find(&state, &id, body.to.as_deref()).await?;
-    let command = OperatorCommand::Lend { zone: Zone { info, nodes }, to: body.to.clone(), limit, ttl: body.ttl() };
-    let mut token = match state.0.agent.command(Command::Operate(command)).await? {
-        CommandResponse::PartnerInvited(token) => Some(*token),
-        CommandResponse::Operated(_) => None,
-        other => return Err(unexpected(&other)),
-    };
+    let zone = Zone { info, nodes };
     let me = state.0.id;
-    let query = move |managers: &Managers, _: Time| {
-        let offers = offers_of(managers, node, me).iter().map(Flavour::from).collect();
-        (managers.federation.name(&me).map(str::to_owned), offers)
-    };
-    let (name, offers) = state.0.agent.read(query).await?;
-    if let (Some(token), Some(name)) = (&mut token, name) {
-        invitations::replace_default_name(token, name);
+    let offers = move |managers: &Managers, _: Time| offers_of(managers, node, me).iter().map(Flavour::from).collect();
+    let offers = state.0.agent.read(offers).await?;
+    let pool = meant_pool(&state, &id, body.pool.clone(), body.to.clone()).await?;
+    if body.replace {
+        let name = body.to.clone().ok_or_else(|| Problem::malformed("`replace` needs the borrower's name in `to`"))?;
+        operate(&state, OperatorCommand::ReplaceBorrower { zone: id.clone(), name }).await?;
     }
-    let (loan, others) = find(&state, &id, body.to.as_deref()).await?;
+    let borrower = pool.as_ref().map_or(Borrower::Named(body.to.as_deref()), |pool| Borrower::Pool(&pool.name));
+    let (before, _) = find(&state, &id, borrower).await?;
+    let command = match &pool {
+        Some(pool) => OperatorCommand::LendToPool { zone, pool: pool.id, limit },
+        None => OperatorCommand::Lend { zone, to: body.to.clone(), limit, ttl: body.ttl() },
+    };
+    let token = invitations::issue(&state, command).await?;
+    let (loan, others) = find(&state, &id, borrower).await?;
     let loan = loan.ok_or_else(unexpected_result)?;
-    let mut other_zones = shared_zones(&state, node, loan.to.clone()).await?;
-    other_zones.retain(|zone| zone != id.as_str());
+    let (mut other_zones, mut reconnection, mut inherits) = (Vec::new(), None, false);
+    if !loan.is_pool {
+        other_zones = shared_zones(&state, node, loan.to.clone()).await?;
+        other_zones.retain(|zone| zone != id.as_str());
+        reconnection = invitations::reconnection(&state, loan.to.clone(), body.ttl()).await?.filter(|_| loan.joined);
+        let name = loan.to.clone();
+        inherits =
+            !loan.partner && state.0.agent.read(move |it, _| !it.federation.predecessors(&name).is_empty()).await?;
+    }
+    let addresses = token.as_ref().or(reconnection.as_ref().map(|(token, _)| token)).map(|it| &it.inviter.addresses);
     Ok(axum::Json(Lent {
         loan,
         other_zones,
-        warning: token.as_ref().and_then(|token| invitations::warning(&token.inviter.addresses)),
+        warning: addresses.and_then(|addresses| invitations::partner_warning(addresses)),
         token: token.map(|token| token.to_string()),
+        reconnection: reconnection.map(|(token, connected)| Reconnection { token: token.to_string(), connected }),
+        inherits,
         was_invited: before.is_some_and(|loan| loan.invited_until.is_some()),
         zone: id.to_string(),
         offers,
         others,
     }))
+}
+
+async fn meant_pool(
+    state: &State,
+    zone: &ZoneId,
+    pool: Option<String>,
+    to: Option<String>,
+) -> Result<Option<PoolView>, Problem> {
+    let zone = zone.clone();
+    let query = move |managers: &Managers, _| managers.federation.meant_pool(&zone, pool.as_deref(), to.as_deref());
+    Ok(state.0.agent.read(query).await??)
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -78,11 +107,19 @@ pub(crate) struct LimitQuery {
     node: Option<String>,
     /// Your name for the borrower; by default the machine's only borrower.
     to: Option<String>,
+    /// A pool, instead of a borrower.
+    pool: Option<String>,
 }
 
-pub(crate) async fn limit(state: State, UrlQuery(LimitQuery { node, to }): UrlQuery<LimitQuery>) -> Answer<LoanLimit> {
+pub(crate) async fn limit(
+    state: State,
+    UrlQuery(LimitQuery { node, to, pool }): UrlQuery<LimitQuery>,
+) -> Answer<LoanLimit> {
     let (_, zone) = machine(&state, node.as_deref()).await?;
-    let limit = state.0.agent.read(move |managers, _| managers.federation.loan_limit(&zone, to.as_deref())).await??;
+    let limit = match meant_pool(&state, &zone, pool, to.clone()).await? {
+        Some(pool) => pool.zones.get(&zone).copied().unwrap_or(Quota::whole().limit),
+        None => state.0.agent.read(move |managers, _| managers.federation.loan_limit(&zone, to.as_deref())).await??,
+    };
     Ok(axum::Json(LoanLimit { limit: zones::limits(&limit) }))
 }
 
@@ -99,7 +136,10 @@ pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<L
             ));
         }
     };
-    let (loan, _) = find(&state, &zone, body.to.as_deref()).await?;
+    if let Some(pool) = meant_pool(&state, &zone, body.pool, body.to.clone()).await? {
+        return end_for_pool(&state, zone, pool).await;
+    }
+    let (loan, _) = find(&state, &zone, Borrower::Named(body.to.as_deref())).await?;
     let ended = OperatorCommand::EndLoan { zone: zone.clone(), to: body.to.clone() };
     let left = match state.0.agent.command(Command::Operate(ended)).await {
         Ok(CommandResponse::Operated(CommandResult::Plan(left))) => left,
@@ -129,21 +169,50 @@ pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<L
     try_join_all(doomed.iter().map(|id| delete_data(&state, *id))).await?;
     let borrower = to.clone();
     let count = move |managers: &Managers, _: Time| {
-        let partner = managers.federation.interconnect().named(&borrower);
-        managers.rear.kept().filter(|it| it.share().is_some_and(|share| Some(share.partner) == partner)).count()
+        let keys = keys_of(managers, &borrower);
+        managers.rear.kept().filter(|it| it.share().is_some_and(|share| keys.contains(&share.partner))).count()
     };
     let kept = if node == state.0.id { Some(state.0.agent.read(count).await?) } else { None };
     let other_zones = shared_zones(&state, node, to.clone()).await?;
-    Ok(axum::Json(LoanEnded { to, contracts, kept, deleted: doomed.len(), other_zones }))
+    Ok(axum::Json(LoanEnded { to, is_pool: false, contracts, kept, deleted: doomed.len(), other_zones }))
+}
+
+/// Ends the loan to a pool, and waits until the contracts of its members have ended with it.
+async fn end_for_pool(state: &State, zone: ZoneId, pool: PoolView) -> Answer<LoanEnded> {
+    if !pool.zones.contains_key(&zone) {
+        return Err(Problem::not_found(format!("this machine is not lent to pool {}", pool.name)));
+    }
+    operate(state, OperatorCommand::UnshareFromFederation { zone: zone.clone(), federation: pool.id }).await?;
+    let ending = async || {
+        let zone = zone.clone();
+        state.0.agent.read(move |managers, _| managers.federation.unshared_contracts(&zone)).await
+    };
+    let contracts = ending().await?;
+    let ended = async {
+        while ending().await.is_ok_and(|left| left > 0) {
+            sleep(END_INTERVAL).await;
+        }
+    };
+    // The loan has ended either way.
+    let _ = timeout(END_TIMEOUT, ended).await;
+    let (to, other_zones) = (pool.name, Vec::new());
+    Ok(axum::Json(LoanEnded { to, is_pool: true, contracts, kept: None, deleted: 0, other_zones }))
+}
+
+/// Returns a borrower's key, and those that its loans had before.
+fn keys_of(managers: &Managers, borrower: &str) -> BTreeSet<DomainKey> {
+    let mut keys = managers.federation.predecessors(borrower);
+    keys.extend(managers.federation.interconnect().named(borrower));
+    keys
 }
 
 /// Returns what a borrower occupies on this machine under a loan, including kept data.
 async fn sales(state: &State, borrower: &str, zone: &ZoneId) -> Result<Vec<AllocationId>, Problem> {
     let (borrower, zone) = (borrower.to_owned(), zone.clone());
     let query = move |managers: &Managers, _: Time| {
-        let partner = managers.federation.interconnect().named(&borrower);
+        let keys = keys_of(managers, &borrower);
         let is_meant =
-            |it: &&rear::Allocation| it.share().is_some_and(|it| Some(it.partner) == partner && it.zone == zone);
+            |it: &&rear::Allocation| it.share().is_some_and(|it| keys.contains(&it.partner) && it.zone == zone);
         managers.rear.living().filter(is_meant).map(|it| it.id).collect()
     };
     Ok(state.0.agent.read(query).await?)
@@ -165,27 +234,6 @@ pub(crate) async fn delete_data(state: &State, id: AllocationId) -> Result<(), P
     Ok(())
 }
 
-/// Accepts an invitation, and registers all zones that its domain shares, also later ones.
-pub(crate) async fn accept(state: State, Json(body): Json<BorrowBody>) -> Answer<Partner> {
-    let token: PartnerToken = parsed(&body.token)?;
-    body.name.as_deref().map(limits::partner_name).transpose()?;
-    let lender = token.domain.clone();
-    let propose = move |managers: &Managers, now: Time| {
-        let own = managers.federation.status(now).map(|status| status.domain.name);
-        let partners: Vec<_> = managers.federation.partners(now).collect();
-        let known = partners.iter().find(|partner| partner.domain.key == lender.key);
-        let is_taken = |name: &str| own.as_deref() == Some(name) || partners.iter().any(|partner| partner.name == name);
-        known.map_or_else(|| invitations::partner_name(&lender, is_taken), |partner| partner.name.clone())
-    };
-    let name = match body.name {
-        Some(name) => name,
-        None => state.0.agent.read(propose).await?,
-    };
-    let partner = partners::changed(&state, Command::PartnerAccept { token: Box::new(token), name }).await?;
-    operate(&state, OperatorCommand::Borrow(partner.name.clone())).await?;
-    Ok(partner)
-}
-
 /// Returns a member, by default this node, with the zone in which it is lent.
 async fn machine(state: &State, node: Option<&str>) -> Result<(NodeId, ZoneId), Problem> {
     let node = match node {
@@ -195,19 +243,35 @@ async fn machine(state: &State, node: Option<&str>) -> Result<(NodeId, ZoneId), 
     Ok((node, parsed(&federation::loan_zone(&node))?))
 }
 
-/// Returns the loan to a borrower, or else the first one, and the zone's other loans.
-async fn find(state: &State, zone: &ZoneId, to: Option<&str>) -> Result<(Option<Loan>, Vec<Loan>), Problem> {
-    let zone = zone.clone();
-    let loans = state.0.agent.read(move |managers, _| managers.federation.loans(&zone)).await?;
-    let shown = loans.into_iter().map(|loan| Loan {
+#[derive(Clone, Copy)]
+enum Borrower<'a> {
+    /// Without a name, the first one that is no pool.
+    Named(Option<&'a str>),
+    Pool(&'a str),
+}
+
+/// Returns the loan to a borrower, and the zone's other loans. A pool stands for all of its members.
+async fn find(state: &State, zone: &ZoneId, borrower: Borrower<'_>) -> Result<(Option<Loan>, Vec<Loan>), Problem> {
+    let id = zone.clone();
+    let (loans, pools) = state.0.agent.read(move |it, _| (it.federation.loans(&id), it.federation.pools())).await?;
+    let is_named = |name: &str| matches!(borrower, Borrower::Named(Some(to)) if to == name);
+    let named = loans.into_iter().filter(|loan| loan.pool.is_none() || is_named(&loan.borrower)).map(|loan| Loan {
         to: loan.borrower,
         limit: zones::limits(&loan.limit),
         partner: loan.is_partner,
         joined: loan.has_joined,
         invited_until: loan.invited_until,
+        is_pool: false,
     });
-    let mut others: Vec<Loan> = shown.collect();
-    let place = others.iter().position(|loan| to.is_none_or(|name| loan.to == name));
+    let pools = pools.into_iter().filter_map(|pool| {
+        let limit = zones::limits(pool.zones.get(zone)?);
+        Some(Loan { to: pool.name, limit, partner: true, joined: true, invited_until: None, is_pool: true })
+    });
+    let mut others: Vec<Loan> = named.chain(pools).collect();
+    let place = others.iter().position(|loan| match borrower {
+        Borrower::Named(to) => !loan.is_pool && to.is_none_or(|name| loan.to == name),
+        Borrower::Pool(name) => loan.is_pool && loan.to == name,
+    });
     Ok((place.map(|place| others.remove(place)), others))
 }
 

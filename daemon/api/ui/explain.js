@@ -10,6 +10,7 @@ const QUESTIONS = { Running: "Why here?", Failed: "Why did it fail?" };
 
 const PATHS = {
   direct: (via) => `Traffic goes directly to ${via}.`,
+  relayed: (via) => `Traffic to ${via} passes another member of the pool, which can't read it.`,
   punched: (via) => `Traffic goes directly to ${via}, using hole punching.`,
   supernode: (via) => `Traffic is relayed by the supernode ${via}.`,
 };

@@ -95,6 +95,7 @@ impl Net {
 
     /// Returns the addresses over which other nodes are connected.
     pub fn connections(&self) -> Connections {
+        self.connections.set_relays(self.handle.relayed_peers());
         self.connections.clone()
     }
 
@@ -207,6 +208,11 @@ impl Net {
         self.handle.set_membership(node, membership);
     }
 
+    /// Sets the nodes that this one relays for, and may reach through a relay.
+    pub fn set_pool_peers(&self, peers: std::collections::BTreeSet<NodeId>) {
+        self.handle.set_pool_peers(peers);
+    }
+
     /// Reports transport events to the agent, until the transport stops or `stop` is cancelled.
     pub async fn listen(
         self,
@@ -239,7 +245,8 @@ impl Net {
                 Some(transport::Event::Connected { peer, address, dialled }) => {
                     tracing::debug!(%peer, %address, dialled, "connected");
                     self.hellos.connected(peer);
-                    self.connections.opened(peer, Connection { address: address.clone(), dialled, punched: false });
+                    self.connections
+                        .opened(peer, Connection { address: address.clone(), dialled, punched: false, relay: None });
                     self.removals.connected(&self.handle, peer);
                     let news = PathNews::Connected { from: address.clone() };
                     let _ = self.agent.send_event(Event::Path { node: peer, news }).await;

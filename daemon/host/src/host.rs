@@ -42,6 +42,9 @@ pub trait Executor: Send + 'static {
     /// Starts one action for the networks of federations, and returns without waiting.
     fn perform_network_action(&mut self, _action: network::networks::Action) {}
 
+    /// Replaces the supernodes of other domains that share a pool with this node.
+    fn set_pool_peers(&mut self, _peers: &std::collections::BTreeSet<kernel::NodeId>) {}
+
     /// Prepares an output while its rows are being stored, in ways that promise nothing. The output may never follow.
     fn prepare(&mut self, output: &Output) {
         let _ = output;
@@ -179,9 +182,15 @@ impl<D: Executor> Host<D> {
         if matches!(*health.borrow_and_update(), Health::DiskFull { .. }) {
             self.handle(Event::Storage { ok: false }, &mut pending)?;
         }
+        let mut pool_peers = None;
         loop {
             for action in self.agent.take_network_actions() {
                 self.executors.perform_network_action(action);
+            }
+            if let Some(peers) =
+                self.agent.managers().federation.pool_peers().filter(|it| Some(*it) != pool_peers.as_ref())
+            {
+                self.executors.set_pool_peers(pool_peers.insert(std::sync::Arc::clone(peers)));
             }
             let wake = self.agent.next_wake().map(|(at, _)| self.clock.now().until(at).to_std());
             self.jumps.expect_check(wake.map_or(store_timer.period(), |wake| wake.min(store_timer.period())));

@@ -25,6 +25,9 @@ pub struct Federation {
     pub closed: Option<bool>,
     /// The minimum term of a contract between members.
     pub least_term: Option<Span>,
+    /// Whether the federation is a pool, whose members become partners by themselves.
+    #[serde(default)]
+    pub is_pool: bool,
     /// The federation's members.
     pub members: Vec<FederationMember>,
     /// The federation's former members.

@@ -21,6 +21,7 @@
 //! | `jobs.rs`, `tasks.rs` | tasks and their results |
 //! | `partners.rs`, `federator.rs`, `zones.rs`, `subscriptions.rs`, `federations.rs` | other domains |
 //! | `loans.rs`, `lending.rs` | who borrows a machine; when it is lent |
+//! | `pools.rs`, `receipts.rs` | groups of domains; signed usage |
 //! | `usage.rs`, `domain.rs` | the use of capacity over time; the capacity of the whole domain |
 //! | `accounting.rs` | hours and costs |
 //! | `gpus.rs` | GPUs, with their use and their faults |
@@ -56,9 +57,11 @@ mod members;
 mod overview;
 mod partners;
 mod peers;
+mod pools;
 mod problem;
 mod ps;
 mod ratings;
+mod receipts;
 mod reservations;
 mod routers;
 mod rows;
@@ -112,9 +115,12 @@ pub use library::{
     CheckRevisionBody, Fetched, FollowLibraryBody, ImportBody, LibraryFile, LibraryLogin, LibrarySubscription,
     LocalImages, LocalImagesBody, PublishBody, Revision, RevisionBody, ShareItemBody,
 };
-pub use loans::{BorrowBody, EndLoanBody, Lent, Loan, LoanBody, LoanEnded, LoanLimit, LoanStatus};
+pub use loans::{
+    BorrowBody, EndLoanBody, InvitationReply, Lent, Loan, LoanBody, LoanEnded, LoanLimit, LoanStatus, Reconnection,
+    TokenAccepted,
+};
 pub use logs::{LogLine, Logs};
-pub use members::{InviteBody, Invited, Member, Removed};
+pub use members::{InviteBody, Invited, Member, RejoinBody, Removed};
 pub use overview::{HostedWorkload, Map, MapDomain, MapNode, VirtualNode};
 pub use partners::{
     AcceptBody, ApproveBody, CertificateBody, IntroducedDomain, ListedPartner, Obstacle, Partner, PartnerInviteBody,
@@ -122,9 +128,11 @@ pub use partners::{
     Supernode,
 };
 pub use peers::{Connection, Peer, Reachability};
+pub use pools::{Pool, PoolBody, PoolInvitation, PoolInvitationBody};
 pub use problem::{ApiError, STOPPING};
 pub use ps::{RunningWorkload, StoredWorkload};
 pub use ratings::Rating;
+pub use receipts::{Receipt, ReceiptQuery, ReceiptSide, SignedHours, SignedUse, UsageSigned};
 pub use reservations::{Reservation, ReserveBody};
 pub use routers::Router;
 pub use rows::Row;

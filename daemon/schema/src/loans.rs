@@ -1,10 +1,10 @@
 //! `/v1/loans`: machines that this domain lends, or borrows, by one invitation.
 
-use kernel::{Span, Time};
+use kernel::{FederationId, Span, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Amounts, AmountsBody, EnumValue, Flavour, Limits};
+use super::{Amounts, AmountsBody, EnumValue, Flavour, Limits, Partner};
 
 /// The body of `POST /v1/loans`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -24,6 +24,14 @@ pub struct LoanBody {
     pub change: Option<AmountsBody>,
     /// How long the invitation is valid; an hour by default.
     pub ttl: Option<Span>,
+    /// Lend to all members of this pool instead of one borrower, each up to the limit. You can omit it if the machine is only
+    /// lent to that pool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pool: Option<String>,
+    /// Move the loans of the borrower in `to` to a new key. The present key stops being a partner at once, and the next key
+    /// that joins under the name gets its limits and data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replace: bool,
 }
 
 impl LoanBody {
@@ -48,6 +56,9 @@ pub struct Loan {
     pub joined: bool,
     /// When the borrower's unused invitation expires, in milliseconds since 1970.
     pub invited_until: Option<Time>,
+    /// Whether the borrower is a pool, whose name is then in `to`.
+    #[serde(default)]
+    pub is_pool: bool,
 }
 
 /// A new or changed loan.
@@ -59,6 +70,12 @@ pub struct Lent {
     pub loan: Loan,
     /// The invitation, for `tombolo join`; `null` if the borrower has joined.
     pub token: Option<String>,
+    /// If the borrower has joined: a token for `tombolo join` that only tells it this node's current addresses.
+    #[serde(default)]
+    pub reconnection: Option<Reconnection>,
+    /// Whether the borrower that joins gets the data of an earlier key.
+    #[serde(default)]
+    pub inherits: bool,
     /// Whether the borrower already had an unused invitation, which no longer works.
     #[serde(default)]
     pub was_invited: bool,
@@ -74,6 +91,15 @@ pub struct Lent {
     pub others: Vec<Loan>,
 }
 
+/// A token that tells a partner this node's current addresses. It is of no use to anybody else.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Reconnection {
+    /// The token, for `tombolo join`.
+    pub token: String,
+    /// Whether the partner is connected, and so knows the addresses already.
+    pub connected: bool,
+}
+
 /// The body of `POST /v1/loans/end`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -86,6 +112,9 @@ pub struct EndLoanBody {
     /// needs `to`, and only works for this node's own machine.
     #[serde(default, rename = "deleteData", skip_serializing_if = "std::ops::Not::not")]
     pub delete_data: bool,
+    /// End the loan to this pool instead. You can omit it if the machine is only lent to that pool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pool: Option<String>,
 }
 
 /// An ended loan.
@@ -94,6 +123,9 @@ pub struct EndLoanBody {
 pub struct LoanEnded {
     /// Your name for the borrower.
     pub to: String,
+    /// Whether the borrower is a pool, whose name is then in `to`.
+    #[serde(default)]
+    pub is_pool: bool,
     /// Number of the borrower's contracts that have ended with the loan.
     pub contracts: usize,
     /// Number of the borrower's allocations whose data this node still keeps; `null` if the lent machine isn't this
@@ -107,7 +139,7 @@ pub struct LoanEnded {
     pub other_zones: Vec<String>,
 }
 
-/// The body of `POST /v1/loans/accept`.
+/// The body of `POST /v1/loans/accept` and `POST /v1/loans/reply`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BorrowBody {
@@ -116,6 +148,30 @@ pub struct BorrowBody {
     /// Your name for the lender. Defaults to its current name if it is already a partner, or else to the name in the
     /// invitation.
     pub name: Option<String>,
+}
+
+/// The result of accepting another domain's token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TokenAccepted {
+    /// The other domain.
+    #[serde(flatten)]
+    pub partner: Partner,
+    /// What the token was: an `invitation`, the `reply` to one of your own, or a `reconnection` with new addresses.
+    #[serde(default)]
+    pub token_kind: Option<EnumValue>,
+    /// The id of the pool that the invitation is for.
+    #[serde(default)]
+    pub pool: Option<FederationId>,
+}
+
+/// The reply to an invitation whose sender can't be reached.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct InvitationReply {
+    /// The token with which that sender connects to this node, by `tombolo join`.
+    pub token: String,
+    /// Your name for that sender.
+    pub to: String,
 }
 
 /// A loan to or from another domain, or an open invitation to borrow.
@@ -145,6 +201,9 @@ pub struct LoanStatus {
     pub invited_until: Option<Time>,
     /// When a paused loan resumes, if that is known, in milliseconds since 1970.
     pub resumes_at: Option<Time>,
+    /// The pool through which this domain lends the zone, unless it also lends it to the borrower by name.
+    #[serde(default)]
+    pub pool: Option<String>,
 }
 
 /// The response to `GET /v1/loans/limit`.

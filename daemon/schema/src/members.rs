@@ -92,3 +92,11 @@ pub struct Removed {
     /// Always `true`.
     pub removed: bool,
 }
+
+/// The body of `POST /v1/domain/rejoin`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RejoinBody {
+    /// A token from `POST /v1/domain/invite` on an issuer, for this node's role.
+    pub token: String,
+}

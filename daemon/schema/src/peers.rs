@@ -36,6 +36,9 @@ pub struct Peer {
     /// The connection to the peer, if there is one.
     #[serde(default)]
     pub connection: Option<Connection>,
+    /// Your name for the partner that relays the connection, if one does.
+    #[serde(default)]
+    pub through: Option<String>,
 }
 
 /// Whether another node can open connections to this one.
@@ -61,11 +64,18 @@ pub struct Connection {
     /// Whether the connection was established by NAT hole punching, with the help of a supernode.
     #[serde(default)]
     pub punched: bool,
+    /// The member of a pool that relays the connection, if the two nodes can't connect directly.
+    #[serde(default)]
+    pub relay: Option<NodeId>,
 }
 
 impl Connection {
-    /// Returns `punched` or `direct`.
+    /// Returns `relayed`, `punched` or `direct`.
     pub const fn path(&self) -> &'static str {
-        if self.punched { "punched" } else { "direct" }
+        match (self.relay, self.punched) {
+            (Some(_), _) => "relayed",
+            (None, true) => "punched",
+            (None, false) => "direct",
+        }
     }
 }

@@ -3,7 +3,7 @@
 use super::{
     Allocation, ApplicationBackups, Candidate, Contract, Eviction, Federation, Flavour, HostedVolume, HostedWorkload,
     Intent, IntentEvent, IntroducedDomain, Lending, LibrarySubscription, ListedPartner, LoanStatus, Member, NodePoint,
-    Obstacle, PartnershipRequest, Peer, Rating, Reachability, ReplicaGpu, Reservation, Revision, Router,
+    Obstacle, PartnershipRequest, Peer, Pool, Rating, Reachability, Receipt, ReplicaGpu, Reservation, Revision, Router,
     RunningWorkload, Status, StoredWorkload, Subscription, Token, UsageSum, User, VirtualNode, Volume, Zone,
 };
 
@@ -77,8 +77,10 @@ rows! {
     Obstacle, |it| "what" => ("{}", it.what);
     PartnershipRequest, |it| "key" => ("{}", it.key), short: Some(it.domain.clone()), "state" => Some(&it.state);
     Peer, |it| "node" => ("{}", it.node);
+    Pool, |it| "id" => ("{}", it.id), short: Some(it.name.clone());
     Rating, |it| "peer" => ("{}", it.peer);
     Reachability, |it| "node" => ("{}", it.node);
+    Receipt, |it| "month/node/signedAt" => ("{}/{}/{}", it.month, it.sides[1].node, it.sides[1].signed_at.0);
     ReplicaGpu, |it| "workload/number" => ("{}/{}", it.workload, it.number), short: Some(it.workload.clone());
     Reservation, |it| "id" => ("{}", it.id), "state" => Some(&it.state);
     Revision, |it| "item:revision" => ("{}:{}", it.item, it.revision),

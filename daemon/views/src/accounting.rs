@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, ops::Range};
 use agent::Managers;
 use contract::usage::{Account, Amounts, Day, Direction, Sum};
 use daemon_schema::{Lending, UsageQuery, UsageSum};
-use jiff::{Timestamp, civil::Date, tz::Offset};
+use federation::receipt::Month;
+use jiff::civil::Date;
 use kernel::{NodeId, Time};
 use rear_proto::user::UserName;
 
@@ -65,7 +66,7 @@ impl Report {
         let mut accounts = BTreeMap::<_, Sum>::new();
         for (day, account, sum) in managers.contract.usage(now, self.days.clone()) {
             if sum.amounts != Amounts::default() && (self.caller.is_none() || self.caller == account.user) {
-                let date = date_of(day);
+                let date = day.date();
                 let period = (by(Group::Month).then(|| date.first_of_month()), by(Group::Day).then_some(date));
                 *accounts.entry((period, account)).or_default() += sum;
             }
@@ -81,17 +82,20 @@ impl Report {
                 *groups.entry((period, account.direction, partner, user, account.currency)).or_default() += sum;
             }
         }
-        let rows = groups.into_iter().map(|(((month, day), direction, partner, user, currency), sum)| UsageSum {
-            month: month.map(|it| it.strftime("%Y-%m").to_string()),
-            day: day.map(|it| it.to_string()),
-            direction: direction.name().into(),
-            partner,
-            user,
-            core_hours: hours(sum.amounts.millicores, CORE),
-            gib_hours: hours(sum.amounts.memory_bytes, GIB),
-            gpu_hours: hours(sum.amounts.gpus, 1),
-            amount: sum.amounts.cost(),
-            currency,
+        let rows = groups.into_iter().map(|(((month, day), direction, partner, user, currency), sum)| {
+            let [core_hours, gib_hours, gpu_hours] = sum.amounts.microhours().map(|it| it as f64 / 1e6);
+            UsageSum {
+                month: month.map(|it| it.strftime("%Y-%m").to_string()),
+                day: day.map(|it| it.to_string()),
+                direction: direction.name().into(),
+                partner,
+                user,
+                core_hours,
+                gib_hours,
+                gpu_hours,
+                amount: sum.amounts.cost(),
+                currency,
+            }
         });
         rows.collect()
     }
@@ -151,24 +155,25 @@ fn distinct_names(managers: &Managers) -> impl Fn(NodeId) -> String {
     move |node| renamed.get(&node).cloned().unwrap_or_else(|| name(managers, &node))
 }
 
-/// Converts milliseconds to hours, with six decimal places.
-fn hours(sum: u128, unit: u128) -> f64 {
-    (sum as f64 / unit as f64 / 3.6).round() / 1e6
-}
-
-fn date_of(day: Day) -> Date {
-    let start = i64::try_from(day.start().0).ok().and_then(|it| Timestamp::from_millisecond(it).ok());
-    Offset::UTC.to_datetime(start.unwrap_or(Timestamp::MAX)).date()
-}
-
 /// Parses a month or a day.
 fn days_of(text: &str) -> Result<Range<Day>, String> {
     let parse = |text: &str| Date::strptime("%Y-%m-%d", text).ok();
     let month = || parse(&format!("{text}-01")).map(|first| (first, first.days_in_month().unsigned_abs()));
     let days = parse(text).map(|day| (day, 1)).or_else(month).and_then(|(first, count)| {
-        let start = first.duration_since(date_of(Day(0))).as_millis();
+        let start = first.duration_since(Day(0).date()).as_millis();
         let first = Day::of(Time(start.try_into().ok()?));
         Some(first..Day(first.0 + u64::from(count)))
     });
     days.ok_or_else(|| format!("{text:?} is not a month or a day: write it like 2027-01 or 2027-01-15"))
+}
+
+/// Parses a month.
+///
+/// # Errors
+/// If the text is anything else, such as a day.
+pub fn month_of(text: &str) -> Result<Month, String> {
+    let first = Date::strptime("%Y-%m-%d", format!("{text}-01"));
+    let first =
+        first.map_err(|_| format!("{text:?} is not a month: receipts are for whole months, such as 2027-01"))?;
+    Ok(Month { year: first.year(), number: first.month() })
 }

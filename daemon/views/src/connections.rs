@@ -20,6 +20,11 @@ impl Connections {
         self.0.lock().entry(*peer).and_modify(|connection| connection.punched = true);
     }
 
+    /// Notes which connections pass a relay now.
+    pub fn set_relays(&self, relays: BTreeMap<NodeId, NodeId>) {
+        self.0.lock().iter_mut().for_each(|(peer, connection)| connection.relay = relays.get(peer).copied());
+    }
+
     pub fn closed(&self, peer: &NodeId) {
         self.0.lock().remove(peer);
     }

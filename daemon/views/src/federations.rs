@@ -145,6 +145,7 @@ fn federation(governance: &GovernanceState, now: Time, id: &FederationId, state:
         state: state.name().into(),
         policy: statute.as_ref().map(|statute| statute.policy.name().into()),
         closed: statute.as_ref().map(|statute| statute.closed),
+        is_pool: known.is_some_and(|it| it.is_pool),
         least_term: statute.as_ref().map(|statute| statute.least_term),
         members: members.collect(),
         parted: former_members.clone(),

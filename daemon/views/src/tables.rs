@@ -179,6 +179,7 @@ pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Rende
         last_heard_s: member.last_heard.map(|at| now.since(at).as_secs()),
         last_heard_at: member.last_heard,
         connection: None,
+        through: None,
     });
     let abroad = managers.federation.partners(now).flat_map(|partner| {
         // Many domains call themselves `home`, so commands and intents use this domain's name for a partner.
@@ -194,6 +195,7 @@ pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Rende
             last_heard_s: None,
             last_heard_at: None,
             connection: None,
+            through: None,
         })
     });
     let known: BTreeSet<_> = managers.federation.members().map(|member| member.node).collect();
@@ -212,8 +214,16 @@ pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Rende
             last_heard_s: endpoint.last_heard.map(|at| now.since(at).as_secs()),
             last_heard_at: endpoint.last_heard,
             connection: None,
+            through: None,
         });
-    let connected = |peer: schema::Peer| schema::Peer { connection: connections.with(&peer.node), ..peer };
+    let connected = |peer: schema::Peer| {
+        let connection = connections.with(&peer.node);
+        let through = connection.as_ref().and_then(|it| it.relay).and_then(|relay| {
+            let mut partners = managers.federation.partners(now);
+            Some(partners.find(|it| it.supernodes.iter().any(|(party, _)| party.node == relay))?.name)
+        });
+        schema::Peer { connection, through, ..peer }
+    };
     small(members.chain(abroad).chain(catalogues).map(connected).collect::<Vec<_>>())
 }
 

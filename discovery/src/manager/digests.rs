@@ -87,7 +87,7 @@ impl Manager {
     fn rules_for(&self, domain: &DomainKey) -> Option<Rules> {
         let partner = self.visibility.partner(domain).filter(|partner| partner.on)?;
         let rules = self.config.expose.iter().enumerate();
-        let rules = rules.filter(|(_, rule)| rule.is_for(&partner.name)).map(|(place, _)| place);
+        let rules = rules.filter(|(_, rule)| rule.applies_to(partner)).map(|(place, _)| place);
         let mut zones = self.visibility.zones_of(*domain).map(|place| self.config.expose.len() + place).peekable();
         // Each partner has its own quota and therefore its own view.
         let own = zones.peek().and_then(|_| self.visibility.place_of(domain)).map(|place| usize::MAX - place);

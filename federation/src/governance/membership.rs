@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{Digest, DomainKey, Time};
 use rear_proto::{
+    extensions::{Extended as _, rules},
     flavour::Domain,
     governance::{Ballot, Change, FederationRules, Policy, Proposal},
     limits::MAX_MEMBERS,
@@ -27,6 +28,8 @@ pub struct Member {
     pub domain: Domain,
     /// Whether the domain proposed the federation.
     pub initiator: bool,
+    /// The domain that proposed its admission.
+    pub sponsor: DomainKey,
     /// The proposal that made it a member.
     pub joined_by: Digest,
     /// When that proposal was decided.
@@ -55,6 +58,8 @@ pub struct Membership {
     pub standing: FederationStatus,
     /// The rules for its members.
     pub statute: FederationRules,
+    /// Whether it was created as a pool. A change of the rules doesn't affect that.
+    pub is_pool: bool,
     pub members: BTreeMap<DomainKey, Member>,
     pub former_members: BTreeMap<DomainKey, FormerMember>,
     /// By the proposal that created each.
@@ -71,19 +76,28 @@ impl Membership {
         let Change::CreateFederation { name, description, statute, members } = &proposal.purpose else { return None };
         let member = |domain: &Domain| {
             let initiator = domain.key == proposal.initiator;
-            (domain.key, Member { domain: domain.clone(), initiator, joined_by: by, joined_at: at })
+            (
+                domain.key,
+                Member { domain: domain.clone(), initiator, sponsor: proposal.initiator, joined_by: by, joined_at: at },
+            )
         };
         Some(Self {
             name: name.clone(),
             description: description.clone(),
             standing: FederationStatus::Activated,
             statute: statute.clone(),
+            is_pool: statute.has(rules::POOL),
             members: members.iter().map(member).collect(),
             former_members: BTreeMap::new(),
             networks: BTreeMap::new(),
             count: 1,
             epoch: linked(&Digest([0; 32]), &by),
         })
+    }
+
+    /// Returns the member that proposed the federation, unless it has left.
+    pub fn founder(&self) -> Option<&Domain> {
+        self.members.values().find(|member| member.initiator).map(|member| &member.domain)
     }
 
     /// Applies a decision that passed. If two concurrent decisions have the same effect, it is applied once. Decisions
@@ -100,7 +114,13 @@ impl Membership {
             Change::CreateFederation { .. } => {}
             Change::AddMember { member } => {
                 self.former_members.remove(&member.key);
-                let joins = || Member { domain: member.clone(), initiator: false, joined_by: by, joined_at: at };
+                let joins = || Member {
+                    domain: member.clone(),
+                    initiator: false,
+                    sponsor: proposal.initiator,
+                    joined_by: by,
+                    joined_at: at,
+                };
                 self.members.entry(member.key).or_insert_with(joins);
             }
             Change::RemoveMember { member, at_once } => {

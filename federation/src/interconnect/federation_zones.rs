@@ -33,12 +33,16 @@ pub(super) enum Origin {
 }
 
 impl Interconnect {
-    /// Gives a partner exactly these zones as a member of federations, each up to its limit.
-    pub(crate) fn set_federation_zones(&mut self, partner: &DomainKey, limits: &BTreeMap<ZoneId, Resources>) {
-        let Some(link) = self.links.get_mut(partner) else { return };
+    /// Gives a partner exactly these zones as a member of federations, each up to its limit. Returns the zones that it loses.
+    pub(crate) fn set_federation_zones(
+        &mut self,
+        partner: &DomainKey,
+        limits: &BTreeMap<ZoneId, Resources>,
+    ) -> Vec<ZoneId> {
+        let Some(link) = self.links.get_mut(partner) else { return Vec::new() };
         let (mut before, mut marked) = (link.federation_zones(), BTreeMap::new());
         if before.is_empty() && limits.is_empty() {
-            return;
+            return Vec::new();
         }
         for (id, limit) in limits {
             let Some(zone) = self.zones.get(id) else { continue };
@@ -55,6 +59,7 @@ impl Interconnect {
             ours.shares.retain(|zone, _| before.get(zone) != Some(&Origin::Federation));
             write(ours, FOR_FEDERATIONS, &marked);
         });
+        before.into_iter().filter(|(_, origin)| *origin == Origin::Federation).map(|(zone, _)| zone).collect()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::{DomainKey, FederationId, Resources};
+use manager_messages::ToRear;
 use rear_proto::{
     Code, Refusal,
     limits::MAX_EXTENSION,
@@ -35,7 +36,7 @@ impl Manager {
         if self.interconnect().zones().all(|(known, _)| *known != zone) {
             return Err(Refusal::new(Code::NotFound, format!("this supernode has no zone {zone}")));
         }
-        if !self.own_domain().is_some_and(|me| self.belongs_to(&federation, &me)) {
+        if !self.takes_part(&federation) {
             let text = "zones can be shared only with an activated federation of which this domain is a member";
             return Err(Refusal::new(Code::Closed, text));
         }
@@ -78,8 +79,8 @@ impl Manager {
 
     /// Handles a decision: the shares with a federation end with this domain's membership, and partners gain or lose zones.
     pub(super) fn follow_memberships(&mut self, cx: &mut Context<'_>) {
-        let (me, mut shares) = (self.own_domain(), self.links.federation_shares.clone());
-        shares.retain(|(_, federation), _| me.is_some_and(|me| self.belongs_to(federation, &me)));
+        let mut shares = self.links.federation_shares.clone();
+        shares.retain(|(_, federation), _| self.takes_part(federation));
         self.set_federation_shares(cx, shares);
         self.update_members_links(cx);
     }
@@ -100,7 +101,7 @@ impl Manager {
         let links = self.interconnect().links();
         let numbers: Vec<_> = links.map(|(partner, link)| (*partner, link.statement().number)).collect();
         for (partner, before) in numbers {
-            self.apply_federation_shares(&partner);
+            self.apply_federation_shares(cx, &partner);
             if self.interconnect().link(&partner).is_some_and(|link| link.statement().number != before) {
                 self.link_changed(cx, partner);
             }
@@ -109,23 +110,42 @@ impl Manager {
 
     /// Brings the link to a partner in line with the federations of both domains: the zones that it gets, and those that
     /// it offers.
-    pub(super) fn apply_federation_shares(&mut self, partner: &DomainKey) {
+    pub(super) fn apply_federation_shares(&mut self, cx: &mut Context<'_>, partner: &DomainKey) {
         let (Some(governance), Some(me)) = (self.governance(), self.own_domain()) else { return };
-        let is_fellow_member = governance.share_federation(&me, partner);
+        let is_fellow_member =
+            governance.share_federation(&me, partner) || self.pools.undecided.with(partner).next().is_some();
         let mut limits: BTreeMap<ZoneId, Resources> = BTreeMap::new();
         for ((zone, federation), limit) in &self.links.federation_shares {
-            if self.belongs_to(federation, partner) {
+            if self.shares_with(federation, partner) {
                 // A member of several federations gets the smallest limit for each resource.
                 limits.entry(zone.clone()).and_modify(|known| *known = Resources::min(known, limit)).or_insert(*limit);
             }
         }
-        self.links.interconnect.set_federation_zones(partner, &limits);
+        let withdrawn = self.links.interconnect.set_federation_zones(partner, &limits);
+        // In other federations, the contracts of a former member end because it can't renew them.
+        if !withdrawn.is_empty() && self.is_of_pool(partner) {
+            let uses = withdrawn.iter().flat_map(|zone| self.links.quota_uses.of(*partner, zone));
+            cx.emit_all(uses.map(|(contract, _)| Effect::Rear(ToRear::EndSale { contract })));
+        }
         if let Ok(link) = self.links.interconnect.link_mut(partner) {
             link.follow_federation_zones(is_fellow_member, || ZoneRequestNumber(self.rng.bytes()));
         }
     }
 
-    fn belongs_to(&self, federation: &FederationId, domain: &DomainKey) -> bool {
+    /// Returns whether this domain is a member of a federation, or is joining it as a pool.
+    fn takes_part(&self, federation: &FederationId) -> bool {
+        self.own_domain().is_some_and(|me| self.belongs_to(federation, &me))
+            || self.pools.undecided.joining.contains_key(federation)
+    }
+
+    /// Returns whether a partner gets the zones that are shared with a federation. Until a newcomer is admitted to a pool, it
+    /// trades with the founder.
+    pub(super) fn shares_with(&self, federation: &FederationId, partner: &DomainKey) -> bool {
+        let are_members = self.own_domain().iter().chain([partner]).all(|domain| self.belongs_to(federation, domain));
+        are_members || self.pools.undecided.with(partner).any(|pool| pool == *federation)
+    }
+
+    pub(super) fn belongs_to(&self, federation: &FederationId, domain: &DomainKey) -> bool {
         self.governance().and_then(|it| it.chronicle(federation).ok()).is_some_and(|log| log.is_member(domain))
     }
 }

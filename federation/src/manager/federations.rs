@@ -100,6 +100,8 @@ impl Manager {
             |former: Option<&FormerMember>| former.is_some_and(|it| since.is_none_or(|since| since <= it.at));
         let me = self.own_domain()?;
         self.memberships().find_map(|(membership, is_member)| {
+            // A former member of a pool only loses the shared zones, and can still fetch its data.
+            let is_valid = |former| !membership.is_pool && is_valid(former);
             if is_member && is_valid(membership.former_members.get(partner)) {
                 Some("it is no longer a member of this domain's federation")
             } else if !is_member
@@ -128,7 +130,7 @@ impl Manager {
         cx.emit(Effect::Respond { ticket, result });
     }
 
-    fn execute_action(&mut self, cx: &mut Context<'_>, action: FederationAction) -> Result<Digest, Refusal> {
+    pub(super) fn execute_action(&mut self, cx: &mut Context<'_>, action: FederationAction) -> Result<Digest, Refusal> {
         let now = cx.now;
         let domain = self.acting_domain()?.key;
         if let FederationAction::Propose { purpose: Change::CreateNetwork { members, .. }, .. } = &action {
@@ -201,6 +203,7 @@ impl Manager {
         }
         if !new_messages.is_empty() {
             self.send_new_messages(cx);
+            self.pools_changed(cx.now);
         }
         self.next_count(cx.now);
     }

@@ -202,6 +202,7 @@ impl Manager {
             self.statement_received(cx, domain, number);
         }
         self.sync_with(cx, *from);
+        self.signer_connected(cx.now, from);
     }
 
     /// Records the time of a message from a partner; the agent calls this for each of them.
@@ -272,6 +273,7 @@ impl Manager {
         if is_partner {
             self.announce(cx);
             self.keep_partner(cx, &domain);
+            self.pools_changed(cx.now);
         } else {
             self.keep_connected(cx, party);
         }

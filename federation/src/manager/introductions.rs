@@ -56,8 +56,10 @@ impl Manager {
 
     /// Returns the extensions that name other partners to a partner.
     pub(super) fn introductions(&self, to: &DomainKey) -> Extensions {
+        let mut extensions = Extensions::new();
+        self.introduce_pool_members(to, &mut extensions);
         if !self.config.introductions {
-            return Extensions::new();
+            return extensions;
         }
         let may_learn = self.interconnect().link(to).is_some_and(may_be_named);
         let others = may_learn.then(|| self.introducible()).flatten().into_iter().flatten();
@@ -70,7 +72,6 @@ impl Manager {
             }
             named.push(one);
         }
-        let mut extensions = Extensions::new();
         MAY_BE_NAMED.write(&mut extensions, &());
         if !named.is_empty() {
             NAMED.write(&mut extensions, &named);
@@ -81,13 +82,17 @@ impl Manager {
     /// Updates the introductions to all other partners after one partner has changed.
     pub(super) fn update_introductions(&mut self, cx: &mut Context<'_>, but: &DomainKey) {
         if self.config.introductions {
-            let others: Vec<DomainKey> =
-                self.interconnect().links().map(|(domain, _)| *domain).filter(|domain| domain != but).collect();
-            for domain in others {
-                let introductions = self.introductions(&domain);
-                if self.interconnect().link(&domain).is_some_and(|link| !link.has_introductions(&introductions)) {
-                    self.link_changed(cx, domain);
-                }
+            self.introduce_anew(cx, |_, domain| domain != but);
+        }
+    }
+
+    /// Sends those of some partners a statement whose introductions have changed.
+    pub(super) fn introduce_anew(&mut self, cx: &mut Context<'_>, is_meant: impl Fn(&Self, &DomainKey) -> bool) {
+        let partners = self.interconnect().links().map(|(domain, _)| *domain);
+        for domain in partners.filter(|domain| is_meant(self, domain)).collect::<Vec<_>>() {
+            let introductions = self.introductions(&domain);
+            if self.interconnect().link(&domain).is_some_and(|link| !link.has_introductions(&introductions)) {
+                self.link_changed(cx, domain);
             }
         }
     }

@@ -8,20 +8,20 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use kernel::{DomainKey, Quantity, Resource, Resources, Span, Time};
+use kernel::{DomainKey, FederationId, Quantity, Resource, Resources, Span, Time};
 use rear_proto::{
     Code, Flavour, Refusal,
     flavour::Domain,
-    operator::{Quota, ZoneId},
+    operator::{Quota, Zone, ZoneId},
     partner::PartnerToken,
 };
 
-use super::Manager;
+use super::{Manager, PoolView};
 use crate::{
     genesis::DEFAULT_DOMAIN,
     interconnect::{Obstacle, Phase, Role, Side, local_name},
     messages::Context,
-    record::LoanTerms,
+    record::{Grant, LoanTerms},
 };
 
 /// The name of a borrower until it joins, unless the lender chooses one.
@@ -40,21 +40,24 @@ pub struct Loan {
     pub has_joined: bool,
     /// The end of its unused invitation.
     pub invited_until: Option<Time>,
+    /// The pool through which it has the zone, unless the zone is also lent to it by name.
+    pub pool: Option<String>,
 }
 
 impl Manager {
     /// Returns the loans of a zone, one for each borrower.
     pub fn loans(&self, zone: &ZoneId) -> Vec<Loan> {
         let links = self.interconnect().links().filter(|(_, link)| link.shared().any(|shared| shared == zone));
-        let shares = links.map(|(_, link)| Loan {
+        let shares = links.map(|(partner, link)| Loan {
             borrower: link.name().to_owned(),
             limit: link.quota(zone).limit,
             is_partner: true,
             has_joined: link.is_followed() || link.registration(Role::Provider, zone) == Phase::Registered,
             invited_until: None,
+            pool: self.pool_behind(partner, zone),
         });
         let mut loans: Vec<Loan> = shares.collect();
-        for (invitation, terms) in self.invitations.loans(zone) {
+        for (invitation, terms) in self.invitations.loans().filter(|(_, terms)| terms.zone == *zone) {
             let (borrower, invited_until) = (invitation.name.clone(), Some(invitation.expires));
             match loans.iter_mut().find(|loan| loan.borrower == borrower) {
                 Some(loan) => loan.invited_until = invited_until,
@@ -64,10 +67,42 @@ impl Manager {
                     is_partner: false,
                     has_joined: false,
                     invited_until,
+                    pool: None,
                 }),
             }
         }
         loans
+    }
+
+    /// Returns the number of contracts that members of pools still have in a zone that they have lost.
+    pub fn unshared_contracts(&self, zone: &ZoneId) -> usize {
+        let links = self
+            .interconnect()
+            .links()
+            .filter(|(key, link)| self.is_of_pool(key) && link.shared().all(|it| it != zone));
+        links.flat_map(|(key, _)| self.links.quota_uses.of(*key, zone)).filter(|(_, it)| it.contract.is_some()).count()
+    }
+
+    /// Returns the pool that a command about a zone's loan is for: the one that it names, or else, if it names no borrower
+    /// either, the only pool that the zone is lent to.
+    ///
+    /// # Errors
+    /// If the pool is unknown, or the zone is lent to a pool and to somebody else.
+    pub fn meant_pool(&self, zone: &ZoneId, pool: Option<&str>, to: Option<&str>) -> Result<Option<PoolView>, Refusal> {
+        let mut pools = match (pool, to) {
+            (Some(_), Some(_)) => return Err(Refusal::new(Code::Malformed, "name either a borrower or a pool")),
+            (Some(name), None) => return self.find_pool(name).map(Some),
+            (None, Some(_)) => return Ok(None),
+            (None, None) => self.pools(),
+        };
+        pools.retain(|pool| pool.zones.contains_key(zone));
+        let borrowers = self.loans(zone).into_iter().filter(|loan| loan.pool.is_none()).map(|loan| loan.borrower);
+        let names: Vec<_> = pools.iter().map(|pool| format!("pool {}", pool.name)).chain(borrowers).collect();
+        if pools.is_empty() || names.len() == 1 {
+            return Ok(pools.pop());
+        }
+        let text = format!("this machine is lent to {}: choose one with --pool or --to", names.join(", "));
+        Err(Refusal::new(Code::Malformed, text))
     }
 
     /// Returns the limit of a borrower, or of the zone's only one. The limit of an ended loan applies again.
@@ -76,8 +111,34 @@ impl Manager {
     /// If there are several borrowers, and none is named.
     pub fn loan_limit(&self, zone: &ZoneId, to: Option<&str>) -> Result<Resources, Refusal> {
         let link = to.and_then(|name| self.interconnect().link(&self.interconnect().named(name)?));
-        let earlier = link.map_or_else(Quota::whole, |link| link.quota(zone)).limit;
+        let inherited = || self.awaited_heir(to?)?.limits.get(zone).copied();
+        let earlier = link.map(|link| link.quota(zone).limit).or_else(inherited).unwrap_or(Quota::whole().limit);
         Ok(self.find_loan(zone, to)?.map_or(earlier, |loan| loan.limit))
+    }
+
+    /// Creates the zone of a loan unless it exists. Partners that get all zones don't get this one.
+    pub(super) fn provide_loan_zone(&mut self, cx: &mut Context<'_>, zone: &Zone) -> Result<ZoneId, Refusal> {
+        if self.interconnect().zones().all(|(_, known)| known != zone) {
+            self.create_zone(cx, zone)?;
+        }
+        Ok(zone.info.id.clone())
+    }
+
+    /// Lends a zone to the members of a pool, or changes their limit.
+    pub(super) fn lend_to_pool(
+        &mut self,
+        cx: &mut Context<'_>,
+        zone: &Zone,
+        pool: FederationId,
+        changes: Vec<(Resource, Quantity)>,
+    ) -> Result<(), Refusal> {
+        let zone = self.provide_loan_zone(cx, zone)?;
+        let known = self.federations_with(&zone).find(|(id, _)| *id == pool);
+        let mut limit = known.map_or(Quota::whole().limit, |(_, limit)| *limit);
+        for (resource, amount) in changes {
+            *limit.of_mut(resource) = amount;
+        }
+        self.share_with_federation(cx, zone, pool, Some(limit))
     }
 
     /// Lends a zone, or changes the limit of a loan. Returns an invitation, unless the borrower has joined.
@@ -90,7 +151,7 @@ impl Manager {
         offers: &[Arc<Flavour>],
     ) -> Result<Option<PartnerToken>, Refusal> {
         let known = self.find_loan(zone, to.as_deref())?;
-        let was_named = self.invitations.loans(zone).any(|(_, terms)| terms.is_named);
+        let was_named = self.invitations.loans().any(|(_, terms)| terms.zone == *zone && terms.is_named);
         let mut limit = self.loan_limit(zone, to.as_deref())?;
         for (resource, amount) in changes {
             *limit.of_mut(resource) = amount;
@@ -110,12 +171,12 @@ impl Manager {
         if let Some(partner) = partner {
             self.share_loan(cx, partner, &terms, offers)?;
             if self.find_loan(zone, Some(&name))?.is_some_and(|loan| loan.has_joined) {
-                self.withdraw_invitations(cx, &name);
+                self.withdraw_invitations(cx, &name, &Grant::Nothing);
                 return Ok(None);
             }
         }
         self.check_name(&name, partner.as_ref())?;
-        self.issue_invitation(cx, name, ttl, Some(terms)).map(Some)
+        self.issue_invitation(cx, name, ttl, Grant::Loan(terms)).map(Some)
     }
 
     /// Ends a loan, and withdraws its invitation. Returns the borrower's contracts in the zone, which outlast the share. While
@@ -126,14 +187,25 @@ impl Manager {
         zone: &ZoneId,
         to: Option<&str>,
     ) -> Result<Vec<Obstacle>, Refusal> {
-        let is_user = |partner: &DomainKey| self.links.quota_uses.of(*partner, zone).next().is_some();
+        if let Some(Loan { borrower, pool: Some(pool), .. }) = self.find_loan(zone, to)? {
+            let text = format!(
+                "{borrower} uses this machine as a member of pool {pool}: stop lending to all members with `tombolo lend \
+                 --stop --pool {pool}`, or keep only this one out with `tombolo partner suspend {borrower}`"
+            );
+            return Err(Refusal::new(Code::Closed, text));
+        }
+        let is_user = |partner: &DomainKey| {
+            self.links.quota_uses.of(*partner, zone).next().is_some() && self.pool_behind(partner, zone).is_none()
+        };
         let users = self.interconnect().links().filter(|(partner, _)| is_user(partner));
-        let borrowers = self.loans(zone).into_iter().map(|loan| loan.borrower);
-        let Some(borrower) = choose(borrowers.chain(users.map(|(_, link)| link.name().to_owned())), to)? else {
+        let borrowers = self.loans(zone).into_iter().filter(|loan| loan.pool.is_none()).map(|loan| loan.borrower);
+        let chosen = choose(borrowers.chain(users.map(|(_, link)| link.name().to_owned())), to)?;
+        let awaited = chosen.as_deref().or(to).filter(|name| self.disinherit(cx, name, zone)).map(str::to_owned);
+        let Some(borrower) = chosen.or(awaited) else {
             let text = format!("this machine is not lent to {}", to.unwrap_or("anybody"));
             return Err(Refusal::new(Code::NotFound, text));
         };
-        self.withdraw_invitations(cx, &borrower);
+        self.withdraw_invitations(cx, &borrower, &Grant::Nothing);
         let Some(partner) = self.interconnect().named(&borrower) else { return Ok(Vec::new()) };
         self.links.interconnect.withdraw(zone, &partner)?;
         self.link_changed(cx, partner);
@@ -164,14 +236,17 @@ impl Manager {
     pub(super) fn name_of_borrower(&self, domain: &Domain) -> Option<String> {
         let known = self.partners.get_live(&domain.key).map(|partner| partner.name.clone());
         let is_free = |name: &String| {
-            self.check_name(name, Some(&domain.key)).is_ok() && self.invitations.unused(name).is_empty()
+            self.check_name(name, Some(&domain.key)).is_ok()
+                && !self.invitations.has_name(name)
+                && self.awaited_heir(name).is_none()
         };
         known.or_else(|| Some(local_name(&domain.name)).filter(|name| name != DEFAULT_DOMAIN).filter(is_free))
     }
 
-    /// Returns the loan to a borrower; without a name, the only loan of the zone.
+    /// Returns the loan to a borrower; without a name, the only loan of the zone that is not through a pool.
     fn find_loan(&self, zone: &ZoneId, to: Option<&str>) -> Result<Option<Loan>, Refusal> {
-        let loans = self.loans(zone);
+        let mut loans = self.loans(zone);
+        loans.retain(|loan| to.is_some() || loan.pool.is_none());
         let chosen = choose(loans.iter().map(|loan| loan.borrower.clone()), to)?;
         Ok(loans.into_iter().find(|loan| Some(&loan.borrower) == chosen.as_ref()))
     }
@@ -179,7 +254,7 @@ impl Manager {
     fn free_guest_name(&self) -> String {
         let most = self.config.partners.saturating_add(self.config.invitations);
         let mut names = std::iter::once(GUEST.to_owned()).chain((2..most).map(|number| format!("{GUEST}-{number}")));
-        let is_free = |name: &String| self.check_name(name, None).is_ok() && self.invitations.unused(name).is_empty();
+        let is_free = |name: &String| self.check_name(name, None).is_ok() && !self.invitations.has_name(name);
         names.find(is_free).unwrap_or_else(|| GUEST.to_owned())
     }
 }

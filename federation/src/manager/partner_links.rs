@@ -135,7 +135,7 @@ impl Manager {
     /// Handles a changed partner link: stores it, sends the partner a statement, and updates Discovery, waiting
     /// operators and the domain's other supernodes.
     pub(super) fn link_changed(&mut self, cx: &mut Context<'_>, partner: DomainKey) {
-        self.apply_federation_shares(&partner);
+        self.apply_federation_shares(cx, &partner);
         if let Ok(link) = self.links.interconnect.link_mut(&partner) {
             link.follow_zones(|| ZoneRequestNumber(self.rng.bytes()));
         }
@@ -275,6 +275,7 @@ impl Manager {
         let is_named_anew = may_be_named(link) != may_be_named(&before);
         if *link != before {
             self.link_changed(cx, partner);
+            self.pools_changed(now);
         }
         if is_named_anew {
             self.update_introductions(cx, &partner);
@@ -294,6 +295,12 @@ impl Manager {
         } else if key == record::FEDERATION_SHARES {
             let FederationSharesRecord { shares } = decode(table, value)?;
             links.federation_shares = shares;
+        } else if key == record::ADMISSIONS {
+            self.pools.undecided = decode(table, value)?;
+        } else if let Some(first) = key.strip_prefix(record::SUCCESSION) {
+            self.successions.insert(DomainKey(record::key32(table, first)?), decode(table, value)?);
+        } else if key.starts_with(record::RECEIPTS) {
+            self.receipts.restore(decode(table, value)?);
         } else if key.starts_with(record::ZONE) {
             let ZoneRecord { zone } = decode(table, value)?;
             links.interconnect.restore_zone(zone);

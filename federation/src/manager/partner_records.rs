@@ -136,6 +136,7 @@ impl Manager {
         let decided = (next_decision_time(cx.now, before), self.me);
         let partner = Partner { name, state: PartnerState::On, decided, trust, grants_access: theirs, last_heard };
         self.partners.put(domain, partner);
+        self.partner_requests.settle(&domain);
         self.partner_changed(cx, domain);
         Ok(())
     }
@@ -198,6 +199,7 @@ impl Manager {
         self.keep_partner(cx, &domain);
         self.send_hello_to_partner(cx, &domain);
         self.schedule_sharing(cx, domain);
+        self.pools_changed(cx.now);
     }
 
     /// Sends HELLO to a partner's connected supernodes whose credentials have not been verified yet.
@@ -228,6 +230,7 @@ impl Manager {
                 domain: partner.trust.domain().clone(),
                 name: partner.name.clone(),
                 on: partner.is_on() && self.business_ban(domain).is_none(),
+                is_of_pool: self.is_of_pool(domain),
                 supernodes: self.supernodes_of(domain, partner).into_iter().map(|party| party.node).collect(),
             })
             .collect();
@@ -256,6 +259,8 @@ impl Manager {
             self.keep_partner(cx, &domain);
         }
         self.keep_catalogues(cx);
+        self.resume_successions(cx);
+        self.pools_changed(cx.now);
     }
 
     pub(super) fn restore_partners(&mut self, key: &[u8], value: &[u8]) -> Result<(), rear_proto::RecordError> {

@@ -13,7 +13,10 @@ use std::collections::BTreeMap;
 use kernel::{DomainKey, NodeId, Span, Ticket, Time};
 use rear_proto::{
     Code, Refusal,
-    extensions::{Extended as _, accept::MESSAGE},
+    extensions::{
+        Extended as _,
+        accept::{MESSAGE, POOL},
+    },
     flavour::Domain,
     limits::MAX_TEXT,
     membership::Credentials,
@@ -54,6 +57,13 @@ pub(super) struct PartnerRequests {
 }
 
 kernel::rebase!(PartnerRequests: waiting, platforms);
+
+impl PartnerRequests {
+    /// Drops the request of a domain that has become a partner in another way.
+    pub(super) fn settle(&mut self, domain: &DomainKey) {
+        self.waiting.remove(domain);
+    }
+}
 
 /// A domain that asks to become a partner.
 #[derive(Debug)]
@@ -193,7 +203,8 @@ impl Manager {
         if self.partners.get_live(&domain).is_some() {
             return Ok(());
         }
-        if !self.config.requests {
+        // A member of a pool asks by itself, and may know of its admission earlier than this node. That is no matter for the operator.
+        if !self.config.requests || accept.has(POOL) {
             return Err(not_a_member());
         }
         let source = self.partner_requests.sources.get(&from).copied();

@@ -1,10 +1,9 @@
-//! Partnerships by invitation: one domain creates a token, another domain accepts it, and each stores the other as a
-//! partner.
+//! ACCEPT, on both sides: a domain presents the secret of an invitation, and each stores the other as a partner.
 
-use kernel::{Digest, DomainKey, NodeId, OutgoingRequestId, Span, Ticket, Time};
+use kernel::{Digest, DomainKey, NodeId, OutgoingRequestId, Reach, Ticket, Time};
 use rear_proto::{
     Code, Extensions, Refusal, Request, Response, Signed,
-    extensions::{Extended as _, accept::MESSAGE},
+    extensions::{Extended as _, accept, accepted},
     flavour::{Domain, Party},
     limits::MAX_LABEL,
     membership::{Credentials, Descriptor, Role},
@@ -17,10 +16,10 @@ use crate::{
     authorise::not_a_member,
     commands::CommandResult,
     domain_trust::DomainTrust,
+    invitations::reconnection_secret,
     messages::{CommandResponse, Context, Effect},
     partners,
-    record::{self, InvitationRecord, LoanTerms},
-    timers::Timer,
+    record::{Grant, InvitationRecord},
     tokens::NO_SECRET,
 };
 
@@ -42,58 +41,6 @@ pub(super) struct PendingAcceptance {
 impl Manager {
     // -- operator commands ------------------------------------------------------------------------------
 
-    /// Creates a token for another domain.
-    pub(super) fn partner_invite(
-        &mut self,
-        cx: &mut Context<'_>,
-        name: String,
-        ttl: Span,
-    ) -> Result<CommandResponse, Refusal> {
-        self.acting_domain()?;
-        self.check_name(&name, None)?;
-        self.issue_invitation(cx, name, ttl, None).map(CommandResponse::PartnerInvited)
-    }
-
-    /// Withdraws the unused invitations for a name.
-    pub(super) fn withdraw_invitations(&mut self, cx: &mut Context<'_>, name: &str) {
-        for digest in self.invitations.unused(name) {
-            self.invitations.remove(&digest);
-            self.timers.cancel(&Timer::InvitationEnds(digest));
-            cx.emit(Effect::Keep(record::invitation(&digest, None)));
-        }
-    }
-
-    /// Creates a token for a valid name.
-    pub(super) fn issue_invitation(
-        &mut self,
-        cx: &mut Context<'_>,
-        name: String,
-        ttl: Span,
-        loan: Option<LoanTerms>,
-    ) -> Result<PartnerToken, Refusal> {
-        let domain = self.acting_domain()?;
-        self.check_invitation("a partner", ttl)?;
-        // A new token replaces one that was lost.
-        self.withdraw_invitations(cx, &name);
-        if self.invitations.count() >= self.config.invitations {
-            let text = format!(
-                "there are {} unexpired invitations, including used ones, and the limit is {}: wait until some \
-                 expire, or raise `federation.invitations`",
-                self.invitations.count(),
-                self.config.invitations
-            );
-            return Err(Refusal::new(Code::Overloaded, text));
-        }
-        let secret: [u8; 16] = self.rng.bytes();
-        let (digest, expires) = (Digest::of(&secret), cx.now + ttl);
-        let invitation = InvitationRecord { name, expires, used: None, loan };
-        cx.emit(Effect::Keep(record::invitation(&digest, Some(&invitation))));
-        self.timers.set(Timer::InvitationEnds(digest), expires);
-        self.invitations.put(digest, invitation);
-        let inviter = Party { node: self.me, addresses: self.addresses_for_others() };
-        Ok(PartnerToken { domain, inviter, secret, expires })
-    }
-
     /// Accepts another domain's invitation. The operator gets the result when that domain has responded.
     pub(super) fn partner_accept(
         &mut self,
@@ -114,7 +61,7 @@ impl Manager {
     ) -> Result<(), Refusal> {
         let PendingAcceptance { token, name, .. } = &accepting;
         let own = self.acting_domain()?;
-        let credentials = self.credentials().ok_or_else(not_a_member)?;
+        let mut accept = self.accept_request(token.secret)?;
         if token.expires <= cx.now {
             let text = format!(
                 "the token of domain {} has expired by this node's clock: ask for a new one, or correct the clock",
@@ -126,21 +73,21 @@ impl Manager {
             let text = format!("the token was created by this domain, {}, which cannot be its own partner", own.name);
             return Err(Refusal::new(Code::Malformed, text));
         }
-        self.check_name(name, Some(&token.domain.key))?;
-        self.check_known(&token.domain.key, name)?;
+        if let Some((_, replied)) = self.invitations.replied(&token.secret, cx.now) {
+            self.check_redeemable(&replied, &token.domain)?;
+            if let Some(pool) = self.pool_of(&replied) {
+                accept.set(accept::POOL, &pool);
+            }
+        } else {
+            self.check_name(name, Some(&token.domain.key))?;
+            self.check_known(&token.domain.key, name)?;
+        }
         if self.accepting.len() >= MAX_ACCEPTANCES {
             let text = format!("{MAX_ACCEPTANCES} invitations are being accepted already: wait for the responses");
             return Err(Refusal::new(Code::Overloaded, text));
         }
-        let mut accept = Accept {
-            secret: token.secret,
-            credentials,
-            descriptor: self.trust.as_ref().and_then(|trust| trust.descriptor().cloned()),
-            addresses: self.addresses_for_others(),
-            extensions: Extensions::new(),
-        };
         if let Some(message) = &message {
-            accept.set(MESSAGE, message);
+            accept.set(accept::MESSAGE, message);
         }
         let Party { node, addresses } = token.inviter.clone();
         let to = Party { node, addresses: limit_addresses(addresses) };
@@ -148,6 +95,16 @@ impl Manager {
         let request_id = self.send_request_within(cx, PendingRequest::Accept, to, Request::Accept(accept), deadline);
         self.accepting.insert(request_id, accepting);
         Ok(())
+    }
+
+    pub(super) fn accept_request(&self, secret: [u8; 16]) -> Result<Accept, Refusal> {
+        Ok(Accept {
+            secret,
+            credentials: self.credentials().ok_or_else(not_a_member)?,
+            descriptor: self.trust.as_ref().and_then(|trust| trust.descriptor().cloned()),
+            addresses: self.addresses_for_others(),
+            extensions: Extensions::new(),
+        })
     }
 
     // -- requests from other domains --------------------------------------------------------------------
@@ -169,67 +126,38 @@ impl Manager {
         let own = self.acting_domain().map_err(|_| not_a_member())?;
         let Accept { secret, credentials, descriptor, addresses, .. } = accept.clone();
         let domain = credentials.list.claimed().ok_or_else(not_a_member)?.domain.key;
-        let (digest, mut invitation) = match self.invitations.find(&secret, now) {
+        let verify = |manager: &Self| {
+            manager.verify_supernode(now, &from, &domain, &credentials, descriptor.as_ref()).ok_or_else(not_a_member)
+        };
+        let used =
+            || InvitationRecord { name: String::new(), expires: Time::MAX, used: Some(domain), grant: Grant::Nothing };
+        let (digest, invitation) = match self.invitations.find(&secret, now) {
             Some((digest, invitation)) => (Some(digest), invitation),
             None if secret == NO_SECRET => {
-                let trust = self.verify_supernode(now, &from, &domain, &credentials, descriptor.as_ref());
-                self.handle_partner_request(now, from, domain, trust.ok_or_else(not_a_member)?, &accept)?;
-                let name = self.partners.get(&domain).map(|partner| partner.name.clone()).unwrap_or_default();
-                (None, InvitationRecord { name, expires: Time::MAX, used: Some(domain), loan: None })
+                self.admit_pool_member(cx, verify(self)?)?;
+                self.handle_partner_request(now, from, domain, verify(self)?, &accept)?;
+                (None, used())
             }
+            None if secret == reconnection_secret(&domain) => (None, used()),
             None => (None, self.planned(&secret, &domain).ok_or_else(not_a_member)?),
         };
         if domain == own.key {
             return Err(Refusal::new(Code::Malformed, "a domain cannot accept its own invitation"));
         }
-        let trust =
-            self.verify_supernode(now, &from, &domain, &credentials, descriptor.as_ref()).ok_or_else(not_a_member)?;
-        let is_first = digest.is_some() && invitation.used.is_none();
-        let loan = invitation.loan.take().filter(|_| is_first);
-        if loan.as_ref().is_some_and(|terms| !terms.is_named) {
-            invitation.name = self.name_of_borrower(trust.domain()).unwrap_or(invitation.name);
-        }
-        match invitation.used {
-            // The domain did not get the response, or asks again. Decisions made since then remain valid.
-            Some(by) if by == domain && self.partners.get_live(&domain).is_some() => {}
-            Some(_) => return Err(not_a_member()),
-            None => {
-                if self.partners.get_live(&domain).is_some_and(|partner| partner.name != invitation.name) {
-                    return Err(Refusal::new(
-                        Code::Closed,
-                        "your domain is already a partner, through another invitation",
-                    ));
-                }
-                if self.partners.is_taken(&invitation.name, Some(&domain)) {
-                    let text =
-                        "the partner name of this invitation now belongs to another domain: ask for a new invitation";
-                    return Err(Refusal::new(Code::Closed, text));
-                }
-                // A second invitation does not resume a partner that the operator has suspended.
-                if self.partners.get_live(&domain).is_none() {
-                    self.add_partner(cx, domain, invitation.name, trust)?;
-                }
-                if let Some(digest) = digest
-                    && let Some(used) = self.invitations.use_up(&digest, domain)
-                {
-                    cx.emit(Effect::Keep(record::invitation(&digest, Some(used))));
-                }
-            }
-        }
-        let name = self.partners.get(&domain).map(|partner| partner.name.clone()).unwrap_or_default();
-        self.create_link(cx, domain, &name, is_first);
-        if let Some(terms) = loan {
-            // The operator may have deleted the zone. The borrower then sees no offers, and the lender no loan.
-            let _ = self.share_loan(cx, domain, &terms, &[]);
-        }
+        self.redeem(cx, digest, &invitation, verify(self)?)?;
         self.admit_partner_node(cx, from, &domain, &credentials, addresses);
-        let credentials = self.credentials().ok_or_else(not_a_member)?;
-        Ok(Accepted {
-            credentials,
-            descriptor: self.trust.as_ref().and_then(|trust| trust.descriptor().cloned()),
-            addresses: self.addresses_for_others(),
-            extensions: Extensions::new(),
-        })
+        match (&invitation.grant, accept.get(accept::POOL)) {
+            (Grant::Reply(_), Some(pool)) => self.join_pool(cx, pool, domain),
+            // Another supernode may manage the partner.
+            (Grant::Reply(_), None) if invitation.used.is_none() => drop(self.borrow_from(cx, domain)),
+            (Grant::Nothing | Grant::Loan(_) | Grant::Pool(_) | Grant::Reply(_), _) => {}
+        }
+        let Accept { credentials, descriptor, addresses, extensions, .. } = self.accept_request(NO_SECRET)?;
+        let mut accepted = Accepted { credentials, descriptor, addresses, extensions };
+        if let Some(pool) = self.pool_of(&invitation) {
+            accepted.set(accepted::POOL, &pool);
+        }
+        Ok(accepted)
     }
 
     /// Returns the permanent invitation for a domain that was planned here, if it presents this domain's secret.
@@ -237,12 +165,13 @@ impl Manager {
         let link = self.interconnect().link(domain)?;
         let is_known = self.links.secret == Some(Digest::of(secret));
         let used = self.partners.get_live(domain).map(|_| *domain);
-        is_known.then(|| InvitationRecord { name: link.name().to_owned(), expires: Time::MAX, used, loan: None })
+        let (name, grant) = (link.name().to_owned(), Grant::Nothing);
+        is_known.then_some(InvitationRecord { name, expires: Time::MAX, used, grant })
     }
 
     /// Verifies that a node is a supernode of another domain, by the newest known issuer list and description. Returns
     /// the domain trust, or `None` if it is not.
-    fn verify_supernode(
+    pub(super) fn verify_supernode(
         &self,
         now: Time,
         node: &NodeId,
@@ -322,13 +251,14 @@ impl Manager {
         let accepted = match answer {
             Ok(Response::Accepted(accepted)) => accepted,
             Ok(Response::Refused(refusal)) | Err(refusal) => {
-                return Err(refused(&refusal, &domain_name, &node, is_planned));
+                return Err(refused(&refusal, token, is_planned));
             }
             Ok(_) => {
                 let text = format!("unexpected response type from node {node} of domain {domain_name}");
                 return Err(Refusal::new(Code::Malformed, text));
             }
         };
+        let pool = accepted.get(accepted::POOL).filter(|_| !is_planned && token.secret != NO_SECRET);
         let Accepted { credentials, descriptor, addresses, extensions: _ } = accepted;
         let domain = token.domain.key;
         let Some(trust) = self.verify_supernode(cx.now, &node, &domain, &credentials, descriptor.as_ref()) else {
@@ -337,10 +267,19 @@ impl Manager {
         };
         // The operator may have changed partners while the request was pending.
         self.acting_domain()?;
-        self.check_name(&name, Some(&domain))?;
-        self.check_known(&domain, &name)?;
-        self.add_partner(cx, domain, name.clone(), trust)?;
-        self.create_link(cx, domain, &name, true);
+        if let Some((digest, replied)) = self.invitations.replied(&token.secret, cx.now) {
+            self.redeem(cx, Some(digest), &replied, trust)?;
+        } else {
+            self.check_name(&name, Some(&domain))?;
+            self.check_known(&domain, &name)?;
+            self.add_partner(cx, domain, name.clone(), trust)?;
+            self.create_link(cx, domain, &name, true);
+            self.withdraw_invitations(cx, &name, &Grant::Reply(domain));
+            if let Some(pool) = pool {
+                self.pools.invitations.insert(Digest::of(&token.secret), pool.0);
+                self.join_pool(cx, pool, domain);
+            }
+        }
         let reported = limit_addresses(addresses);
         let addresses = if reported.is_empty() { limit_addresses(token.inviter.addresses.clone()) } else { reported };
         self.admit_partner_node(cx, node, &domain, &credentials, addresses);
@@ -348,31 +287,42 @@ impl Manager {
     }
 }
 
-/// Returns another domain's name for messages, with the key, which the domain can't choose.
+/// Returns the name of another domain for messages. That domain has chosen it.
 fn display_name(domain: &Domain) -> String {
-    let name: String = domain.name.chars().filter(|c| !c.is_control()).take(MAX_LABEL).collect();
-    format!("{name} ({})", domain.key)
+    domain.name.chars().filter(|c| !c.is_control()).take(MAX_LABEL).collect()
 }
 
-/// Explains why an invitation could not be accepted, or a planned domain has not become a partner. Except for a timeout,
-/// a failure to send the request looks like a refusal by the other domain, so the reason is always included.
-fn refused(refusal: &Refusal, domain: &str, node: &NodeId, is_planned: bool) -> Refusal {
-    let (code, reason) = (refusal.code(), refusal.text());
+/// Returns the host and port of the address that reaches furthest.
+fn best_address(addresses: &[String]) -> Option<String> {
+    let address = addresses.iter().rev().max_by_key(|address| Reach::of_address(address))?;
+    let parts: Vec<&str> = address.split('/').collect();
+    let ["", kind, host, _, port, ..] = parts[..] else { return None };
+    let shown = if kind == "ip6" { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+    Some(shown.chars().filter(char::is_ascii_graphic).take(2 * MAX_LABEL).collect())
+}
+
+/// Explains why an invitation could not be accepted, or a planned domain has not become a partner.
+fn refused(refusal: &Refusal, token: &PartnerToken, is_planned: bool) -> Refusal {
+    let (code, reason, domain) = (refusal.code(), refusal.text(), display_name(&token.domain));
     let text = match code {
         Code::NotAMember if is_planned => {
             format!("waiting for domain {domain}: its operator has not added this domain yet, or has a new secret")
         }
         Code::NotAMember => format!(
-            "domain {domain} does not accept this token: it has expired, or another domain has used it, or this node is not a \
-             known supernode; ask the inviting domain for a new token"
+            "domain {domain} does not accept this token, because it has expired, been used or been replaced: ask for a new one"
         ),
-        Code::Timeout => {
-            format!("node {node} of domain {domain} has not responded: check that it is running and can be reached")
+        // A failure to send the request has this code, too.
+        Code::Unavailable if is_planned => {
+            format!("domain {domain} has not accepted the request, so check that it is running: {reason}")
         }
-        Code::Unavailable => format!(
-            "domain {domain} has not accepted the request: {reason}; if node {node} cannot be reached, check that it \
-             is running"
-        ),
+        Code::Timeout | Code::Unavailable => match best_address(&token.inviter.addresses) {
+            Some(address) => {
+                format!(
+                    "cannot reach {domain} at {address}: check that it is running and can be reached there, and try again"
+                )
+            }
+            None => format!("cannot reach {domain}, which has not named any address: ask for a new invitation"),
+        },
         Code::Overloaded | Code::TooLarge | Code::Malformed => {
             format!("domain {domain} has not accepted the request: {reason}")
         }

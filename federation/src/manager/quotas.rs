@@ -94,6 +94,12 @@ impl Manager {
         let Some(quota_use) = self.links.quota_uses.get(&order) else { return };
         let quota_use = QuotaUse { contract: Some(contract), ..quota_use.clone() };
         cx.emit(Effect::Keep(record::interconnect(record::QUOTA_USE, order.as_bytes(), Some(&quota_use))));
+        // A member may have lost the zone between its reservation and its purchase.
+        let link = self.interconnect().link(&quota_use.partner);
+        if self.is_of_pool(&quota_use.partner) && link.is_some_and(|it| it.shared().all(|zone| *zone != quota_use.zone))
+        {
+            cx.emit(Effect::Rear(manager_messages::ToRear::EndSale { contract }));
+        }
         self.links.quota_uses.put(order, quota_use);
     }
 

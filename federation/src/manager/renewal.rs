@@ -100,7 +100,7 @@ impl Manager {
         }
     }
 
-    fn adopt(&mut self, cx: &mut Context<'_>, certificate: Signed<Certificate>) {
+    pub(super) fn adopt(&mut self, cx: &mut Context<'_>, certificate: Signed<Certificate>) {
         self.role = certificate.claimed().map_or(self.role, |own| own.role);
         self.own = Some(certificate);
         self.store_credentials(cx);

@@ -22,6 +22,9 @@ pub(super) enum PendingRequest {
     Minutes(FederationId),
     Ping(Ticket, Time),
     Keeping,
+    Rejoin(Ticket),
+    Meet(DomainKey),
+    Usage,
 }
 
 impl Manager {

@@ -28,7 +28,7 @@ impl Manager {
         let link = self.interconnect().link(&partner)?;
         let (_, known) = self.interconnect().zones().find(|(id, _)| *id == zone)?;
         let is_machine = matches!(&known.nodes, Nodes::Listed(nodes) if nodes.first().is_some_and(|node| loan_zone(node) == zone.as_str()));
-        let is_loan = is_machine && !link.has_only_as_member(zone);
+        let is_loan = is_machine && (!link.has_only_as_member(zone) || self.pool_behind(&partner, zone).is_some());
         Some(Share { partner, zone: zone.clone(), storage: link.quota(zone).limit.storage.to_units(), is_loan })
     }
 

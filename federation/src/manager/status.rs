@@ -81,7 +81,8 @@ impl Manager {
         let (text, remedy) = if own.expires <= now {
             (
                 format!("this node's certificate has expired, and no issuer of domain {name} has renewed it"),
-                "join again with a new token, in a new data directory",
+                "ask for a new token from `tombolo domain invite`, and run `tombolo join TOKEN` here, which keeps this node's \
+                 intents and data",
             )
         } else if !trust.is_issuer(&own.issuer) {
             (

@@ -52,7 +52,7 @@ enum NextStep {
     Done(CommandResult),
     /// The operator waits for the partner.
     Wait(DomainKey, AwaitedEvent),
-    /// The operator gets the result when the partner has responded.
+    /// The operator gets the result when the other nodes have responded.
     Meet,
     /// It is finished, and has created an invitation.
     Invited(Box<PartnerToken>),
@@ -62,6 +62,11 @@ enum NextStep {
 
 /// The command is finished, and has no result.
 const DONE: NextStep = NextStep::Done(CommandResult::Done);
+
+/// The command is finished, and may have created an invitation.
+fn invited(token: Option<PartnerToken>) -> NextStep {
+    token.map_or(DONE, |token| NextStep::Invited(Box::new(token)))
+}
 
 impl Manager {
     /// Executes an operator command, or refuses it with a list of everything that blocks it.
@@ -90,7 +95,10 @@ impl Manager {
         command: OperatorCommand,
         context: &CommandContext,
     ) -> Result<NextStep, Refusal> {
-        if !matches!(command, OperatorCommand::LimitUser(..) | OperatorCommand::InviteUser(..)) {
+        if !matches!(
+            command,
+            OperatorCommand::LimitUser(..) | OperatorCommand::InviteUser(..) | OperatorCommand::Rejoin(_)
+        ) {
             self.acting_domain()?;
         }
         let own = self.own_trust()?.domain().clone();
@@ -219,22 +227,29 @@ impl Manager {
                 Ok(NextStep::Wait(partner, AwaitedEvent::NoZone(zone)))
             }
             OperatorCommand::Lend { zone, to, limit, ttl } => {
-                let id = zone.info.id.clone();
-                // Partners that get all zones don't get this one: a loan is for its borrower alone.
-                if self.interconnect().zones().all(|(_, known)| *known != zone) {
-                    self.create_zone(cx, &zone)?;
-                }
-                let token = self.lend(cx, &id, to, (limit, ttl), &context.offers)?;
-                Ok(token.map_or(DONE, |token| NextStep::Invited(Box::new(token))))
+                let id = self.provide_loan_zone(cx, &zone)?;
+                self.lend(cx, &id, to, (limit, ttl), &context.offers).map(invited)
             }
             OperatorCommand::EndLoan { zone, to } => {
                 Ok(NextStep::Done(CommandResult::Plan(self.end_loan(cx, &zone, to.as_deref())?)))
             }
             OperatorCommand::Borrow(name) => {
                 let partner = self.managed_partner(&name)?;
-                self.links.interconnect.link_mut(&partner)?.start_following();
-                self.link_changed(cx, partner);
+                self.borrow_from(cx, partner)?;
                 Ok(NextStep::Wait(partner, AwaitedEvent::Registered))
+            }
+            OperatorCommand::ReplaceBorrower { zone, name } => self.replace_borrower(cx, &name, &zone).map(|()| DONE),
+            OperatorCommand::Reply(token, name) => self.reply(cx, &token, name).map(Some).map(invited),
+            OperatorCommand::Rejoin(token) => self.rejoin(cx, ticket, &token).map(|()| NextStep::Meet),
+            OperatorCommand::FoundPool(name) => self.found_pool(cx, name).map(|()| DONE),
+            OperatorCommand::InviteToPool { pool, name, ttl } => self.invite_to_pool(cx, pool, name, ttl).map(invited),
+            OperatorCommand::UninviteFromPool { pool, name } => self.uninvite_from_pool(cx, pool, &name).map(|()| DONE),
+            OperatorCommand::LendToPool { zone, pool, limit } => {
+                self.lend_to_pool(cx, &zone, pool, limit).map(|()| DONE)
+            }
+            OperatorCommand::SignUsage => {
+                self.sign_usage(cx, Some(ticket));
+                Ok(NextStep::Meet)
             }
         }
     }
@@ -254,7 +269,7 @@ impl Manager {
     }
 
     /// Creates a zone that no partner has.
-    fn create_zone(&mut self, cx: &mut Context<'_>, zone: &Zone) -> Result<(), Refusal> {
+    pub(super) fn create_zone(&mut self, cx: &mut Context<'_>, zone: &Zone) -> Result<(), Refusal> {
         zone.info.validate()?;
         if let Some(supernode) = self.supernode_of_zone(&zone.info.id) {
             let text = format!("zone {} already exists at supernode {supernode}", zone.info.id);

@@ -20,8 +20,8 @@ use federation::{
     Config, Effect, Input, Manager,
     messages::{CommandResponse, FederationRequest},
 };
-use kernel::{AllocationId, Manager as _, NodeId, Rng, Span, Ticket, Time};
-use manager_messages::{OpenZone, Partner, ToContract, ToDiscovery};
+use kernel::{AllocationId, DomainKey, Manager as _, NodeId, Rng, Span, Ticket, Time};
+use manager_messages::{OpenZone, Partner, PartnerUsage, ToContract, ToDiscovery};
 use rear_proto::{
     Extensions, Flavour, Refusal, Request, Response, Row, Table,
     flavour::Party,
@@ -74,6 +74,12 @@ pub struct Net {
     pub quota_results: Vec<(u8, AllocationId, Result<(), Refusal>)>,
     /// The offers of all nodes, as Discovery would report them.
     pub offers: Vec<Arc<Flavour>>,
+    /// Contract's sums at each node.
+    pub usage: BTreeMap<u8, PartnerUsage>,
+    /// The lineages that each node last sent to Contract.
+    pub lineages: BTreeMap<u8, BTreeMap<DomainKey, DomainKey>>,
+    /// The sales that nodes have ended.
+    pub ended: Vec<(u8, kernel::ContractId)>,
     replies: BTreeMap<Ticket, Response>,
     responses: BTreeMap<Ticket, Result<CommandResponse, Refusal>>,
     next_ticket: u64,
@@ -226,7 +232,16 @@ impl Net {
     fn handle(&mut self, n: u8, input: Input) -> Vec<Effect> {
         let mut out = Vec::new();
         self.nodes.get_mut(&n).unwrap().manager.handle(self.now, input, &mut out);
+        // A response may wait for the sums.
+        if let Some(place) = out.iter().position(|it| matches!(it, Effect::Contract(ToContract::SumUsage))) {
+            out.remove(place);
+            out.extend(self.sum_usage(n));
+        }
         out
+    }
+
+    fn sum_usage(&mut self, n: u8) -> Vec<Effect> {
+        self.handle(n, Input::Manager(manager_messages::ToFederation::Usage(Box::new(self.usage[&n].clone()))))
     }
 
     /// Advances the time, and runs all timers in order.
@@ -301,6 +316,9 @@ impl Net {
                 Effect::Partners(partners) => self.nodes.get_mut(&n).unwrap().partners = partners.to_vec(),
                 Effect::Discovery(ToDiscovery::Secret(secret)) => self.nodes.get_mut(&n).unwrap().secret = Some(secret),
                 Effect::Discovery(ToDiscovery::Zones(zones)) => self.nodes.get_mut(&n).unwrap().zones = zones.to_vec(),
+                Effect::Contract(ToContract::SumUsage) => queue.extend(self.sum_usage(n).into_iter().map(|it| (n, it))),
+                Effect::Contract(ToContract::Lineages(lineages)) => drop(self.lineages.insert(n, lineages)),
+                Effect::Rear(manager_messages::ToRear::EndSale { contract }) => self.ended.push((n, contract)),
                 Effect::Rear(_) | Effect::Contract(ToContract::Shares(_)) => {}
                 Effect::Contract(ToContract::Resolved { allocation: order, route, .. }) => {
                     self.quota_results.push((n, order, route.map(|_| ())))

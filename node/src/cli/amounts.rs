@@ -15,7 +15,7 @@ const MOST_CORES: u64 = 2048;
 const UNLIMITED: &str = "unlimited";
 
 /// Options that each change one amount of a limit.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct LimitArgs {
     /// Change the limit on CPU cores, such as 4, 500m or unlimited
     #[arg(long, value_name = "CORES", value_parser = |text: &str| limit(Resource::Cpu, text))]

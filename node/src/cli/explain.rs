@@ -74,6 +74,7 @@ fn workload_lines(workload: &ExplainedWorkload, has_ended: bool, is_verbose: boo
         lines.push(format!("  {verb} on {}", nodes.join(", ")));
         lines.extend(paths.iter().map(|path| match (&*path.kind, name_of(&path.via)) {
             ("supernode", via) => format!("  traffic is relayed by the supernode {via}"),
+            ("relayed", via) => format!("  traffic to {via} passes another member of the pool, which can't read it"),
             ("punched", via) => format!("  traffic goes directly to {via}, using hole punching"),
             (_, via) => format!("  traffic goes directly to {via}"),
         }));

@@ -277,6 +277,9 @@ fn show(shown: &Federation) -> anyhow::Result<()> {
     if let Some(description) = shown.description.as_ref().filter(|text| !text.is_empty()) {
         terminal::print_line(&description.cell())?;
     }
+    if shown.is_pool {
+        terminal::print_line("a pool: its founder invites new members, and all members become partners by themselves")?;
+    }
     let closed = if shown.closed == Some(true) { "members only" } else { "any domain" };
     let term = shown.least_term.filter(|term| *term != Span::ZERO);
     let term = term.map_or_else(String::new, |term| format!("; contracts between members last at least {term}"));

@@ -1,4 +1,6 @@
-//! `tombolo join`: accepts an invitation to borrow a machine, or to become a member of a domain.
+//! `tombolo join`: accepts an invitation to borrow a machine, to join a pool, or to become a member of a domain.
+
+mod pool;
 
 use std::{
     io::{self, IsTerminal as _},
@@ -8,16 +10,21 @@ use std::{
 use anyhow::{bail, ensure};
 use clap::Args;
 use daemon::{
-    api::schema::{BorrowBody, DiscoverBody, Discovered, Flavour, Member, Partner},
+    api::schema::{
+        ApiError, BorrowBody, DiscoverBody, Discovered, Flavour, InvitationReply, Member, Partner, RejoinBody,
+        TokenAccepted,
+    },
     clock,
     config::RUNTIME,
     init::Domain,
 };
+use federation::WarningKind;
 use rear_proto::{
+    Code,
     membership::{Role, Token},
     partner::PartnerToken,
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -53,12 +60,20 @@ pub(crate) struct JoinArgs {
     /// Offer this machine to the domain's other members without asking. This is the default in scripts
     #[arg(long, conflicts_with = "no_offer")]
     offer: bool,
+    /// If the invitation is to a pool, also lend this machine to all of its members
+    #[arg(long, conflicts_with_all = ["no_offer", "offer"])]
+    lend: bool,
 }
 
 /// Runs `tombolo join`.
 pub(crate) async fn join(global: &Global, args: JoinArgs) -> anyhow::Result<()> {
     match (args.invitation.parse::<PartnerToken>(), args.invitation.parse::<Token>()) {
-        (Ok(token), _) => borrow(global, &token, args).await,
+        (Ok(token), _) => Box::pin(borrow(global, &token, args)).await,
+        (_, Ok(_)) if args.lend => {
+            let text =
+                "this invitation makes the machine a member of a domain, not of a pool: use --offer instead of --lend";
+            Err(WrongUsage(text.to_owned()).into())
+        }
         (_, Ok(token)) => become_member(global, token, &args).await,
         (Err(_), Err(_)) => {
             let text = "this is not an invitation: copy the whole text, which begins with 'tombolo-partner-' or 'tombolo-join-'";
@@ -67,10 +82,10 @@ pub(crate) async fn join(global: &Global, args: JoinArgs) -> anyhow::Result<()> 
     }
 }
 
-/// Becomes a partner of the lender, and waits for its offers.
+/// Becomes a partner of the domain that has made a token.
 async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow::Result<()> {
     // With offers of its own, the node would run the first workloads itself.
-    let mut node = ReadyNode::provide(global, &args.new, args.new.own_domain(), false).await?;
+    let mut node = ReadyNode::provide(global, &args.new, args.new.own_domain(), args.lend).await?;
     let mut settings = node.settings()?.filter(|_| node.can_be_supernode());
     settings.as_mut().map(|settings| settings.promote(&node.status)).transpose()?;
     node.apply(settings).await?;
@@ -83,10 +98,59 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
             node.place_of_supernode()
         );
     }
-    let response = client.post("/v1/loans/accept", &BorrowBody { token: token.to_string(), name: args.name }).await?;
-    let lender: Partner = response::read(&response)?;
+    let response = accept(&client, &BorrowBody { token: token.to_string(), name: args.name }).await?;
+    let TokenAccepted { partner, token_kind, pool } = response::read(&response)?;
+    if let Some(pool) = pool {
+        return pool::joined(global, &mut node, &response, pool, args.lend).await;
+    }
+    let name = partner.name.cell();
+    let text = match token_kind.as_deref() {
+        Some("reply") => Some(format!("{name}, which has now joined by your invitation")),
+        Some("reconnection") => Some(format!("{name}, which is connected again")),
+        _ => None,
+    };
+    match text {
+        Some(_) if global.json() => terminal::print_json(&json!({ "lender": response, "offers": [] }))?,
+        Some(text) => terminal::print_line(&fact("partner", &text))?,
+        None => describe_loan(global, &node, &response, &partner).await?,
+    }
+    ensure!(
+        !args.lend,
+        "this is no invitation to a pool, so nothing was lent: to lend to {name}, run `tombolo lend --to {name}`"
+    );
+    Ok(())
+}
+
+/// Accepts a token. If its domain can't be reached, the error has a line with which that domain connects to this one instead.
+async fn accept(client: &Client, body: &BorrowBody) -> anyhow::Result<Value> {
+    let error = match client.post("/v1/loans/accept", body).await {
+        Ok(response) => return Ok(response),
+        Err(error) => error,
+    };
+    let is_unreachable =
+        |it: &&ApiError| [Code::Timeout, Code::Unavailable].iter().any(|code| it.reason == code.name());
+    if error.downcast_ref::<ApiError>().as_ref().is_some_and(is_unreachable)
+        && let Ok(response) = client.post("/v1/loans/reply", body).await
+    {
+        let InvitationReply { token, to } = response::read(&response)?;
+        let to = to.cell();
+        terminal::eprint_line(&format!(
+            "note: if {to} can't be reached but this machine can, send {to} this command:\ntombolo join {token}\n"
+        ));
+    }
+    Err(error)
+}
+
+/// Waits for a lender's offers, and describes them.
+async fn describe_loan(
+    global: &Global,
+    node: &ReadyNode<'_>,
+    response: &Value,
+    lender: &Partner,
+) -> anyhow::Result<()> {
+    let client = node.client()?;
     let (offers, busy) =
-        timeout(OFFERS_TIMEOUT, offers_of(&client, &lender)).await.ok().transpose()?.unwrap_or_default();
+        timeout(OFFERS_TIMEOUT, offers_of(&client, lender)).await.ok().transpose()?.unwrap_or_default();
     if global.json() {
         return terminal::print_json(&json!({ "lender": response, "offers": offers }));
     }
@@ -167,7 +231,7 @@ async fn note_unused_invitation(node: &ReadyNode<'_>) -> anyhow::Result<()> {
 
 /// Creates a node in the domain of a token, and starts it.
 async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow::Result<()> {
-    let domain = token.domain.clone();
+    let (domain, text) = (token.domain.clone(), token.to_string());
     let offers = token.role != Role::Catalogue && wants_to_offer(global, &domain.name.cell(), args)?;
     let is_new = ReadyNode::would_create(global)?;
     let mut node = ReadyNode::provide(global, &args.new, Domain::Join(token), offers).await?;
@@ -179,7 +243,11 @@ async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow
          node as a member of {name}, choose another --data-dir; to only borrow capacity, ask for an invitation from \
          `tombolo lend`"
     );
-    if !is_new {
+    if !is_new && node.status.warnings.iter().any(|warning| warning.kind == WarningKind::Certificate.name()) {
+        node.client()?.post("/v1/domain/rejoin", &RejoinBody { token: text }).await?;
+        node.read_status().await?;
+        terminal::eprint_line("note: this node has a new certificate, and keeps its intents and data");
+    } else if !is_new {
         note_unused_invitation(&node).await?;
     }
     if global.json() {

@@ -1,17 +1,17 @@
-//! `tombolo lend`: lends this machine to another domain by one invitation.
+//! `tombolo lend`: lends this machine to another domain by one invitation, or to a pool.
 
 mod availability;
+mod invitation;
 mod limit;
+pub(super) mod pool;
+mod stop;
 mod terms;
 
-use std::{
-    io::{self, IsTerminal as _},
-    net::IpAddr,
-};
+use std::net::IpAddr;
 
 use clap::Args;
 use daemon::{
-    api::schema::{EndLoanBody, Flavour, Lent, LoanBody, LoanEnded, Zone},
+    api::schema::{EndLoanBody, Flavour, Lent, LoanBody, Pool, PoolBody, PoolInvitation, PoolInvitationBody},
     config::{ContainerEngine, RUNTIME, runs_containers, with_containers, with_offers, with_price, with_setting},
     data_dir::DataDir,
     measure,
@@ -19,12 +19,13 @@ use daemon::{
 use federation::WarningKind;
 use kernel::Span;
 use rear_proto::{Kind, limits, price::Rate};
+use serde_json::Value;
 
 use super::{
     Global,
     amounts::{self, LimitArgs},
     background,
-    cells::{Cell as _, count},
+    cells::Cell as _,
     client::Client,
     complete,
     exit::WrongUsage,
@@ -36,19 +37,30 @@ use super::{
 /// The port of an address without one.
 const USUAL_PORT: u16 = 7401;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct LendArgs {
     /// Your name for the borrower [default: the existing borrower if there is only one; for a first loan, the name that
     /// the borrower uses for itself]
     #[arg(long, value_name = "NAME", add = complete::partners(), value_parser = partner_name)]
     to: Option<String>,
+    /// Lend to all members of this pool, founding it if it is new. With --to, invite a lab to the pool; only the command
+    /// that founds the pool then also lends the machine
+    #[arg(long, value_name = "NAME", value_parser = pool::name)]
+    pool: Option<String>,
+    /// Found the pool without lending this machine, for example on a server that only connects the members
+    #[arg(long, requires_all = ["pool", "to"], conflicts_with_all = ["stop", "node", "limit", "cpu", "memory", "gpu", "storage", "notice", "hours", "price", "reach", "registry"])]
+    no_offer: bool,
+    /// Move the borrower's loans to a new key, with their limits and data, for example after a laptop was stolen. The old
+    /// key loses all access at once
+    #[arg(long, requires = "to", conflicts_with_all = ["pool", "stop"])]
+    replace: bool,
     #[command(flatten)]
     amounts: LimitArgs,
     /// Replace the borrower's whole limit, such as cpu=4,memory=8Gi,pods=10, or none; resources that you leave out become
     /// unlimited
     #[arg(long, value_name = "AMOUNTS")]
     limit: Option<String>,
-    /// Don't ask before --limit lifts a limit
+    /// Don't ask before --limit lifts a limit, or before --pool founds a further pool
     #[arg(short, long)]
     yes: bool,
     /// The lifetime of the invitation; the loan lasts until you end it
@@ -57,11 +69,12 @@ pub(crate) struct LendArgs {
     /// Lend another node of your domain instead of this one; only works on a supernode
     #[arg(long, value_name = "NODE", add = complete::members(), conflicts_with_all = ["price", "reach", "registry"])]
     node: Option<String>,
-    /// End the loan: withdraw its invitation, and stop the borrower's workloads
+    /// End the loan: withdraw its invitation, and stop the borrower's workloads. With --pool and --to, only withdraw an
+    /// unused invitation
     #[arg(long, conflicts_with_all = ["limit", "cpu", "memory", "gpu", "storage", "ttl", "price", "reach", "registry", "address", "domain", "listen"])]
     stop: bool,
     /// With --stop, also delete the borrower's data on this machine, even if the loan has already ended
-    #[arg(long, requires_all = ["stop", "to"], conflicts_with = "node")]
+    #[arg(long, requires_all = ["stop", "to"], conflicts_with_all = ["node", "pool"])]
     delete_data: bool,
     #[command(flatten)]
     availability: availability::AvailabilityArgs,
@@ -71,7 +84,7 @@ pub(crate) struct LendArgs {
     new: NewNode,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Settings of the node, for all borrowers and for your own domain")]
 struct MachineArgs {
     /// The price of each of the machine's offers, such as 0.50EUR/h; using part of an offer costs proportionally less
@@ -127,7 +140,11 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
         args.availability.refuse_for(node)?;
     }
     if args.stop {
-        return stop(global, args).await;
+        let LendArgs { node, to, delete_data, pool, .. } = args;
+        return match (pool, to) {
+            (Some(pool), Some(to)) => pool::uninvite(global, &pool, &to).await,
+            (pool, to) => stop::stop(global, &EndLoanBody { node, to, delete_data, pool }).await,
+        };
     }
     if let Some(duration) = args.availability.pause {
         return availability::pause(global, duration).await;
@@ -135,9 +152,9 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     if args.availability.resume {
         return availability::resume(global).await;
     }
-    let limit = args.limit.as_deref().map(amounts::list).transpose()?;
-    let is_this_machine = args.node.is_none();
-    let mut node = ReadyNode::provide(global, &args.new, args.new.own_domain(), is_this_machine).await?;
+    let body = args.body()?;
+    let offers = args.node.is_none() && !args.no_offer;
+    let mut node = ReadyNode::provide(global, &args.new, args.new.own_domain(), offers).await?;
     let is_lent = node.status.lending.as_ref().is_some_and(|lending| lending.lent);
     if args.only_changes_availability() {
         availability::require_machine(&node.client()?).await?;
@@ -155,13 +172,82 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
             print_availability(&node).await
         };
     }
-    let change = (!args.amounts.is_empty()).then(|| args.amounts.body());
-    let body = LoanBody { node: args.node.clone(), to: args.to.clone(), limit, change, ttl: Some(args.ttl) };
+    if let Some(pool) = &args.pool {
+        return lend_to_pool(global, &mut node, &args, pool).await;
+    }
     limit::check(&node.client()?, &body, args.yes).await?;
+    prepare(&mut node, &args, offers).await?;
+    let response = node.client()?.post("/v1/loans", &body).await?;
+    if global.json() {
+        return terminal::print_json(&response);
+    }
+    let Lent { loan, token, reconnection, was_invited, warning, .. } =
+        describe(global, &node, &args, &response).await?;
+    invitation::Line { to: loan.to, token, reconnection, was_invited, warning }
+        .print(args.ttl, args.machine.address.is_some())
+}
+
+/// Lends the machine to a pool, invites a member, or both. Founds the pool if it is new.
+async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs, name: &str) -> anyhow::Result<()> {
+    // A member that isn't a supernode knows of no pools, and is told where to run the command.
+    let is_new = node.can_be_supernode() && pool::is_new(&node.client()?, name, args.yes).await?;
+    let offers: Vec<Flavour> = node.client()?.read("/v1/flavours").await?;
+    let has_offer = offers.iter().any(|offer| offer.characteristics.runtimes.is_some());
+    let lends = args.to.is_none() || is_new && !args.no_offer && (has_offer || args.has_terms());
+    if !lends && args.has_terms() && node.can_be_supernode() {
+        let text = format!(
+            "an invitation to a pool has no terms of its own: set those for all members with `tombolo lend --pool {name}`, \
+             or for one that has joined with `tombolo lend --to NAME`"
+        );
+        return Err(WrongUsage(text).into());
+    }
+    let body = LoanBody { to: None, ..args.body()? };
+    if lends && !is_new && node.can_be_supernode() {
+        limit::check(&node.client()?, &body, args.yes).await?;
+    }
+    prepare(node, args, lends && args.node.is_none()).await?;
+    let client = node.client()?;
+    if is_new {
+        client.post("/v1/pools", &PoolBody { name: name.to_owned() }).await?;
+    }
+    let lent = if lends { Some(client.post("/v1/loans", &body).await?) } else { None };
+    let invited = match args.to.clone() {
+        Some(to) => Some(client.post(pool::invitations(name)?, &PoolInvitationBody { to, ttl: Some(args.ttl) }).await?),
+        None => None,
+    };
+    if global.json() {
+        return terminal::print_json(&invited.or(lent));
+    }
+    let pool: Pool = pool::find(&client, name).await?;
+    setup::print_fact("pool", &pool::describe(&pool, is_new));
+    match &lent {
+        Some(lent) => drop(describe(global, node, args, lent).await?),
+        None if pool.zones.is_empty() => setup::print_fact("lends", &pool::lends_nothing(global, &pool)),
+        None => {}
+    }
+    let (Some(invited), Some(to)) = (invited, args.to.clone()) else { return Ok(()) };
+    let PoolInvitation { token, reconnection, was_invited, warning, .. } = response::read(&invited)?;
+    let line = invitation::Line { to, token, reconnection, was_invited, warning };
+    line.print_for_pool(args.ttl, args.machine.address.is_some())
+}
+
+/// Lends this machine to a pool that the node has just joined. Returns the daemon's response.
+pub(super) async fn to_joined_pool(global: &Global, node: &mut ReadyNode<'_>, pool: String) -> anyhow::Result<Value> {
+    let args = LendArgs { pool: Some(pool), ..LendArgs::default() };
+    prepare(node, &args, true).await?;
+    let response = node.client()?.post("/v1/loans", &args.body()?).await?;
+    if !global.json() {
+        describe(global, node, &args, &response).await?;
+    }
+    Ok(response)
+}
+
+/// Applies the options to the node's settings, and makes it a supernode. With `offers`, also prepares its machine for borrowers.
+async fn prepare(node: &mut ReadyNode<'_>, args: &LendArgs, offers: bool) -> anyhow::Result<()> {
     let mut settings = node.settings()?;
     match (&mut settings, &node.data) {
         (Some(settings), Some(data)) => {
-            if is_this_machine {
+            if offers {
                 offer_machine(settings, data, &node.client()?).await?;
                 // The terms describe the file, so the daemon must use it.
                 settings.needs_restart = background::has_newer_config(data) == Some(true);
@@ -174,12 +260,12 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
         _ => args.machine.refuse_changes()?,
     }
     node.apply(settings).await?;
-    if is_this_machine {
-        args.availability.apply(&mut node).await?;
+    if offers {
+        args.availability.apply(node).await?;
     }
     if !node.can_be_supernode() {
-        if is_this_machine {
-            print_availability(&node).await?;
+        if offers {
+            print_availability(node).await?;
         }
         node.client()?.learn_names().await;
         anyhow::bail!(
@@ -188,18 +274,19 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
             node.place_of_supernode()
         );
     }
-    if is_this_machine {
+    if offers {
         node.await_trial().await?;
         let obstacles = [WarningKind::Engine.name(), WarningKind::Draining.name()];
         for warning in node.status.warnings.iter().filter(|warning| obstacles.contains(&&*warning.kind)) {
             terminal::eprint_line(&format!("note: {}: {}", warning.text.cell(), warning.remedy.cell()));
         }
     }
-    let response = node.client()?.post("/v1/loans", &body).await?;
-    if global.json() {
-        return terminal::print_json(&response);
-    }
-    let lent: Lent = response::read(&response)?;
+    Ok(())
+}
+
+/// Prints the terms of the loan in the daemon's response, and returns that loan.
+async fn describe(global: &Global, node: &ReadyNode<'_>, args: &LendArgs, response: &Value) -> anyhow::Result<Lent> {
+    let (lent, is_this_machine): (Lent, _) = (response::read(response)?, args.node.is_none());
     let config = node.settings()?.filter(|_| is_this_machine).map(|settings| settings.config);
     let command = global.command(&format!("tombolo lend{}", option("--node", args.node.as_deref())));
     let status = is_this_machine.then_some(&node.status);
@@ -209,10 +296,7 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     if lent.loan.joined && !lent.loan.limit.is_empty() {
         limit::warn_of_excess(&node.client()?, &lent).await;
     }
-    if lent.was_invited && lent.token.is_some() {
-        terminal::eprint_line("note: the earlier invitation no longer works, so send this one instead");
-    }
-    print_invitation(lent, args.ttl)
+    Ok(lent)
 }
 
 async fn print_availability(node: &ReadyNode<'_>) -> anyhow::Result<()> {
@@ -221,21 +305,6 @@ async fn print_availability(node: &ReadyNode<'_>) -> anyhow::Result<()> {
         setup::print_fact(label, &text);
     }
     Ok(())
-}
-
-/// Prints the borrower's command for people, and only the token for scripts.
-fn print_invitation(Lent { token, warning, .. }: Lent, ttl: Span) -> anyhow::Result<()> {
-    let Some(token) = token else { return Ok(()) };
-    if let Some(warning) = warning {
-        terminal::eprint_line(&format!("warning: {warning}"));
-    }
-    if !io::stdout().is_terminal() {
-        return Ok(terminal::print_line(&token)?);
-    }
-    terminal::eprint_line(&format!(
-        "\nSend this command to the borrower, and treat it like a password. It works once, within {ttl}:"
-    ));
-    Ok(terminal::print_line(&format!("tombolo join {token}"))?)
 }
 
 /// Lets the node run containers if the machine has an engine, and offer the machine if it offers nothing.
@@ -304,10 +373,35 @@ impl MachineArgs {
 }
 
 impl LendArgs {
+    fn body(&self) -> Result<LoanBody, WrongUsage> {
+        Ok(LoanBody {
+            node: self.node.clone(),
+            to: self.to.clone(),
+            limit: self.limit.as_deref().map(amounts::list).transpose()?,
+            change: (!self.amounts.is_empty()).then(|| self.amounts.body()),
+            ttl: Some(self.ttl),
+            pool: self.pool.clone(),
+            replace: self.replace,
+        })
+    }
+
+    /// Returns whether an option says what to lend, or on which terms.
+    fn has_terms(&self) -> bool {
+        let MachineArgs { price, reach, registry, address: _ } = &self.machine;
+        self.node.is_some()
+            || self.limit.is_some()
+            || !self.amounts.is_empty()
+            || self.availability.has_terms()
+            || price.is_some()
+            || !reach.is_empty()
+            || !registry.is_empty()
+    }
+
     /// Returns whether the command concerns no borrower in particular, and so leaves all invitations alone.
     fn only_changes_availability(&self) -> bool {
         self.availability.has_terms()
             && self.to.is_none()
+            && self.pool.is_none()
             && self.limit.is_none()
             && self.amounts.is_empty()
             && self.machine.is_empty()
@@ -315,54 +409,16 @@ impl LendArgs {
 
     /// Returns the command with which a supernode makes this loan of a member's machine.
     fn for_member(&self, id: &str) -> String {
-        let node = self.node.as_deref().or(Some(id));
-        let options = [("--node", node), ("--to", self.to.as_deref()), ("--limit", self.limit.as_deref())];
-        format!("tombolo lend{}{}", options.map(|(name, value)| option(name, value)).concat(), self.amounts.options())
+        let node = self.node.as_deref().or(Some(id)).filter(|_| self.pool.is_none() || self.to.is_none());
+        let (pool, to, limit) = (self.pool.as_deref(), self.to.as_deref(), self.limit.as_deref());
+        let options = [("--node", node), ("--pool", pool), ("--to", to), ("--limit", limit)];
+        let options = options.map(|(name, value)| option(name, value)).concat();
+        format!("tombolo lend{options}{}{}", self.amounts.options(), if self.replace { " --replace" } else { "" })
     }
 }
 
 fn option(name: &str, value: Option<&str>) -> String {
     value.map(|value| format!(" {name} {}", worker::command::quoted(value))).unwrap_or_default()
-}
-
-async fn stop(global: &Global, LendArgs { node, to, delete_data, .. }: LendArgs) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let response = client.post("/v1/loans/end", &EndLoanBody { node, to, delete_data }).await?;
-    let zones: Vec<Zone> = client.read("/v1/zones").await?;
-    response::print_response(global, &response, |LoanEnded { to, contracts, kept, deleted, other_zones }| {
-        let is_shared = |zone: &&Zone| {
-            let mut users = zone.own.iter().flat_map(|own| &own.partners);
-            users.any(|user| user.name == to) && !other_zones.contains(&zone.zone)
-        };
-        let elsewhere: Vec<_> = zones.iter().filter(is_shared).map(|zone| zone.zone.clone()).collect();
-        let ended = match contracts {
-            0 => format!("ended the loan to {}", to.cell()),
-            _ => format!("ended the loan to {}, and {}", to.cell(), count(contracts, "contract")),
-        };
-        let ended = match &other_zones[..] {
-            [] => ended,
-            zones => format!("{ended}; the borrower can still use this machine through {}", terms::zones(zones)),
-        };
-        let ended = match kept {
-            _ if deleted > 0 => format!("{ended}\ndeleted the borrower's data"),
-            Some(1..) => format!(
-                "{ended}\nthe borrower's data stays here: `{}` lists it\nto delete it, run `{}`",
-                global.command("tombolo ps --disk"),
-                global.command(&format!("tombolo lend --stop{} --delete-data", option("--to", Some(&to)))).cell(),
-            ),
-            None if contracts > 0 => {
-                format!("{ended}\n`tombolo ps --disk` on that machine lists the data that stays there")
-            }
-            Some(0) | None => ended,
-        };
-        match &elsewhere[..] {
-            [] => ended,
-            zones => format!(
-                "{ended}\nthe borrower can still use other machines, in {}: pass --node NODE to end those loans",
-                terms::zones(zones)
-            ),
-        }
-    })
 }
 
 #[cfg(test)]

@@ -29,7 +29,7 @@ use super::{
 const TRIAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Settings for a node that the command creates.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[command(next_help_heading = "If this machine has no node yet")]
 pub(super) struct NewNode {
     /// The name of the new node's domain, which is shown to the lender or borrower [default: the name of this machine]
@@ -100,6 +100,11 @@ impl<'a> ReadyNode<'a> {
 
     pub(super) fn client(&self) -> anyhow::Result<Client> {
         Client::find(self.global)
+    }
+
+    pub(super) async fn read_status(&mut self) -> anyhow::Result<()> {
+        self.status = status(self.global).await?;
+        Ok(())
     }
 
     /// Returns the configuration, if this user may change it.

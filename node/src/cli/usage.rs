@@ -1,9 +1,15 @@
 //! `tombolo usage`: prints hours and costs as a table, CSV or JSON.
 
+mod figures;
+mod receipts;
+
+use std::path::PathBuf;
+
 use anyhow::ensure;
 use clap::{Args, ValueEnum};
 use daemon::api::schema::UsageSum;
 
+use self::figures::rounded;
 use super::{Global, api_path::ApiPath, client::Client, response};
 use crate::{
     cells::Cell as _,
@@ -39,6 +45,12 @@ pub(crate) struct UsageArgs {
     /// Print CSV for a spreadsheet
     #[arg(long)]
     csv: bool,
+    /// Show the monthly sums that you and each partner have signed. With --json, print a file that anybody can verify
+    #[arg(long, conflicts_with_all = ["by", "user", "csv"])]
+    receipts: bool,
+    /// Verify a file from `tombolo --json usage --receipts`, or - for standard input; needs no daemon
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["month", "from", "to", "by", "partner", "user", "csv", "receipts"])]
+    verify: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -71,17 +83,24 @@ impl Group {
 }
 
 pub(crate) async fn usage(global: &Global, args: UsageArgs) -> anyhow::Result<()> {
-    let UsageArgs { month, from, to, mut by, partner, user, csv } = args;
+    let UsageArgs { month, from, to, mut by, partner, user, csv, receipts, verify } = args;
+    if let Some(file) = verify {
+        return receipts::verify(global, &file);
+    }
     ensure!(!(csv && global.json()), "--csv cannot be combined with another output format: choose one");
     by.sort_unstable();
     by.dedup();
     let groups = by.iter().map(|group| group.name()).collect::<Vec<_>>().join(",");
     let filters = [("from", from.or(month.clone())), ("to", to.or(month)), ("partner", partner), ("user", user)];
-    let mut path = ApiPath::from("/v1/usage").with_query("by", &groups)?;
+    let mut path =
+        if receipts { ApiPath::from("/v1/receipts") } else { ApiPath::from("/v1/usage").with_query("by", &groups)? };
     for (field, value) in &filters {
         if let Some(value) = value {
             path = path.with_query(field, value)?;
         }
+    }
+    if receipts {
+        return receipts::show(global, path, filters[2].1.as_deref()).await;
     }
     let response = Client::find(global)?.get(path).await?;
     if global.json() {
@@ -112,14 +131,6 @@ fn print_table(by: &[Group], rows: &[UsageSum]) -> std::io::Result<()> {
     };
     let cells: Vec<_> = rows.iter().map(cells).collect();
     terminal::table(&headings.collect::<Vec<_>>(), &cells, NARROWINGS, terminal::width())
-}
-
-fn rounded(number: f64) -> String {
-    match number {
-        ..=0.0 => "0".to_owned(),
-        ..0.01 => "<0.01".to_owned(),
-        _ => format!("{number:.2}"),
-    }
 }
 
 fn csv_line(by: &[Group], row: &UsageSum) -> String {
@@ -169,10 +180,5 @@ mod tests {
         }
         assert_eq!(csv_text("a,\"b\";=1"), "\"a,\"\"b\"\";'=1\"");
         assert!(!csv_text("a\r\n\t=1").contains(char::is_control));
-    }
-
-    #[test]
-    fn little_usage_does_not_look_like_none() {
-        assert_eq!([0.0, 0.000_001, 0.01, 1204.456].map(rounded), ["0", "<0.01", "0.01", "1204.46"]);
     }
 }

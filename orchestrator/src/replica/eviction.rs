@@ -1,20 +1,13 @@
 //! Replicas that the owner of their machine has evicted. They search as after any other loss, and that provider refuses them.
 
-use kernel::{Key, Span, Time};
+use kernel::{Span, Time};
 use rear_proto::{Code, Refusal};
 
 use super::{set::ReplicaSet, state::Replica};
-use crate::{context::Context, intent::Intent, view::Change};
+use crate::{context::Context, view::Change};
 
 /// How long the known offer may still count an evicted replica's capacity as taken. Until then, its provider may not be asked.
 const OUTDATED_OFFER: Span = Span::secs(30);
-
-/// Returns the id by which providers recognise a workload, also in a resubmitted application or the next run of a schedule.
-pub(super) fn workload_key(intent: &Intent, component: &str) -> Key {
-    let application =
-        intent.run.as_ref().map_or_else(|| intent.full_name(), |run| format!("{}/{}", run.of, run.schedule));
-    Key::derive("workload", &[application.as_bytes(), component.as_bytes()])
-}
 
 impl Replica {
     /// Returns the provider's explanation, if it has been evicted from its present place.

@@ -9,7 +9,7 @@ use rear_proto::{Code, Mode, Refusal, Trace, local::Placement};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    eviction::workload_key,
+    identity::{data_label, workload_key},
     idle::{IdleData, Notice},
     inventory::Contents,
     keep::Stop,
@@ -398,6 +398,7 @@ impl Part {
             user: cx.line.shares.node_user.or(next.user),
             prefers_firm: true,
             workload: Some(workload_key(next, &self.heir)),
+            data_label: data_label(next, &self.name, false),
             stands_by: true,
             ..SearchOptions::default()
         };

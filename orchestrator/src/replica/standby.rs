@@ -5,7 +5,7 @@ use manager_messages::{DataPlace, Outlook, SearchOptions, Site, ToRear};
 use rear_proto::{Code, Refusal};
 
 use super::{
-    eviction::workload_key,
+    identity::{data_label, workload_key},
     placer::Placer,
     set::ReplicaSet,
     state::{Replica, State, Trouble},
@@ -57,6 +57,8 @@ impl Placer {
             prefers_firm: set.needs_firm_contract(&set[index]),
             only_collects: set[index].is_collector(),
             workload: (!set[index].is_collector()).then(|| workload_key(&set.intent, &set[index].component)),
+            data_label: data_label(&set.intent, &set[index].workload.name, true)
+                .filter(|_| !set[index].is_slot() && !set[index].is_service()),
             stands_by: can_wait && !set.buys_capacity() && !set[index].is_service() && self.queue.may_stand_by(cx.now),
             siblings: siblings.fold(Resources::default(), |sum, it| sum.saturating_add(&it.workload.resources)),
             reservation: self.queue.reservation(cx, set, index),

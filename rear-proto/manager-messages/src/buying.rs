@@ -23,6 +23,8 @@ pub struct SearchOptions {
     pub is_slot: bool,
     /// Identifies the workload that will run, with all its replicas.
     pub workload: Option<Key>,
+    /// The label of the replica's data.
+    pub data_label: Option<crate::DataLabel>,
     /// The need of the other replicas that must start together with this one.
     pub siblings: Resources,
     /// A machine that is being cleared for an intent ahead of this one.
@@ -91,6 +93,8 @@ pub struct OrderPlan {
     pub is_probe: bool,
     /// Identifies the workload that will run, with all its replicas.
     pub workload: Option<Key>,
+    /// The label of the replica's data.
+    pub data_label: Option<crate::DataLabel>,
     /// The id of the standby order that this order begins or repeats.
     pub standby: Option<Key>,
     /// The term of the contract.

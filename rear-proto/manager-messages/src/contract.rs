@@ -1,8 +1,8 @@
 //! Messages to the Contract Manager from the other managers of its node.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
-use kernel::{AllocationId, ContractId, Key, NodeId, RequestId, Span};
+use kernel::{AllocationId, ContractId, DomainKey, Key, NodeId, RequestId, Span};
 use rear_proto::{
     flavour::Epoch, membership::Credentials, message::EndReason, price::Rate, refusal::Refusal, story::Trace,
 };
@@ -168,6 +168,10 @@ pub enum ToContract {
     Partners(Arc<[Partner]>),
     /// At a supernode, after each change: the terms of all partners in the zones that are shared with them.
     Shares(Vec<Share>),
+    /// The key that stands for a partner in the labels of its data, for partners whose own key doesn't.
+    Lineages(BTreeMap<DomainKey, DomainKey>),
+    /// Add up the recent usage with partners.
+    SumUsage,
     /// At the start and after each renewal: this node's proof of membership.
     Credentials(Box<Credentials>),
 }

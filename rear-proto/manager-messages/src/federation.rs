@@ -3,7 +3,7 @@
 use kernel::{AllocationId, ContractId};
 use rear_proto::refusal::Refusal;
 
-use crate::{offers::OrderRoute, partners::QuotaOrder};
+use crate::{offers::OrderRoute, partners::QuotaOrder, usage::PartnerUsage};
 
 /// All messages to the Federation Manager from other managers.
 #[derive(Debug, Clone)]
@@ -31,6 +31,10 @@ pub enum ToFederation {
         /// The member.
         node: kernel::NodeId,
     },
+    /// There is usage with a partner that may not be signed yet.
+    UsageChanged,
+    /// The response to `SumUsage`.
+    Usage(Box<PartnerUsage>),
     /// Nothing is left of an order.
     ReturnQuota {
         /// The order, by the id of its allocation.

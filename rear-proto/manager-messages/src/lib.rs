@@ -10,6 +10,7 @@
 //! - `buying.rs`: orders and bought contracts
 //! - `data.rs`: data that outlasts a workload
 //! - `lending.rs`: guests on a lent machine
+//! - `usage.rs`: the monthly sums that partners sign
 //! - `engine.rs`: the state of the container engine
 //!
 //! Types that the host of an agent also sees are in [`rear_proto::local`].
@@ -26,12 +27,13 @@ mod offers;
 mod orchestrator;
 mod partners;
 mod rear;
+mod usage;
 mod users;
 mod vfabric;
 
 pub use buying::{BoughtContract, FoundContract, OrderPlan, Outlook, Reservation, SearchOptions, Site};
 pub use contract::ToContract;
-pub use data::{DataPlace, DataTerms, DiskUse, Keep, LeftData, RemoteData};
+pub use data::{DataLabel, DataPlace, DataTerms, DiskUse, Keep, LeftData, RemoteData};
 pub use discovery::ToDiscovery;
 pub use engine::EngineState;
 pub use federation::ToFederation;
@@ -41,5 +43,6 @@ pub use offers::{NextHop, OfferQuery, OrderRoute, PeerOutcome};
 pub use orchestrator::ToOrchestrator;
 pub use partners::{Customer, OpenZone, Partner, QuotaOrder, Share, ZoneTerms};
 pub use rear::ToRear;
+pub use usage::{Hours, Month, MonthlyUse, PartnerUsage};
 pub use users::{Holder, Roster};
 pub use vfabric::ToVfabric;

@@ -18,6 +18,8 @@ pub struct Partner {
     pub name: String,
     /// Whether it may use the flavours that are exposed to it.
     pub on: bool,
+    /// Whether it is or was in a pool with this domain. Pools admit partners without asking, so rules for all partners skip them.
+    pub is_of_pool: bool,
     /// Its supernodes, from its own description.
     pub supernodes: Vec<NodeId>,
 }

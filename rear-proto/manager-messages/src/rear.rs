@@ -198,6 +198,11 @@ pub enum ToRear {
         /// The allocation.
         allocation: AllocationId,
     },
+    /// From Federation: the buyer may no longer use the capacity. Ends the contract once its workers have saved their tasks.
+    EndSale {
+        /// The contract.
+        contract: ContractId,
+    },
     // -- from Contract, as a relay -------------------------------------------------------------------
     /// This relay has a hold or a contract to forward: create an allocation of type Forwarding, inactive and without
     /// capacity. `Bind` and `Close` apply to it as to any other.

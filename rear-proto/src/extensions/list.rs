@@ -21,9 +21,10 @@ use crate::{
     data::{StopOrder, VolumeState},
     fabric::{FabricRequestMessage, FabricResponseMessage},
     flavour::{Domain, Epoch, Party},
+    governance::FederationRules,
     lending::NoticeCause,
     membership::Certificate,
-    message::{Accept, GovernanceSync, Hello, Joined, Keepalive, List, PurchaseRequest, Release, Reserve},
+    message::{Accept, Accepted, GovernanceSync, Hello, Joined, Keepalive, List, PurchaseRequest, Release, Reserve},
     operator::{Description, ManagedState, Quota, Statement, ZoneId},
     signed::Signed,
     user::UserName,
@@ -46,6 +47,7 @@ pub struct TunnelAnswer;
 pub struct TunnelServices;
 
 extended!(Hello, Joined, Accept, Statement, ManagedState, GovernanceSync, List, Release, Keepalive);
+extended!(Accepted, FederationRules);
 extended!(Reserve, PurchaseRequest, Order, Reserved, Contract, FabricRequestMessage, FabricResponseMessage);
 
 extensions! {
@@ -78,6 +80,9 @@ extensions! {
         /// Sent by an issuer to the members of its domain. Holds two maps. The first gives the user's name for each
         /// node that the issuer invited on behalf of a user. The second gives the resource limits for each user name.
         USERS: Vec<u8> = 16..=22, BYTES;
+        /// Sent between partners' supernodes. Lists the sender's signed sums of the capacity that the two nodes have
+        /// lent to each other, one entry for each month. The response has the receiver's sums for the same months.
+        USAGE: Vec<u8> = 23, BYTES;
     }
     joined: Joined, "`Joined`" {
         /// The domain's secret (32 bytes). Only sent to supernodes.
@@ -87,6 +92,13 @@ extensions! {
         /// A message for the other operator, as up to 512 bytes of plain UTF-8. Sent when a domain requests a
         /// partnership without a secret.
         MESSAGE: String = 1, LOSSY_TEXT;
+        /// The id and name of a pool. Without a secret, the sender asks to become a partner as a member of this pool.
+        /// With the secret of a reply to its own invitation, the sender admits the receiver to this pool.
+        POOL: (FederationId, String) = 2, encoded();
+    }
+    accepted: Accepted, "`Accepted`" {
+        /// The id and name of the pool that the invitation admits the receiver to.
+        POOL: (FederationId, String) = 1, encoded();
     }
     statement: Statement, "STATEMENT" {
         /// Present, without a value, if the receiver may introduce the sender to its other partners.
@@ -114,6 +126,9 @@ extensions! {
         /// automatically. The sender uses this extension to remember that the loan has ended, and the receiver ignores
         /// it.
         LOAN_ENDED: () = 8, FLAG;
+        /// Introduces other members of a pool: lists their supernodes, each with its domain and addresses. A domain
+        /// introduces the members whose admission it has proposed, and introduces all other members to them.
+        POOL_MEMBERS: Vec<(DomainKey, Party)> = 10..=13, encoded();
         /// The address, fingerprint, id and certificates of an HTTP partner. Only appears inside KEEPING, in this
         /// domain's statement for that partner.
         HTTP_PARTNER: Vec<u8> = 100..=103, BYTES;
@@ -132,6 +147,11 @@ extensions! {
         /// send this extension is never sent such messages, because it would reject the whole MINUTES message. For that
         /// reason, proposals on other subjects never depend on messages about networks.
         KNOWS_NETWORKS: () = 2, FLAG;
+    }
+    rules: FederationRules, "a federation's rules" {
+        /// Present, without a value, if the federation is a pool: its members become partners by themselves, and vote
+        /// for each member that the founder proposes. Only counts in the proposal that creates the federation.
+        POOL: () = 1, FLAG;
     }
     list_flavours: List, "LIST_FLAVOURS" {
         /// The id of the only flavour that the receiver should return (16 bytes). A malformed id matches no flavour.
@@ -207,6 +227,11 @@ extensions! {
         /// workload that the machine's owner has evicted. Orders that only fetch data or results don't have this
         /// extension.
         WORKLOAD: Key = 12, encoded();
+        /// A digest (16 bytes) of the names of the application and the replica, followed by 1 if the order may take
+        /// over data with this label from an earlier key of the same loan. A supernode sends it to a partner for its own
+        /// workloads, unless they belong to a user. The partner's supernode combines the digest with the loan's first
+        /// key before passing it on to a member.
+        DATA_LABEL: (Key, bool) = 13, encoded();
     }
     hold: Reserved, "a hold" {
         /// How long the seller will keep the contract valid while it can't reach the buyer, in milliseconds (8 bytes).

@@ -394,6 +394,7 @@ impl Manager {
             mode: search.mode,
             is_probe: search.probe.is_some(),
             workload: search.options.workload,
+            data_label: search.options.data_label.filter(|_| search.probe.is_none()),
             term: search.term.plus(away).min(LONGEST_TERM).max(search.term),
             renewal: search.term,
             away,

@@ -1,6 +1,6 @@
 //! Drains this node: it offers nothing, and the workloads here end, so that their owners place them elsewhere.
 
-use kernel::{AllocationId, Ticket};
+use kernel::{AllocationId, ContractId, Ticket};
 use manager_messages::{Keep, ToContract};
 use rear_proto::message::EndReason;
 
@@ -49,6 +49,15 @@ impl Manager {
             cx.emit(Effect::Contract(ToContract::Vacate { allocation: id }));
         } else {
             self.vacated(cx, id);
+        }
+    }
+
+    /// Ends a contract that this node has sold or relayed, as an operator would.
+    pub(crate) fn end_contract(&mut self, cx: &mut Context<'_>, contract: ContractId) {
+        let is_sold = |it: &&Allocation| matches!(it.role, Role::Node { .. } | Role::Forwarding { .. });
+        let sale = self.living().filter(is_sold).find(|it| it.contract == Some(contract));
+        if let Some(id) = sale.filter(|it| matches!(it.status, Status::Inactive | Status::Active)).map(|it| it.id) {
+            self.vacate(cx, id);
         }
     }
 

@@ -93,6 +93,7 @@ impl Manager {
             mode: order.mode,
             is_probe: false,
             workload: None,
+            data_label: None,
             standby: None,
             term: order.term,
             renewal: order.term,

@@ -7,7 +7,7 @@ use rear_proto::{
     contract::LATEST_START,
     extensions::{
         Extended as _,
-        order::{EXCESS, STANDBY, USER},
+        order::{DATA_LABEL, EXCESS, STANDBY, USER},
     },
     local::Caller,
     message::EndReason,
@@ -88,6 +88,9 @@ impl Manager {
         }
         let mut order = relay::order(front, self.me, &next_hop);
         if let Some(share) = share.filter(|_| !next_hop.abroad) {
+            if let Some((label, inherits)) = front.get(DATA_LABEL) {
+                order.set(DATA_LABEL, &(self.labels.scoped(&share.partner, &label), inherits));
+            }
             relay::add_share(&mut order, share);
         }
         if let Some(holder) = self.holder_of(pending) {

@@ -30,12 +30,12 @@ const REMOVAL_TIMEOUT: Span = Span::secs(60);
 const OLD_DAEMON: &str = "the running daemon is too old for notices, lending hours and pauses: restart it";
 const NOT_FREED: &str = "borrowers' containers may still be running";
 /// The options that can't be combined with a pause or its end.
-const OTHERS: [&str; 16] = [
-    "to", "limit", "cpu", "memory", "gpu", "storage", "ttl", "stop", "notice", "hours", "price", "reach", "registry",
-    "address", "domain", "listen",
+const OTHERS: [&str; 18] = [
+    "pool", "replace", "to", "limit", "cpu", "memory", "gpu", "storage", "ttl", "stop", "notice", "hours", "price",
+    "reach", "registry", "address", "domain", "listen",
 ];
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Getting this machine back (applies to all borrowers)")]
 pub(super) struct AvailabilityArgs {
     /// Take the machine back, and wait until the borrowers' workloads have left; fails if some can't be preempted.

@@ -21,7 +21,7 @@ pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) 
     );
     let Some(new) = body.limit else { return Ok(()) };
     let mut path = ApiPath::from("/v1/loans/limit");
-    for (field, value) in [("node", &body.node), ("to", &body.to)] {
+    for (field, value) in [("node", &body.node), ("to", &body.to), ("pool", &body.pool)] {
         if let Some(value) = value {
             path = path.with_query(field, value)?;
         }
@@ -52,8 +52,14 @@ pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) 
 pub(super) async fn warn_of_excess(client: &Client, lent: &Lent) {
     // The loan has changed even if the list isn't available.
     let loans: Vec<LoanStatus> = client.read("/v1/loans").await.unwrap_or_default();
-    let is_meant = |it: &&LoanStatus| it.direction == "lent" && it.partner == lent.loan.to && it.zone == lent.zone;
-    let Some(loan) = loans.iter().find(is_meant) else { return };
+    let borrower = |it: &LoanStatus| if lent.loan.is_pool { it.pool.clone() } else { Some(it.partner.clone()) };
+    let is_meant = |it: &&LoanStatus| {
+        it.direction == "lent" && it.zone == lent.zone && borrower(it).as_ref() == Some(&lent.loan.to)
+    };
+    loans.iter().filter(is_meant).for_each(warn_of);
+}
+
+fn warn_of(loan: &LoanStatus) {
     let is_exceeded = |it: &Resource| loan.limit.get(it.name()).is_some_and(|limit| loan.used.0.of(*it) > *limit);
     for resource in Resource::ALL.into_iter().filter(is_exceeded) {
         let effect = match resource {

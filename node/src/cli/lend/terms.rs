@@ -35,6 +35,7 @@ pub(super) fn describe(
     };
     let name = loan.to.cell();
     let borrower = match (loan.joined, is_named) {
+        _ if loan.is_pool => format!("all members of pool {name}, each up to the limit"),
         (true, _) => format!("{name}, who has joined and needs no invitation; use --to NAME to invite someone else"),
         (false, _) if loan.partner => {
             format!("{name}, a partner that may use the machine from now on; use --to NAME to invite someone else")
@@ -44,10 +45,16 @@ pub(super) fn describe(
     };
     let mut facts =
         vec![("lends", amounts), ("limit", limit(&loan.limit, (!offers.is_empty()).then_some(&all))), ("to", borrower)];
+    if lent.inherits {
+        facts.push((
+            "replaces",
+            format!("the earlier key of {name}, which has lost all access; the new one gets its data"),
+        ));
+    }
     if !other_zones.is_empty() {
         facts.push(("and more", format!("beyond this limit, through {}", zones(other_zones))));
     }
-    if config.is_some_and(|config| config.discovery.expose.iter().any(|rule| rule.is_for(&loan.to))) {
+    if !loan.is_pool && config.is_some_and(|config| config.discovery.expose.iter().any(|rule| rule.is_for(&loan.to))) {
         facts.push((
             "and more",
             "all offers that `discovery.expose` shows to this borrower, without a limit".to_owned(),
@@ -63,7 +70,11 @@ pub(super) fn describe(
     }
     facts.push(("reaches", hosts(runtime)));
     facts.extend(availability(status.and_then(|status| status.lending.as_ref()), &lent.offers));
-    let to = if is_named || !others.is_empty() { format!(" --to {name}") } else { String::new() };
+    let to = match (loan.is_pool, is_named || !others.is_empty()) {
+        (true, _) => format!(" --pool {name}"),
+        (false, true) => format!(" --to {name}"),
+        (false, false) => String::new(),
+    };
     facts.push(("ends", format!("with `{command} --stop{to}`")));
     facts
 }
@@ -151,10 +162,10 @@ fn limit(limits: &Limits, offered: Option<&Resources>) -> String {
     }
 }
 
-fn other(Loan { to, limit, partner, .. }: &Loan) -> String {
+fn other(Loan { to, limit, partner, is_pool, .. }: &Loan) -> String {
     let state = if *partner { "" } else { " (invited)" };
     let limit = if limit.is_empty() { "no limit".to_owned() } else { cells::limits(limit) };
-    format!("{}{state}: {limit}", to.cell())
+    format!("{}{}{state}: {limit}", if *is_pool { "pool " } else { "" }, to.cell())
 }
 
 /// Names the programs that a borrower can run, and the sources of its images.

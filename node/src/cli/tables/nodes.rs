@@ -50,7 +50,10 @@ pub(crate) const PEERS: Table<Peer> = Table {
         ("DOMAIN", |it| it.domain.cell()),
         ("REALM", |it| it.realm.cell()),
         ("CONNECTED", |it| it.connected.cell()),
-        ("PATH", |it| it.connection.as_ref().map(|connection| connection.path().to_owned()).cell()),
+        ("PATH", |it| match &it.through {
+            Some(relay) => format!("through {}", relay.cell()),
+            None => it.connection.as_ref().map(|connection| connection.path().to_owned()).cell(),
+        }),
         ("HEARD", |it| ago(it.last_heard_s)),
         ("ADDRESSES", |it| it.addresses.cell()),
     ],

@@ -1,0 +1,60 @@
+//! `/v1/pools`: founds a pool, and invites its members. Lending to a pool is a loan.
+
+use daemon_http::{
+    body::{Json, Path},
+    problem::Problem,
+};
+use daemon_views::page::{Page, small};
+use federation::commands::OperatorCommand;
+use rear_proto::limits;
+
+use super::{
+    State,
+    answer::{Answer, operate},
+    invitations,
+    schema::{Pool, PoolBody, PoolInvitation, PoolInvitationBody, Reconnection},
+};
+
+pub(crate) async fn list(state: State) -> Result<Page<Vec<Pool>>, Problem> {
+    let read = |managers: &agent::Managers, _| {
+        small(managers.federation.pools().into_iter().map(Pool::from).collect::<Vec<_>>())
+    };
+    Ok(state.0.reader.table("pools", read).await?)
+}
+
+pub(crate) async fn found(state: State, Json(PoolBody { name }): Json<PoolBody>) -> Answer<Pool> {
+    operate(&state, OperatorCommand::FoundPool(name.clone())).await?;
+    Ok(axum::Json(find(&state, name).await?))
+}
+
+pub(crate) async fn invite(
+    state: State,
+    Path(pool): Path<String>,
+    Json(body): Json<PoolInvitationBody>,
+) -> Answer<PoolInvitation> {
+    limits::partner_name(&body.to)?;
+    let (before, ttl) = (find(&state, pool.clone()).await?, body.ttl());
+    let token =
+        invitations::issue(&state, OperatorCommand::InviteToPool { pool: before.id, name: body.to.clone(), ttl })
+            .await?;
+    let was_invited = before.invited.contains(&body.to);
+    let reconnection = invitations::reconnection(&state, body.to, ttl).await?.filter(|_| token.is_none());
+    let addresses = token.as_ref().or(reconnection.as_ref().map(|(token, _)| token)).map(|it| &it.inviter.addresses);
+    Ok(axum::Json(PoolInvitation {
+        pool: find(&state, pool).await?,
+        warning: addresses.and_then(|addresses| invitations::partner_warning(addresses)),
+        token: token.map(|token| token.to_string()),
+        reconnection: reconnection.map(|(token, connected)| Reconnection { token: token.to_string(), connected }),
+        was_invited,
+    }))
+}
+
+pub(crate) async fn uninvite(state: State, Path((pool, name)): Path<(String, String)>) -> Answer<Pool> {
+    let id = find(&state, pool.clone()).await?.id;
+    operate(&state, OperatorCommand::UninviteFromPool { pool: id, name }).await?;
+    Ok(axum::Json(find(&state, pool).await?))
+}
+
+async fn find(state: &State, name: String) -> Result<Pool, Problem> {
+    Ok(state.0.agent.read(move |managers, _| managers.federation.find_pool(&name)).await??.into())
+}

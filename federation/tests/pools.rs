@@ -1,0 +1,230 @@
+//! Pools: one invitation for each member, and all become partners.
+
+use federation::{
+    Config, Input, MAX_POOL_MEMBERS,
+    commands::{FederationAction, OperatorCommand},
+};
+use kernel::{AllocationId, ContractId, FederationId, Span};
+use manager_messages::ToFederation;
+use rear_proto::{Code, Refusal, flavour::Domain, governance::Change, membership::Role, partner::PartnerToken};
+
+use crate::{
+    common::{ALPHA, BETA, DAY, Net, id, is_partner, key, net},
+    partner_links::{Orders as _, zone, zone_id},
+};
+
+const GAMMA: u8 = 21;
+const DELTA: u8 = 31;
+const LABS: [(u8, &str); 4] = [(ALPHA, "alpha"), (BETA, "beta"), (GAMMA, "gamma"), (DELTA, "delta")];
+const MOMENT: Span = Span::secs(20);
+
+fn name(node: u8) -> &'static str {
+    LABS.iter().find(|lab| lab.0 == node).unwrap().1
+}
+
+struct Campus {
+    net: Net,
+    pool: FederationId,
+}
+
+impl Campus {
+    /// Four domains that can all reach each other. Gamma founds the pool, and admits these.
+    fn with(members: &[u8]) -> Self {
+        let mut net = net();
+        LABS.iter().for_each(|(node, name)| net.found_as(*node, name, Role::Supernode, Config::default()));
+        net.done(GAMMA, OperatorCommand::FoundPool("campus".to_owned()));
+        let pool = net.nodes[&GAMMA].manager.find_pool("campus").unwrap().id;
+        let mut campus = Self { net, pool };
+        LABS.iter().for_each(|lab| campus.online(lab.0));
+        for node in members {
+            campus.admit(*node);
+            campus.net.advance(MOMENT);
+        }
+        campus
+    }
+
+    fn online(&mut self, node: u8) {
+        LABS.iter().filter(|lab| lab.0 != node).for_each(|lab| self.net.connect(node, lab.0));
+    }
+
+    fn invite(&mut self, by: u8, name: &str) -> Result<Option<PartnerToken>, Refusal> {
+        self.net.lend(by, OperatorCommand::InviteToPool { pool: self.pool, name: name.to_owned(), ttl: DAY })
+    }
+
+    fn admit(&mut self, node: u8) -> PartnerToken {
+        let token = self.invite(GAMMA, name(node)).unwrap().unwrap();
+        self.net.partner_accept(node, &token, "gamma").unwrap();
+        token
+    }
+
+    /// Lends zone 1 of a node.
+    fn lend(&mut self, node: u8) {
+        let OperatorCommand::CreateZone(zone) = zone(1) else { unreachable!() };
+        self.net.done(node, OperatorCommand::LendToPool { zone, pool: self.pool, limit: Vec::new() });
+        self.net.advance(MOMENT);
+    }
+
+    fn borrows(&self, node: u8, from: u8) -> bool {
+        let link = self.net.nodes[&node].manager.interconnect().link(&key(name(from)));
+        link.is_some_and(|link| link.granted(&zone_id(1)).is_some())
+    }
+
+    fn propose(&mut self, by: u8, purpose: Change) -> kernel::Digest {
+        let proposal =
+            self.net.govern(by, FederationAction::Propose { federation: Some(self.pool), purpose, lasts: DAY });
+        self.net.advance(MOMENT);
+        proposal.unwrap()
+    }
+
+    fn members(&self, node: u8) -> Vec<String> {
+        let pool = self.net.nodes[&node].manager.find_pool("campus").unwrap();
+        pool.members.into_iter().map(|(name, _)| name).collect()
+    }
+
+    fn relays_for(&self, node: u8, other: u8) -> bool {
+        self.net.nodes[&node].manager.pool_peers().is_some_and(|peers| peers.contains(&id(other)))
+    }
+}
+
+#[test]
+fn members_that_join_at_once_become_partners_and_lend_nothing_unasked() {
+    let mut campus = Campus::with(&[]);
+    for node in [ALPHA, BETA, DELTA] {
+        campus.admit(node);
+    }
+    campus.lend(BETA);
+    for (node, _) in LABS {
+        for (other, _) in LABS.into_iter().filter(|lab| lab.0 != node) {
+            assert!(is_partner(&campus.net, node, other) && campus.relays_for(node, other), "{node} {other}");
+            assert_eq!(campus.borrows(node, other), other == BETA, "{node} {other}");
+        }
+        assert_eq!(campus.net.nodes[&node].manager.applications().count(), 0);
+        assert!(campus.net.nodes[&node].partners.iter().all(|partner| partner.is_of_pool));
+    }
+    assert_eq!(campus.members(ALPHA), ["beta", "delta", "gamma"]);
+}
+
+#[test]
+fn a_newcomer_trades_with_the_founder_until_enough_members_have_voted() {
+    let mut campus = Campus::with(&[ALPHA, BETA]);
+    campus.net.drop_connections(ALPHA);
+    campus.net.drop_connections(BETA);
+    campus.admit(DELTA);
+    campus.lend(DELTA);
+    campus.lend(GAMMA);
+    assert!(campus.borrows(DELTA, GAMMA) && campus.borrows(GAMMA, DELTA));
+    // The first proposal expires, and both restart.
+    campus.net.advance(DAY.times(31));
+    campus.net.restart(GAMMA);
+    campus.net.restart(DELTA);
+    campus.net.connect(GAMMA, DELTA);
+    campus.net.advance(MOMENT);
+    assert_eq!(campus.net.nodes[&GAMMA].manager.find_pool("campus").unwrap().joining, ["delta"]);
+
+    campus.net.connect(ALPHA, GAMMA);
+    campus.net.advance(MOMENT);
+    assert_eq!(campus.members(GAMMA), ["alpha", "beta", "delta"]);
+    // Beta has missed all of it, and the founder is gone when it returns.
+    campus.net.drop_connections(GAMMA);
+    for (one, other) in [(ALPHA, BETA), (ALPHA, DELTA), (BETA, DELTA)] {
+        campus.net.connect(one, other);
+    }
+    campus.net.advance(Span::secs(120));
+    assert!(campus.borrows(ALPHA, DELTA) && campus.borrows(BETA, DELTA));
+}
+
+#[test]
+fn nodes_vote_by_themselves_only_on_the_founders_newcomers() {
+    let mut campus = Campus::with(&[ALPHA, BETA]);
+    assert_eq!(campus.invite(ALPHA, "delta").unwrap_err().code(), Code::Closed);
+    let token = campus.net.partner_invite(GAMMA, "delta", DAY).unwrap();
+    campus.net.partner_accept(DELTA, &token, "gamma").unwrap();
+    let add = Change::AddMember { member: Domain { key: key("delta"), name: "delta".to_owned() } };
+    let remove = Change::RemoveMember { member: key("alpha"), at_once: false };
+    for (by, purpose, votes) in [(ALPHA, add.clone(), 1), (GAMMA, remove, 1), (GAMMA, add, 3)] {
+        let digest = campus.propose(by, purpose);
+        let governance = campus.net.nodes[&by].manager.governance().unwrap();
+        let (.., cast) = governance.open(&campus.pool).find(|open| open.0 == digest).unwrap();
+        assert_eq!(cast.len(), votes, "a domain that has used no invitation doesn't consent");
+    }
+}
+
+#[test]
+fn a_removed_member_loses_its_zones_and_contracts_but_stays_a_partner() {
+    let mut campus = Campus::with(&[BETA]);
+    let token = campus.admit(ALPHA);
+    campus.lend(BETA);
+    campus.net.order(1, 1, 1).unwrap();
+    campus.net.order(2, 1, 1).unwrap();
+    let made = |number| {
+        let (order, contract) = (AllocationId([number; 16]), ContractId([number + 10; 16]));
+        Input::Manager(ToFederation::ContractMade { order, contract })
+    };
+    campus.net.input(BETA, made(1));
+    let proposal = campus.propose(GAMMA, Change::RemoveMember { member: key("alpha"), at_once: false });
+    campus.net.govern(BETA, FederationAction::Vote { proposal, decision: true, remark: String::new() }).unwrap();
+    campus.net.advance(MOMENT);
+    campus.net.input(BETA, made(2));
+    for contract in [11, 12] {
+        assert!(campus.net.ended.contains(&(BETA, ContractId([contract; 16]))), "{contract}");
+    }
+    assert!(!campus.borrows(ALPHA, BETA) && campus.net.order(3, 1, 1).is_err());
+    assert!(campus.net.nodes[&BETA].partners.iter().all(|partner| partner.on), "it can fetch its data");
+    assert!(campus.relays_for(GAMMA, ALPHA) && campus.relays_for(ALPHA, GAMMA));
+
+    assert_eq!(campus.net.partner_accept(ALPHA, &token, "gamma").unwrap_err().code(), Code::NotAMember);
+    campus.admit(DELTA);
+    campus.net.advance(MOMENT);
+    let (at, message) = (crate::common::party(DELTA), String::new());
+    let request = OperatorCommand::Request { name: "delta".to_owned(), domain: key("delta"), at, message };
+    campus.net.operate(ALPHA, request).unwrap();
+    campus.net.advance(DAY.times(7));
+    assert!(!is_partner(&campus.net, DELTA, ALPHA) && !campus.relays_for(GAMMA, ALPHA));
+
+    campus.admit(ALPHA);
+    campus.net.advance(Span::secs(120));
+    assert!(campus.borrows(ALPHA, BETA) && is_partner(&campus.net, DELTA, ALPHA), "a new invitation admits it again");
+}
+
+#[test]
+fn a_partner_that_the_operator_has_removed_stays_removed() {
+    let mut campus = Campus::with(&[ALPHA, BETA]);
+    campus.net.partner_leave(ALPHA, "beta").unwrap();
+    campus.net.advance(DAY.times(31));
+    campus.net.restart(ALPHA);
+    campus.online(ALPHA);
+    campus.net.advance(Span::secs(120));
+    assert!(!is_partner(&campus.net, ALPHA, BETA) && !campus.relays_for(ALPHA, BETA));
+}
+
+#[test]
+fn a_founder_that_cannot_be_reached_admits_by_the_reply() {
+    let mut campus = Campus::with(&[BETA]);
+    let token = campus.invite(GAMMA, "alpha").unwrap().unwrap();
+    let reply = campus.net.lend(ALPHA, OperatorCommand::Reply(Box::new(token), "gamma".to_owned())).unwrap().unwrap();
+    campus.net.partner_accept(GAMMA, &reply, "ignored").unwrap();
+    campus.net.advance(MOMENT);
+    assert_eq!(campus.members(ALPHA), ["beta", "gamma"]);
+}
+
+#[test]
+fn open_invitations_count_towards_the_limit_of_members() {
+    let mut campus = Campus::with(&[ALPHA]);
+    for number in 2..MAX_POOL_MEMBERS {
+        campus.invite(GAMMA, &format!("lab-{number}")).unwrap().unwrap();
+    }
+    assert_eq!(campus.invite(GAMMA, "beta").unwrap_err().code(), Code::TooLarge);
+    assert!(campus.invite(GAMMA, "lab-2").unwrap().is_some() && campus.invite(GAMMA, "alpha").unwrap().is_none());
+    campus.net.done(GAMMA, OperatorCommand::UninviteFromPool { pool: campus.pool, name: "lab-2".to_owned() });
+    campus.admit(BETA);
+}
+
+#[test]
+fn a_member_whose_name_is_taken_gets_another() {
+    let mut campus = Campus::with(&[ALPHA]);
+    let token = campus.net.partner_invite(ALPHA, "beta", DAY).unwrap();
+    campus.net.partner_accept(DELTA, &token, "alpha").unwrap();
+    campus.admit(BETA);
+    campus.net.advance(MOMENT);
+    assert_eq!(campus.members(ALPHA), [format!("beta-{}", &key("beta").to_string()[..4]), "gamma".to_owned()]);
+}

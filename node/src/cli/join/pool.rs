@@ -1,0 +1,83 @@
+//! The rest of `tombolo join` for a pool: lends the machine if asked to, waits for the other members, and describes the result.
+
+use std::time::Duration;
+
+use daemon::api::schema::{Partner, Pool};
+use kernel::FederationId;
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+use crate::cli::{
+    Global,
+    cells::Cell as _,
+    client::Client,
+    lend::{self, pool},
+    setup::{ReadyNode, print_fact},
+    terminal,
+};
+
+/// Longest wait for the votes and for the other members. Those that are offline become partners when they return.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time between two checks.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// `founder` is the daemon's response to the invitation.
+pub(super) async fn joined(
+    global: &Global,
+    node: &mut ReadyNode<'_>,
+    founder: &Value,
+    id: FederationId,
+    lends: bool,
+) -> anyhow::Result<()> {
+    let id = id.to_string();
+    let loan = if lends { Some(lend::to_joined_pool(global, node, id.clone()).await?) } else { None };
+    let (pool, lenders) = settled(&node.client()?, &id).await?;
+    if global.json() {
+        return terminal::print_json(&json!({ "lender": founder, "offers": [], "pool": pool, "loan": loan }));
+    }
+    if pool.zones.is_empty() {
+        print_fact("lends", &pool::lends_nothing(global, &pool));
+    }
+    if !pool.is_member && !node.status.issuer {
+        terminal::eprint_line(
+            "note: this node can't sign for its domain, so confirm the admission on the domain's first node: see \
+             `tombolo federation show` there",
+        );
+    }
+    let borrows = match &lenders[..] {
+        [] => "nothing yet, since no other member lends a machine".to_owned(),
+        _ => format!("from {}, whose operators can read the data of your workloads", lenders.join(", ").cell()),
+    };
+    let facts =
+        [("pool", pool::describe(&pool, false)), ("borrows", borrows), ("next", global.command("tombolo discover"))];
+    Ok(facts.iter().try_for_each(|(label, text)| terminal::print_line(&crate::cli::facts::fact(label, text)))?)
+}
+
+/// Waits until this domain is admitted and has access at all members. Returns the pool, and the members that lend.
+async fn settled(client: &Client, id: &str) -> anyhow::Result<(Pool, Vec<String>)> {
+    let has_access = |it: &Partner| {
+        it.dealings.registered.as_deref() == Some("Registered")
+            && it.dealings.registered_zones == it.dealings.their_zones
+    };
+    let is_settled = |(pool, partners): (Pool, Vec<Partner>)| {
+        pool.is_member && pool.unmet.is_empty() && partners.iter().all(has_access)
+    };
+    let waiting = async {
+        while partners_in(client, id).await.is_ok_and(|it| !is_settled(it)) {
+            sleep(CHECK_INTERVAL).await;
+        }
+    };
+    let _ = timeout(MEMBERS_TIMEOUT, waiting).await;
+    let (pool, partners) = partners_in(client, id).await?;
+    let lenders = partners.into_iter().filter(|it| it.dealings.their_zones.is_some_and(|zones| zones > 0));
+    let mut lenders: Vec<String> = lenders.map(|it| it.name).collect();
+    lenders.sort();
+    Ok((pool, lenders))
+}
+
+async fn partners_in(client: &Client, id: &str) -> anyhow::Result<(Pool, Vec<Partner>)> {
+    let pool = pool::find(client, id).await?;
+    let mut partners: Vec<Partner> = client.read("/v1/partners").await?;
+    partners.retain(|it| pool.members.contains(&it.name) || pool.founder.as_ref() == Some(&it.name));
+    Ok((pool, partners))
+}

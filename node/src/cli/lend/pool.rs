@@ -1,0 +1,81 @@
+//! What `lend` and `join` ask and say about a pool.
+
+use std::io::{self, IsTerminal as _};
+
+use anyhow::{Context as _, ensure};
+use daemon::api::schema::{ApiError, Pool};
+use rear_proto::limits;
+
+use crate::cli::{Global, api_path::ApiPath, cells::Cell as _, client::Client, response, terminal};
+
+/// Parses the name or the id of a pool.
+pub(super) fn name(text: &str) -> Result<String, &'static str> {
+    let is_valid = limits::partner_name(text).is_ok() || text.parse::<kernel::FederationId>().is_ok();
+    is_valid.then(|| text.to_owned()).ok_or("use up to 63 lower-case letters, digits and inner hyphens")
+}
+
+fn is_meant(pool: &Pool, name: &str) -> bool {
+    pool.name == name || name.len() >= 8 && pool.id.to_string().starts_with(name)
+}
+
+pub(in crate::cli) async fn find(client: &Client, name: &str) -> anyhow::Result<Pool> {
+    let pools: Vec<Pool> = client.read("/v1/pools").await?;
+    let pool = pools.into_iter().find(|pool| is_meant(pool, name));
+    pool.context("this domain is no longer in the pool: see `tombolo federation show`")
+}
+
+/// Returns whether a pool has to be founded. If the domain is in other pools, the name may be mistyped, so it asks first.
+pub(super) async fn is_new(client: &Client, name: &str, is_confirmed: bool) -> anyhow::Result<bool> {
+    ensure!(!client.predates_0_4().await?, "the running daemon is too old for pools: restart it");
+    let pools: Vec<Pool> = client.read("/v1/pools").await?;
+    if pools.iter().any(|pool| is_meant(pool, name)) {
+        return Ok(false);
+    }
+    if !pools.is_empty() && !is_confirmed {
+        let names = pools.iter().map(|pool| pool.name.cell()).collect::<Vec<_>>().join(", ");
+        let text = format!("this domain is not in a pool '{name}', only in {names}");
+        ensure!(io::stdin().is_terminal() && io::stderr().is_terminal(), "{text}: to found another one, add --yes");
+        terminal::eprint_line(&format!("note: {text}"));
+        ensure!(terminal::confirm("Found another pool?")?, "no pool was founded");
+    }
+    Ok(true)
+}
+
+pub(super) fn invitations(pool: &str) -> Result<ApiPath, ApiError> {
+    Ok(ApiPath::from("/v1/pools").push_name("--pool", pool)?.push("invitations"))
+}
+
+pub(super) async fn uninvite(global: &Global, pool: &str, to: &str) -> anyhow::Result<()> {
+    let response = Client::find(global)?.delete(invitations(pool)?.push_name("--to", to)?).await?;
+    response::print_response(global, &response, |pool: Pool| {
+        format!("withdrew the invitation of {to} to pool {}", pool.name.cell())
+    })
+}
+
+/// Describes a pool's members, and who is still on the way in.
+pub(in crate::cli) fn describe(pool: &Pool, is_new: bool) -> String {
+    let (name, founder) = (pool.name.cell(), pool.founder.cell());
+    let list = |names: &[String]| names.join(", ").cell();
+    let mut lines = vec![match &pool.members[..] {
+        _ if is_new => format!("{name}, founded; you invite its members"),
+        _ if !pool.is_member => {
+            format!("{name}, once half of its members have been online; until then you only trade with {founder}")
+        }
+        [] => format!("{name}, which has no other members yet"),
+        members if pool.is_founder || pool.founder.is_none() => format!("{name}, with {}", list(members)),
+        members => format!("{name}, with {}; {founder} invites further members", list(members)),
+    }];
+    for (names, text) in [
+        (&pool.unmet, "not partners yet"),
+        (&pool.joining, "joining, once half of the members have been online"),
+        (&pool.invited, "invited"),
+    ] {
+        lines.extend((!names.is_empty() && pool.is_member).then(|| format!("{text}: {}", list(names))));
+    }
+    lines.join("\n")
+}
+
+pub(in crate::cli) fn lends_nothing(global: &Global, pool: &Pool) -> String {
+    let command = global.command(&format!("tombolo lend --pool {}", pool.name.cell()));
+    format!("nothing; `{command}` lends this machine to the members")
+}
