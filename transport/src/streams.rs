@@ -235,22 +235,23 @@ impl Behaviour {
         }
     }
 
-    /// Lets a direct connection that has just responded count as newer than the peer's relayed ones.
-    pub(crate) fn prefer_direct(&mut self, peer: &NodeId, responded: ConnectionId) {
+    /// Lets a connection count as newer than the peer's other relayed ones.
+    pub(crate) fn prefer(&mut self, peer: &NodeId, best: ConnectionId) {
         let peer = id::peer(peer);
-        let connections = self.connections.get_mut(&peer).filter(|known| known.contains(&responded));
-        if let Some(connections) = connections.filter(|_| !self.relayed.contains(&responded)) {
-            connections.sort_by_key(|connection| !self.relayed.contains(connection));
+        if let Some(connections) = self.connections.get_mut(&peer).filter(|known| known.contains(&best)) {
+            connections.sort_by_key(|connection| *connection == best || !self.relayed.contains(connection));
             self.update_relayed(peer);
         }
     }
 
-    /// Keeps a peer's relayed connections open only while new streams take one of them.
+    /// Keeps a relayed connection open only while new streams take it.
     fn update_relayed(&mut self, peer: PeerId) {
         let mut connections = self.connections.get(&peer).cloned().unwrap_or_default();
-        let keep = self.kept.contains(&peer) && connections.last().is_some_and(|last| self.relayed.contains(last));
+        let kept = connections.last().copied().filter(|_| self.kept.contains(&peer));
         connections.retain(|connection| self.relayed.contains(connection));
-        connections.into_iter().for_each(|connection| self.order(peer, connection, HandlerCommand::Keep(keep)));
+        for connection in connections {
+            self.order(peer, connection, HandlerCommand::Keep(kept == Some(connection)));
+        }
     }
 
     /// Sets whether a peer's idle connections stay open.

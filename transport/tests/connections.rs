@@ -2,12 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::common::{self, Node, QUIC, TCP, config, soon};
+use crate::common::{self, Node, QUIC, TCP, config, freezable, soon};
 use kernel::Span;
-use tokio::{
-    net::{TcpListener, TcpStream},
-    sync::watch,
-};
+use tokio::{net::TcpListener, sync::watch};
 use transport::{Config, DialError, Event, OpenError, RequestError, StartError, start};
 
 #[tokio::test]
@@ -333,29 +330,11 @@ async fn an_idle_connection_is_closed_unless_its_peer_is_kept() {
     here.until_disconnected(kept.id()).await;
 }
 
-/// Relays bytes between a dialling node and a listening one until frozen.
-async fn relay(to: String, mut frozen: watch::Receiver<bool>) -> String {
-    let port = to.split('/').nth(4).unwrap().to_owned();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let here = listener.local_addr().unwrap().port();
-    tokio::spawn(async move {
-        let (mut from, _) = listener.accept().await.unwrap();
-        let mut to = TcpStream::connect(format!("127.0.0.1:{port}")).await.unwrap();
-        tokio::select! {
-            _ = tokio::io::copy_bidirectional(&mut from, &mut to) => {}
-            _ = frozen.wait_for(|frozen| *frozen) => {}
-        }
-        // Both connections stay open, but transmit nothing more.
-        let _ = frozen.wait_for(|frozen| !*frozen).await;
-    });
-    format!("/ip4/127.0.0.1/tcp/{here}")
-}
-
 #[tokio::test]
 async fn a_peer_that_falls_silent_is_found_dead() {
     let there = Node::listening(1, TCP).await;
     let (freeze, frozen) = watch::channel(false);
-    let at = relay(there.handle.listening().await.remove(0), frozen).await;
+    let at = freezable(there.handle.listening().await.remove(0), frozen).await;
     let mut watchful = config(2, &[]);
     (watchful.ping_every, watchful.ping_failures) = (Span::millis(100), 5);
     let mut here = Node::start(watchful).await;
@@ -377,7 +356,7 @@ async fn dead_connections_do_not_lock_out_restarted_peer() {
         // Restart a node with the same key several times; each instance goes silent with its connection still open.
         let (freeze, frozen) = watch::channel(false);
         let alive = Node::silent(2).await;
-        soon(alive.handle.dial(&relay(at.clone(), frozen).await)).await.unwrap();
+        soon(alive.handle.dial(&freezable(at.clone(), frozen).await)).await.unwrap();
         assert!(soon(alive.handle.request(id, transport::Protocol::Rear, vec![], common::LONG)).await.is_ok());
         freeze.send(true).unwrap();
         dead.push((freeze, alive));

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use kernel::{NodeId, Reach, Span};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
+    sync::watch,
     task::yield_now,
 };
 use transport::{Config, Event, Handle, NodeInstance, OpenError, Protocol, RequestError, Tunnel};
 
-use crate::common::{LONG, Node, QUIC, TCP, config, soon};
+use crate::common::{LONG, Node, QUIC, TCP, config, freezable, soon};
 
 fn form_pool(members: &[&Handle]) {
     for member in members {
@@ -224,4 +225,36 @@ async fn a_restarted_member_is_reached_again_and_is_no_copy() {
     })
     .await;
     request(&one.handle, two.id()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_dead_direct_connection_does_not_hide_a_relayed_one() {
+    // Pings never find the dead connection.
+    let patient = |seed, listen| Config { ping_every: Span::secs(3600), ..config(seed, listen) };
+    let relay = Node::listening(1, TCP).await.echo();
+    let one = behind(patient(2, &[TCP]), &[&relay]).await.echo();
+    let ((freeze, frozen), dead) = (watch::channel(false), Node::start(patient(3, &[])).await);
+    soon(dead.handle.dial(&freezable(one.listening().await.remove(0), frozen).await)).await.unwrap();
+    request(&dead.handle, one.id()).await.unwrap();
+    freeze.send(true).unwrap();
+
+    let two = behind(patient(3, &[]), &[&relay]).await.echo();
+    form_pool(&[&relay, &one, &two]);
+    request(&two, one.id()).await.unwrap();
+    request(&one, two.id()).await.unwrap();
+}
+
+#[tokio::test]
+async fn all_members_of_a_pool_get_one_connection_with_each_other() {
+    const LABS: u8 = 9;
+    let mut members = vec![Node::listening(0, QUIC).await.echo()];
+    for seed in 1..=LABS {
+        let config = Config { idle_timeout: Span::secs(2), ..config(seed, &[]) };
+        members.push(behind(config, &[&members[0]]).await.echo());
+    }
+    form_pool(&members.iter().collect::<Vec<_>>());
+    let is_connected = |member: &Handle| member.relayed_peers().len() == usize::from(LABS - 1);
+    // Both ends of each pair dial at once, and then agree on one connection.
+    let pairs = usize::from(LABS * (LABS - 1) / 2);
+    until(|| members[1..].iter().all(is_connected) && members[0].relay_use().connections == pairs).await;
 }

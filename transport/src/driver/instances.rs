@@ -124,9 +124,8 @@ impl Driver {
                     }
                 }
                 self.compare(peer, &answers);
-                for (connection, _) in answers.iter().filter(|(_, answer)| *answer != Answer::Silence) {
-                    self.swarm.behaviour_mut().streams.prefer_direct(&peer, *connection);
-                }
+                let responded = answers.iter().filter(|(_, answer)| *answer != Answer::Silence);
+                self.choose_path(peer, responded.map(|(connection, _)| *connection));
                 if self.peers.get(&peer).is_some_and(|state| state.query == Some(query)) {
                     self.release_streams(peer);
                 }

@@ -149,6 +149,17 @@ impl Driver {
         self.links.values().rfind(|link| link.peer == *peer)?.relay.filter(|_| !self.is_direct(peer))
     }
 
+    /// Chooses among a peer's connections that have just responded: a direct one, or else the one that the smaller key has dialled.
+    /// Both ends must choose the same relayed one, since each closes the others.
+    pub(super) fn choose_path(&mut self, peer: NodeId, responded: impl Iterator<Item = ConnectionId>) {
+        let links = responded.filter_map(|connection| self.links.get_key_value(&connection));
+        let rank = |link: &Connection| (link.relay.is_none(), link.dialled == (self.shared.id < peer));
+        let best = links.filter(|(_, link)| !link.is_refused).max_by_key(|(id, link)| (rank(link), **id));
+        if let Some((best, _)) = best {
+            self.swarm.behaviour_mut().streams.prefer(&peer, *best);
+        }
+    }
+
     /// Handles a new connection.
     pub(super) fn path_opened(&mut self, peer: NodeId, is_relayed: bool, dialled: bool) {
         if let Some(member) = self.relays.members.get_mut(&peer) {

@@ -4,6 +4,10 @@
 use std::{future::Future, time::Duration};
 
 use kernel::{NodeId, Span};
+use tokio::{
+    net::{TcpListener, TcpStream},
+    sync::watch,
+};
 use transport::{Config, Event, Events, Handle, Protocol, start};
 
 pub const TCP: &str = "/ip4/127.0.0.1/tcp/0";
@@ -87,6 +91,24 @@ impl Node {
         });
         handle
     }
+}
+
+/// Forwards bytes between a dialling node and a listening one until frozen.
+pub async fn freezable(to: String, mut frozen: watch::Receiver<bool>) -> String {
+    let port = to.split('/').nth(4).unwrap().to_owned();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let here = listener.local_addr().unwrap().port();
+    tokio::spawn(async move {
+        let (mut from, _) = listener.accept().await.unwrap();
+        let mut to = TcpStream::connect(format!("127.0.0.1:{port}")).await.unwrap();
+        tokio::select! {
+            _ = tokio::io::copy_bidirectional(&mut from, &mut to) => {}
+            _ = frozen.wait_for(|frozen| *frozen) => {}
+        }
+        // Both connections stay open, but transmit nothing more.
+        let _ = frozen.wait_for(|frozen| !*frozen).await;
+    });
+    format!("/ip4/127.0.0.1/tcp/{here}")
 }
 
 /// Fails the test if a future takes far too long.
