@@ -243,7 +243,7 @@ fn expired_member_needs_a_new_token() {
     net.advance(DAY.times(15).plus(Span::secs(300)));
     assert!(net.warning(2).unwrap().contains("could not be renewed"));
     net.advance(DAY.times(15));
-    assert!(net.warning(2).unwrap().contains("join again"));
+    assert!(net.warning(2).unwrap().contains("`tombolo join TOKEN`"));
     // Node 1 has renewed its own certificate, but nobody has received it. Expired members are not marked as removed.
     assert_eq!(net.take_events(3), ["gone 2", "gone 1"]);
     assert_eq!((net.live(2), net.live(3)), (vec![], vec![]));

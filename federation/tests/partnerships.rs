@@ -69,7 +69,7 @@ fn accept_can_be_repeated_after_message_loss() {
     let token = net.partner_invite(1, "beta", DAY).unwrap();
     // First there is no connection, then the request is lost, then the response.
     let refusal = net.partner_accept(11, &token, "alpha").unwrap_err();
-    assert!(refusal.text().contains("has not responded"), "{refusal}");
+    assert!(refusal.text().contains("cannot reach alpha"), "{refusal}");
     net.connect(1, 11);
     net.cut.insert((1, 11));
     assert_eq!(net.partner_accept(11, &token, "alpha").unwrap_err().code(), Code::Timeout);
@@ -249,11 +249,15 @@ fn every_failure_to_accept_has_a_reason() {
 }
 
 #[test]
-fn reason_of_an_unavailable_inviter_reaches_the_operator() {
-    // An unavailable inviter may have responded: its own reason counts, not a guess.
-    for (code, reason) in
-        [(Code::Unavailable, "the supernode is shutting down"), (Code::Overloaded, "too many streams")]
-    {
+fn a_failed_acceptance_names_a_remedy_or_the_inviters_reason() {
+    for (code, reason, expected) in [
+        (
+            Code::Unavailable,
+            "/ip4/10.0.0.1/udp/4001/quic-v1/p2p/12D3: Timeout",
+            "at 10.0.0.1:4001: check that it is running",
+        ),
+        (Code::Overloaded, "too many streams", "too many streams"),
+    ] {
         let mut net = Net::two();
         let token = net.partner_invite(1, "beta", DAY).unwrap();
         let (ticket, now) = (kernel::Ticket(900), net.now);
@@ -268,8 +272,8 @@ fn reason_of_an_unavailable_inviter_reaches_the_operator() {
         kernel::Manager::handle(manager, now, response, &mut out);
         let [federation::Effect::Respond { result: Err(refusal), .. }] = out.as_slice() else { panic!("{out:?}") };
         let text = refusal.text();
-        assert!(refusal.code() == code && text.contains(reason), "{text}");
-        assert!(!text.contains("has not responded") && !text.contains("has refused"), "{text}");
+        assert!(refusal.code() == code && text.contains(expected), "{text}");
+        assert!(!text.contains("/p2p/") && !text.contains("has refused"), "{text}");
     }
 }
 

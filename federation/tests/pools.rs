@@ -178,7 +178,10 @@ fn a_removed_member_loses_its_zones_and_contracts_but_stays_a_partner() {
     let (at, message) = (crate::common::party(DELTA), String::new());
     let request = OperatorCommand::Request { name: "delta".to_owned(), domain: key("delta"), at, message };
     campus.net.operate(ALPHA, request).unwrap();
+    campus.net.advance(Span::secs(60));
+    campus.net.disconnect(ALPHA, DELTA);
     campus.net.advance(DAY.times(7));
+    campus.net.connect(ALPHA, DELTA);
     assert!(!is_partner(&campus.net, DELTA, ALPHA) && !campus.relays_for(GAMMA, ALPHA));
 
     campus.admit(ALPHA);
@@ -190,6 +193,12 @@ fn a_removed_member_loses_its_zones_and_contracts_but_stays_a_partner() {
 fn a_partner_that_the_operator_has_removed_stays_removed() {
     let mut campus = Campus::with(&[ALPHA, BETA]);
     campus.net.partner_leave(ALPHA, "beta").unwrap();
+    campus.admit(DELTA);
+    campus.net.advance(Span::secs(120));
+    campus.net.requests.clear();
+    campus.net.advance(Span::secs(120));
+    assert!(!campus.net.requests.contains(&(BETA, ALPHA, "MINUTES")), "beta gives up");
+    campus.net.disconnect(ALPHA, BETA);
     campus.net.advance(DAY.times(31));
     campus.net.restart(ALPHA);
     campus.online(ALPHA);

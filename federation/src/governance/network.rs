@@ -126,6 +126,7 @@ mod tests {
             name: "islands".to_owned(),
             description: String::new(),
             standing: FederationStatus::Activated,
+            is_pool: false,
             statute: FederationRules {
                 policy: Policy::All,
                 closed: false,

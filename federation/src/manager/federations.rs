@@ -349,6 +349,10 @@ impl Manager {
         let Some(domain) = self.sync_domain(cx.now, &node) else { return };
         let answer = match answer {
             Ok(Response::Minutes(answer)) if answer.federation == federation => answer,
+            // It would refuse for ever. If it becomes a partner again, its HELLO starts the next exchange.
+            Ok(_) | Err(_) if self.interconnect().link(&domain).is_some_and(|link| link.has_left()) && !is_outdated => {
+                return;
+            }
             Ok(_) | Err(_) => {
                 self.federations.retry.insert(node);
                 self.timers.set_later(Timer::GovernanceSync, cx.now, cx.now + self.config.hello_retry.times(8));
