@@ -127,6 +127,30 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Paced<S> {
         }
     }
 
+    /// Takes data of the writer, as far as the window allows.
+    fn poll_take(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+        // Yamux doesn't read while it has a reply to write, so the writer has to fetch the confirmations itself.
+        while self.has_ended || self.poll_send(cx)?.is_pending() || self.window.room() == 0 {
+            if self.has_ended {
+                return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
+            }
+            if self.unread >= 2 * MOST_WINDOW {
+                // The reader's next call makes room, and reads the confirmations.
+                return Poll::Pending;
+            }
+            let unread = self.unread;
+            ready!(self.poll_receive(cx))?;
+            if unread == 0 && self.unread > 0 {
+                // The reader may wait for it.
+                cx.waker().wake_by_ref();
+            }
+        }
+        let length = data.len().min(self.window.room()).min(MAX_FRAME - HEAD);
+        self.queue_frame(&data[..length]);
+        let _ = self.poll_send(cx)?;
+        Poll::Ready(Ok(length))
+    }
+
     /// Reads once from the stream, and confirms what has arrived.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut bytes = [const { std::mem::MaybeUninit::uninit() }; MAX_FRAME];
@@ -190,39 +214,27 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Paced<S> {
     }
 }
 
+/// Only reading reports that the connection has ended. Yamux would log a warning whenever both ends close at once, as they do after
+/// an introduction.
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Paced<S> {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
-        let this = self.get_mut();
-        // Yamux doesn't read while it has a reply to write, so the writer has to fetch the confirmations itself.
-        while this.poll_send(cx)?.is_pending() || this.window.room() == 0 {
-            if this.has_ended {
-                return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
-            }
-            if this.unread >= 2 * MOST_WINDOW {
-                // The reader's next call makes room, and reads the confirmations.
-                return Poll::Pending;
-            }
-            let unread = this.unread;
-            ready!(this.poll_receive(cx))?;
-            if unread == 0 && this.unread > 0 {
-                // The reader may wait for it.
-                cx.waker().wake_by_ref();
-            }
-        }
-        let length = data.len().min(this.window.room()).min(MAX_FRAME - HEAD);
-        this.queue_frame(&data[..length]);
-        let _ = this.poll_send(cx)?;
-        Poll::Ready(Ok(length))
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+        let written = ready!(self.poll_take(cx, data));
+        Poll::Ready(Ok(written.unwrap_or_else(|_| {
+            // Nothing may follow the lost data.
+            self.has_ended = true;
+            cx.waker().wake_by_ref();
+            data.len()
+        })))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_send(cx))?;
-        Pin::new(&mut self.stream).poll_flush(cx)
+        let _ = ready!(self.poll_send(cx));
+        Pin::new(&mut self.stream).poll_flush(cx).map(|_| Ok(()))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_send(cx))?;
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+        let _ = ready!(self.poll_send(cx));
+        Pin::new(&mut self.stream).poll_shutdown(cx).map(|_| Ok(()))
     }
 }
 
@@ -277,6 +289,14 @@ mod tests {
         let (near, far) = duplex(1021);
         let both = async { tokio::join!(exchange(near), exchange(far)) };
         Box::pin(tokio::time::timeout(Duration::from_secs(60), both)).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn only_reading_reports_the_end() {
+        let mut near = Paced::new(duplex(64).0);
+        near.write_all(&vec![7; 2 * LEAST_WINDOW]).await.unwrap();
+        near.shutdown().await.unwrap();
+        assert_eq!(near.read(&mut [0]).await.unwrap(), 0);
     }
 
     #[tokio::test]
