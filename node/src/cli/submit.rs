@@ -178,6 +178,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         Some(document) => (vec![document.described()?], Components::new()),
         None => read_all(args, &files)?,
     };
+    intents.iter_mut().try_for_each(|it| args.image.constrain(&mut it.intent.place))?;
     let folder = files.first().and_then(|file| file.parent()).unwrap_or(Path::new(""));
     let mut images = Vec::new();
     for Described { intent, sent, .. } in &intents {

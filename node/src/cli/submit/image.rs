@@ -27,7 +27,7 @@ const WEB_PORTS: [u16; 6] = [80, 3000, 5000, 8000, 8080, 8888];
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Without a file")]
-#[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "disk", "ephemeral", "gpu", "replicas", "place", "max_price", "reach", "env", "env_file", "detach"])]
+#[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "disk", "ephemeral", "gpu", "replicas", "max_price", "reach", "env", "env_file", "detach"])]
 pub(super) struct ImageArgs {
     /// Run this container image (from a registry, built on this machine, or a `docker save` file), and wait until it
     /// runs; any remaining arguments are passed to its program
@@ -56,8 +56,9 @@ pub(super) struct ImageArgs {
     replicas: u16,
     #[command(flatten)]
     variables: Variables,
-    /// Placement conditions, such as 'domain=ben, gpu-memory>=24Gi'
-    #[arg(long = "where", value_name = "SELECTOR")]
+    /// Placement conditions, such as 'domain=ben, gpu-memory>=24Gi'. With files, each replaces their condition of
+    /// the same kind
+    #[arg(long = "where", value_name = "SELECTOR", help_heading = None::<&str>)]
     place: Option<Selector>,
     /// The maximum price of each replica, such as 0.5EUR/h
     #[arg(long, value_name = "PRICE")]
@@ -185,6 +186,15 @@ impl ImageArgs {
         Ok(Some(document))
     }
 
+    /// Applies `--where` to the placement conditions of a file.
+    pub(super) fn constrain(&self, place: &mut Constraints) -> anyhow::Result<()> {
+        let Some(selector) = self.place.clone() else { return Ok(()) };
+        let mut all: serde_json::Map<_, _> = serde_json::from_value(serde_json::to_value(&*place)?)?;
+        all.extend(fields(&constraints(selector)?)?);
+        *place = serde_json::from_value(all.into())?;
+        Ok(())
+    }
+
     fn ports(&self) -> Vec<Port> {
         let web = self.port.iter().position(|it| it.protocol.is_none() && WEB_PORTS.contains(&it.port));
         let port = |(at, option): (usize, &PortOption)| {
@@ -250,6 +260,15 @@ mod tests {
         let saved = parse::parse(&serde_saphyr::to_string(&document)?)?.resolve(|path| Err(anyhow!("{path}")))?;
         assert_eq!(saved, intent, "the saved file means the same");
         Ok(intent)
+    }
+
+    #[test]
+    fn where_replaces_only_its_own_kind_of_condition_in_a_file() {
+        let Line { image, .. } = Line::parse_from(["submit", "--where", "domain=carla"]);
+        let in_file = Constraints { domains: vec!["ben".to_owned()], latency_ms: Some(20), ..Constraints::default() };
+        let mut place = in_file.clone();
+        image.constrain(&mut place).unwrap();
+        assert_eq!(place, Constraints { domains: vec!["carla".to_owned()], ..in_file });
     }
 
     #[test]
