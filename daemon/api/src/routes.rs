@@ -66,7 +66,7 @@ pub(crate) async fn members(state: State) -> Result<Page<Vec<schema::Member>>, P
 pub(crate) async fn metrics(state: State) -> Result<MetricsText, Problem> {
     let surroundings = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no metrics"))?;
     let repaired = state.repaired().await.map(|warning| warning.kind);
-    Ok(MetricsText(surroundings.metrics.text(&state.0.agent, repaired).await?))
+    Ok(MetricsText(surroundings.metrics.text(&state.0.agent, repaired, surroundings.net.relayed()).await?))
 }
 
 /// Metrics in the format OpenMetrics.

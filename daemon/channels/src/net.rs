@@ -99,6 +99,12 @@ impl Net {
         self.connections.clone()
     }
 
+    /// Returns the number of connections that this node relays for its pools, and the bytes that it has relayed.
+    pub fn relayed(&self) -> (usize, u64) {
+        let used = self.handle.relay_use();
+        (used.connections, used.bytes)
+    }
+
     /// Returns whether this node announces its addresses.
     pub fn announces(&self) -> bool {
         self.announce

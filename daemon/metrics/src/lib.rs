@@ -117,11 +117,17 @@ impl Metrics {
         let _ = self.0.tunnels.set(tunnels);
     }
 
-    /// Returns all metrics as text. `warning` is one that the agent doesn't know.
+    /// Returns all metrics as text. `warning` is one that the agent doesn't know, and `relayed` has the number of connections
+    /// that this node relays for its pools, and their bytes so far.
     ///
     /// # Errors
     /// When the node is shutting down.
-    pub async fn text(&self, agent: &AgentHandle, warning: Option<WarningKind>) -> Result<String, NodeStopping> {
+    pub async fn text(
+        &self,
+        agent: &AgentHandle,
+        warning: Option<WarningKind>,
+        relayed: (usize, u64),
+    ) -> Result<String, NodeStopping> {
         let Inner { started, data, ledger, tunnels, counted } = &*self.0;
         let traffic = tunnels.get().map(Tunnels::traffic).unwrap_or_default();
         let mut sums = agent.read(tables::sums).await?;
@@ -169,6 +175,12 @@ impl Metrics {
             bytes.get_or_create(&vec![("direction", direction.to_owned())]).inc_by(count);
         }
         to.register("router_bytes", "Bytes of network traffic carried for contracts", bytes);
+        to.register(
+            "relayed_connections",
+            "Connections between other members of a pool that pass this node",
+            whole(relayed.0 as u64),
+        );
+        to.register("relayed_bytes", "Bytes relayed between other members of a pool", ConstCounter::new(relayed.1));
         sums.add_to(to);
         let mut text = String::new();
         // A String accepts everything.
