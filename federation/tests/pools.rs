@@ -179,10 +179,10 @@ fn a_removed_member_loses_its_zones_and_contracts_but_stays_a_partner() {
     let request = OperatorCommand::Request { name: "delta".to_owned(), domain: key("delta"), at, message };
     campus.net.operate(ALPHA, request).unwrap();
     campus.net.advance(Span::secs(60));
-    campus.net.disconnect(ALPHA, DELTA);
+    assert!(!is_partner(&campus.net, DELTA, ALPHA), "its request waits for the operator");
+    campus.net.done(ALPHA, OperatorCommand::Delete("delta".to_owned()));
     campus.net.advance(DAY.times(7));
-    campus.net.connect(ALPHA, DELTA);
-    assert!(!is_partner(&campus.net, DELTA, ALPHA) && !campus.relays_for(GAMMA, ALPHA));
+    assert!(!campus.relays_for(GAMMA, ALPHA));
 
     campus.admit(ALPHA);
     campus.net.advance(Span::secs(120));

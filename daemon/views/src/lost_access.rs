@@ -1,4 +1,4 @@
-//! Partners that have taken away this domain's access to their machines. Only supernodes know them.
+//! Partners and pools that have taken away this domain's access to their machines. Only supernodes know them.
 
 use agent::Managers;
 use federation::{Warning, WarningKind};
@@ -10,7 +10,7 @@ pub fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
     let federation = &managers.federation;
     let partners =
         federation.partners(now).filter(|it| federation.role() == Role::Supernode && it.ban_reason.is_none());
-    partners.filter_map(move |partner| {
+    let of_partners = partners.filter_map(move |partner| {
         let name = partner.name;
         let link = federation.interconnect().link(&partner.domain.key);
         let forget = format!("or run `tombolo partner remove {name}` if you no longer need this partner");
@@ -31,5 +31,17 @@ pub fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
             ("ended the loan", format!("ask {name} to run `tombolo lend` again"))
         };
         Some(Warning::new(WarningKind::Access, format!("{name} has {change}"), remedy))
+    });
+    of_partners.chain(former_pools(managers, now))
+}
+
+/// Returns a warning for each pool that this domain has left, as long as a workload waits. Nothing else would end the warning.
+fn former_pools(managers: &Managers, now: Time) -> impl Iterator<Item = Warning> {
+    let pools = managers.federation.governance().into_iter().flat_map(|it| it.memberships()).filter(|it| it.is_pool);
+    pools.filter_map(move |pool| {
+        pool.former_members.get(&managers.federation.status(now)?.domain.key)?;
+        managers.orchestrator.waiting(now).next()?;
+        let text = format!("this domain is no longer a member of pool {}, and can't use its machines", pool.name);
+        Some(Warning::new(WarningKind::Access, text, "ask the pool's founder for a new invitation"))
     })
 }

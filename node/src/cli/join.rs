@@ -98,7 +98,7 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
             node.place_of_supernode()
         );
     }
-    let response = accept(&client, &BorrowBody { token: token.to_string(), name: args.name }).await?;
+    let response = accept(&client, &BorrowBody { token: token.to_string(), name: args.name }, args.lend).await?;
     let TokenAccepted { partner, token_kind, pool } = response::read(&response)?;
     if let Some(pool) = pool {
         return pool::joined(global, &mut node, &response, pool, args.lend).await;
@@ -122,7 +122,7 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
 }
 
 /// Accepts a token. If its domain can't be reached, the error has a line with which that domain connects to this one instead.
-async fn accept(client: &Client, body: &BorrowBody) -> anyhow::Result<Value> {
+async fn accept(client: &Client, body: &BorrowBody, lends: bool) -> anyhow::Result<Value> {
     let error = match client.post("/v1/loans/accept", body).await {
         Ok(response) => return Ok(response),
         Err(error) => error,
@@ -133,9 +133,9 @@ async fn accept(client: &Client, body: &BorrowBody) -> anyhow::Result<Value> {
         && let Ok(response) = client.post("/v1/loans/reply", body).await
     {
         let InvitationReply { token, to } = response::read(&response)?;
-        let to = to.cell();
+        let (to, then) = (to.cell(), if lends { ", and then repeat yours" } else { "" });
         terminal::eprint_line(&format!(
-            "note: if {to} can't be reached but this machine can, send {to} this command:\ntombolo join {token}\n"
+            "note: if {to} can't be reached but this machine can, send {to} this command{then}:\ntombolo join {token}\n"
         ));
     }
     Err(error)

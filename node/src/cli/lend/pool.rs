@@ -2,8 +2,9 @@
 
 use std::io::{self, IsTerminal as _};
 
-use anyhow::{Context as _, ensure};
-use daemon::api::schema::{ApiError, Pool};
+use anyhow::{Context as _, bail, ensure};
+use daemon::api::schema::{ApiError, Federation, Pool};
+use federation::governance::State;
 use rear_proto::limits;
 
 use crate::cli::{Global, api_path::ApiPath, cells::Cell as _, client::Client, response, terminal};
@@ -30,6 +31,18 @@ pub(super) async fn is_new(client: &Client, name: &str, is_confirmed: bool) -> a
     let pools: Vec<Pool> = client.read("/v1/pools").await?;
     if pools.iter().any(|pool| is_meant(pool, name)) {
         return Ok(false);
+    }
+    let federations: Vec<Federation> = client.read("/v1/federations").await?;
+    if let Some(other) =
+        federations.iter().find(|it| it.name.as_deref() == Some(name) && it.state == State::Activated.name())
+    {
+        ensure!(
+            other.is_pool,
+            "{name} is a federation, but not a pool: share a zone with it by `tombolo zone share --federation`"
+        );
+        bail!(
+            "this domain is no longer a member of pool {name}: ask its founder for a new invitation, or choose another name"
+        );
     }
     if !pools.is_empty() && !is_confirmed {
         let names = pools.iter().map(|pool| pool.name.cell()).collect::<Vec<_>>().join(", ");
