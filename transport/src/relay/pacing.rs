@@ -1,11 +1,11 @@
 //! Keeps the queue of a relayed connection short.
 //!
 //! All its streams share one sequence of bytes, and the windows of its two tunnels hold megabytes. Before a slow link, a download
-//! would fill them, and requests and pings would wait behind it for many seconds. So the far end confirms what arrives, and the
-//! sender has only as much on its way as the path delivers in one round trip and [`QUEUE`].
+//! would fill them, and requests and pings would wait behind it for many seconds. So the sender marks its data now and then, and
+//! the far end confirms each mark. The sender has only as much on its way as the path delivers in a round trip and [`QUEUE`].
 //!
 //! ```text
-//! frame    length: u16  units that have arrived since the last frame: u16  data        (numbers big-endian)
+//! frame    length: u16, big-endian   marks: u8   confirmed marks: u8   data
 //! ```
 
 use std::{
@@ -23,10 +23,12 @@ use tokio::{
 
 /// The time that data may wait in queues. With less, other traffic on the same links would push the connection aside.
 const QUEUE: Duration = Duration::from_millis(250);
-/// The receiver confirms data in units of so many bytes.
-const UNIT: usize = 16 << 10;
+/// Marks in one window. Each costs all three nodes a packet.
+const MARKS: usize = 8;
+/// A piece of data below this size is extended, so that tiny frames don't cost more memory than their data.
+const SMALL_PIECE: usize = 1024;
 /// Bounds of the bytes on their way. The upper one is the largest window of a tunnel.
-const LEAST_WINDOW: usize = 4 * UNIT;
+const LEAST_WINDOW: usize = 64 << 10;
 const MOST_WINDOW: usize = 4 << 20;
 const HEAD: usize = 4;
 /// The longest frame that this node sends: a tunnel takes it in one write.
@@ -46,7 +48,7 @@ pub(crate) struct Paced<S> {
     pieces: VecDeque<Vec<u8>>,
     taken: usize,
     unread: usize,
-    /// Bytes that have arrived, and are not confirmed yet.
+    /// Marks that have arrived, and are not confirmed yet.
     arrived: usize,
     has_ended: bool,
 }
@@ -55,33 +57,53 @@ pub(crate) struct Paced<S> {
 struct Window {
     size: usize,
     unconfirmed: usize,
-    /// For each whole unit on its way: when it left, and the bytes that were on their way then.
-    units: VecDeque<(Instant, usize)>,
+    /// The bytes since the last mark.
+    unmarked: usize,
+    marks: VecDeque<Mark>,
     shortest_trip: Duration,
 }
 
+/// A mark that is not confirmed yet.
+struct Mark {
+    left: Instant,
+    /// The bytes since the mark before, and all that were on their way when it left.
+    bytes: usize,
+    ahead: usize,
+}
+
 impl Window {
+    const fn new() -> Self {
+        Self { size: LEAST_WINDOW, unconfirmed: 0, unmarked: 0, marks: VecDeque::new(), shortest_trip: Duration::MAX }
+    }
+
     const fn room(&self) -> usize {
         self.size.saturating_sub(self.unconfirmed)
     }
 
-    fn sent(&mut self, bytes: usize) {
+    const fn sent(&mut self, bytes: usize) {
         self.unconfirmed += bytes;
-        self.units.resize(self.unconfirmed / UNIT, (places::now(), self.unconfirmed));
+        self.unmarked += bytes;
     }
 
-    fn confirmed(&mut self, units: usize) -> io::Result<()> {
-        if units > self.units.len() {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the peer confirmed more data than was sent"));
+    /// Returns whether a mark is due, and notes it as sent.
+    fn take_mark(&mut self) -> bool {
+        let is_due = self.unmarked >= self.size / MARKS;
+        if is_due {
+            let bytes = std::mem::take(&mut self.unmarked);
+            self.marks.push_back(Mark { left: places::now(), bytes, ahead: self.unconfirmed });
         }
-        self.unconfirmed -= units * UNIT;
-        if let Some((left, delivered)) = self.units.drain(..units).next_back() {
-            let trip = places::now().duration_since(left).max(Duration::from_micros(1));
-            self.shortest_trip = self.shortest_trip.min(trip);
-            let size = delivered as f64 * (self.shortest_trip + QUEUE).div_duration_f64(trip);
-            // A link may let a short burst through at once, so the window only doubles in a round trip.
-            self.size = (size as usize).min(self.size + units * UNIT).clamp(LEAST_WINDOW, MOST_WINDOW);
-        }
+        is_due
+    }
+
+    fn confirm_mark(&mut self) -> io::Result<()> {
+        let unknown = || io::Error::new(io::ErrorKind::InvalidData, "the peer confirmed more data than was sent");
+        let Mark { left, bytes, ahead } = self.marks.pop_front().ok_or_else(unknown)?;
+        self.unconfirmed -= bytes;
+        let trip = places::now().duration_since(left).max(Duration::from_micros(1));
+        self.shortest_trip = self.shortest_trip.min(trip);
+        let size = ahead as f64 * (self.shortest_trip + QUEUE).div_duration_f64(trip);
+        // A link may let a short burst through at once, so the window only doubles in a round trip.
+        self.size = (size as usize).min(self.size + bytes).clamp(LEAST_WINDOW, MOST_WINDOW);
         Ok(())
     }
 }
@@ -90,7 +112,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Paced<S> {
     pub(super) const fn new(stream: S) -> Self {
         Self {
             stream,
-            window: Window { size: LEAST_WINDOW, unconfirmed: 0, units: VecDeque::new(), shortest_trip: Duration::MAX },
+            window: Window::new(),
             frame: Vec::new(),
             written: 0,
             head: Vec::new(),
@@ -103,22 +125,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Paced<S> {
         }
     }
 
-    fn queue_frame(&mut self, data: &[u8]) {
-        let units = (self.arrived / UNIT).min(u16::MAX.into());
-        self.arrived -= units * UNIT;
-        self.frame = [&(data.len() as u16).to_be_bytes(), &(units as u16).to_be_bytes(), data].concat();
-        self.window.sent(data.len());
-    }
-
-    /// Sends the current frame, and the confirmations that are due.
+    /// Sends the current frame, and the marks and confirmations that are due.
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
             if self.written == self.frame.len() {
                 (self.frame, self.written) = (Vec::new(), 0);
-                if self.arrived < UNIT {
+                let (is_marked, confirmed) = (self.window.take_mark(), u8::try_from(self.arrived).unwrap_or(u8::MAX));
+                if !is_marked && confirmed == 0 {
                     return Poll::Ready(Ok(()));
                 }
-                self.queue_frame(&[]);
+                self.arrived -= usize::from(confirmed);
+                self.frame = vec![0, 0, is_marked.into(), confirmed];
             }
             match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.frame[self.written..]))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
@@ -146,7 +163,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Paced<S> {
             }
         }
         let length = data.len().min(self.window.room()).min(MAX_FRAME - HEAD);
-        self.queue_frame(&data[..length]);
+        self.frame = [&(length as u16).to_be_bytes(), &[0, 0], &data[..length]].concat();
+        self.window.sent(length);
         let _ = self.poll_send(cx)?;
         Poll::Ready(Ok(length))
     }
@@ -169,16 +187,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Paced<S> {
                 continue;
             }
             self.head.extend_from_slice(part);
-            if let [l0, l1, u0, u1] = self.head[..] {
+            if let [l0, l1, marks, confirmed] = self.head[..] {
                 self.head.clear();
                 self.missing = u16::from_be_bytes([l0, l1]).into();
-                self.window.confirmed(u16::from_be_bytes([u0, u1]).into())?;
+                self.arrived += usize::from(marks);
+                (0..confirmed).try_for_each(|_| self.window.confirm_mark())?;
             }
         }
-        self.arrived += piece.len();
         self.unread += piece.len();
         match self.pieces.back_mut() {
-            Some(last) if last.len() < UNIT => last.append(&mut piece),
+            Some(last) if last.len() < SMALL_PIECE => last.append(&mut piece),
             _ if piece.is_empty() => {}
             _ => self.pieces.push_back(piece),
         }
@@ -256,6 +274,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_path_stays_busy_with_a_short_queue() {
+        const UNIT: usize = 16 << 10;
         const PER_SECOND: usize = 100 * UNIT;
         let (near, far) = duplex(64 << 20);
         let (mut near, mut far, sent) = (Paced::new(near), Paced::new(far), Arc::new(AtomicUsize::new(0)));
