@@ -76,6 +76,14 @@ impl Campus {
         proposal.unwrap()
     }
 
+    /// Removes a member by the votes of gamma and beta.
+    fn remove(&mut self, name: &str) {
+        let proposal = self.propose(GAMMA, Change::RemoveMember { member: key(name), at_once: false });
+        // The founder needs no vote to leave.
+        let _ = self.net.govern(BETA, FederationAction::Vote { proposal, decision: true, remark: String::new() });
+        self.net.advance(MOMENT);
+    }
+
     fn members(&self, node: u8) -> Vec<String> {
         let pool = self.net.nodes[&node].manager.find_pool("campus").unwrap();
         pool.members.into_iter().map(|(name, _)| name).collect()
@@ -236,4 +244,47 @@ fn a_member_whose_name_is_taken_gets_another() {
     campus.admit(BETA);
     campus.net.advance(MOMENT);
     assert_eq!(campus.members(ALPHA), [format!("beta-{}", &key("beta").to_string()[..4]), "gamma".to_owned()]);
+}
+
+#[test]
+fn a_member_that_has_missed_its_removal_can_join_again() {
+    let mut campus = Campus::with(&[ALPHA, BETA]);
+    campus.net.drop_connections(ALPHA);
+    campus.remove("alpha");
+    campus.net.lost = Some("MINUTES");
+    campus.online(ALPHA);
+    campus.admit(ALPHA);
+    campus.lend(ALPHA);
+    campus.net.lost = None;
+    campus.net.advance(Span::secs(120));
+    assert_eq!(campus.members(GAMMA), ["alpha", "beta"]);
+    assert!(campus.borrows(BETA, ALPHA));
+}
+
+#[test]
+fn a_repeated_join_does_not_outlast_the_membership() {
+    for leaves in ["alpha", "gamma"] {
+        let mut campus = Campus::with(&[BETA]);
+        let token = campus.admit(ALPHA);
+        campus.lend(ALPHA);
+        campus.net.partner_accept(ALPHA, &token, "gamma").unwrap();
+        campus.net.advance(MOMENT);
+        campus.remove(leaves);
+        assert!(!campus.borrows(GAMMA, ALPHA), "{leaves}");
+    }
+}
+
+#[test]
+fn an_admission_is_proposed_again_if_too_many_electors_have_left() {
+    let mut campus = Campus::with(&[ALPHA, BETA]);
+    for node in [ALPHA, BETA] {
+        campus.net.drop_connections(node);
+        campus.propose(node, Change::RemoveMember { member: key(name(node)), at_once: false });
+    }
+    campus.admit(DELTA);
+    campus.net.advance(MOMENT);
+    assert_eq!(campus.members(GAMMA), ["alpha", "beta"]);
+    campus.online(GAMMA);
+    campus.net.advance(MOMENT);
+    assert_eq!(campus.members(GAMMA), ["delta"]);
 }

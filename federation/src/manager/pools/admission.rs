@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{Digest, DomainKey, FederationId, Span};
+use kernel::{Digest, DomainKey, FederationId, Span, Time};
 use rear_proto::{
     Record,
     flavour::Domain,
-    governance::{Change, Outcome},
+    governance::{Ballot, Change, Outcome, tally},
     limits::partner_name,
 };
 use serde::{Deserialize, Serialize};
@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::{MAX_POOL_MEMBERS, Manager};
 use crate::{
     commands::FederationAction,
+    governance::{FederationStatus, Membership},
     messages::{Context, Effect},
     record,
 };
@@ -47,6 +48,30 @@ struct Admission {
 pub(crate) struct Joining {
     pub(super) name: String,
     pub(super) founder: DomainKey,
+    /// If this domain seemed to be a member already: the proposal that had admitted it, and the time of the new join. It may have
+    /// missed its removal, or only have repeated the join.
+    earlier: Option<(Digest, Time)>,
+}
+
+impl Joining {
+    /// Returns whether the join has taken effect, or no longer can.
+    fn is_over(&self, me: &DomainKey, pool: &Membership) -> bool {
+        let is_settled = match (pool.members.get(me), pool.former_members.get(me), self.earlier) {
+            (Some(member), _, earlier) => earlier.is_none_or(|(admitted_by, _)| admitted_by != member.joined_by),
+            (None, Some(former), Some((_, joined))) => joined < former.at,
+            (None, ..) => false,
+        };
+        let has_founder = pool.founder().is_some_and(|it| it.key == self.founder);
+        is_settled || !has_founder || pool.standing == FederationStatus::Dissolved
+    }
+}
+
+/// Returns whether a proposal can still pass. Electors that have left the pool won't vote any more.
+fn can_pass(pool: &Membership, ballot: &Ballot, mut votes: BTreeMap<DomainKey, bool>) -> bool {
+    for elector in ballot.electorate.iter().filter(|it| pool.members.contains_key(it) || ballot.consents.contains(it)) {
+        votes.entry(*elector).or_insert(true);
+    }
+    tally(ballot, &votes, true) == Some(Outcome::Passed)
 }
 
 impl Undecided {
@@ -95,10 +120,11 @@ impl Manager {
         // The inviter must not gain the zones that are shared with a federation that is known to be somebody else's.
         let known = self.governance().and_then(|it| it.chronicle(&pool).ok()).map(|log| log.membership());
         let is_genuine = known.is_none_or(|it| it.is_pool && it.founder().is_some_and(|it| it.key == founder));
-        let is_member = self.own_domain().is_some_and(|me| self.belongs_to(&pool, &me));
-        if is_genuine && !is_member && partner_name(&name).is_ok() {
+        let member = known.zip(self.own_domain()).and_then(|(it, me)| it.members.get(&me));
+        let earlier = member.map(|it| (it.joined_by, cx.now));
+        if is_genuine && partner_name(&name).is_ok() {
             let mut undecided = self.pools.undecided.clone();
-            undecided.joining.insert(pool, Joining { name, founder });
+            undecided.joining.insert(pool, Joining { name, founder, earlier });
             self.set_undecided(cx, undecided);
         }
     }
@@ -120,16 +146,16 @@ impl Manager {
         let Some(me) = self.own_domain() else { return };
         let mut undecided = self.pools.undecided.clone();
         let is_partner = |domain: &DomainKey| self.partners.get_live(domain).is_some();
-        let is_dissolved =
-            |pool| self.governance().is_some_and(|it| it.chronicle(pool).is_ok()) && self.pool(pool).is_none();
-        let ended: Vec<_> = undecided.joining.keys().filter(|pool| is_dissolved(*pool)).copied().collect();
-        undecided
-            .joining
-            .retain(|pool, it| !self.belongs_to(pool, &me) && is_partner(&it.founder) && !ended.contains(pool));
+        undecided.joining.retain(|pool, it| {
+            let known = self.governance().and_then(|it| it.chronicle(pool).ok()).map(|log| log.membership());
+            is_partner(&it.founder) && known.is_none_or(|known| known.is_pool && !it.is_over(&me, known))
+        });
         undecided.admissions.retain(|(pool, domain), _| !self.belongs_to(pool, domain) && is_partner(domain));
         for ((pool, key), admission) in undecided.admissions.iter_mut().filter(|(_, it)| !it.has_failed) {
             let Some(governance) = self.governance() else { return };
-            let is_open = governance.open(pool).any(|(digest, ..)| Some(digest) == admission.proposal);
+            let open = governance.open(pool).find(|(digest, ..)| Some(*digest) == admission.proposal);
+            let is_open =
+                open.zip(self.pool(pool)).is_some_and(|((.., ballot, votes), it)| can_pass(it, ballot, votes));
             let decision = admission.proposal.and_then(|it| governance.chronicle(pool).ok()?.decision(&it)?.claimed());
             // After a decision that has passed, the domain must have been removed again.
             if !self.belongs_to(pool, &me) || decision.is_some_and(|it| it.outcome != Outcome::Expired) {
