@@ -22,7 +22,8 @@
 //! | no intent passes one with the same need | `line.rs` | when an intent gets its first place |
 //! | honest nodes keep no more for a misbehaving one than its allowance | `victims.rs` | each second, at the end |
 //! | 3 nothing is reserved; 4 both parties have a contract, or neither | `quiet.rs` | at the end |
-//! | usage sums equal the auditor's own count | `usage.rs` | at the end |
+//! | usage sums equal the auditor's own count; receipts verify, and cover no more and no less | `usage.rs` | at the end |
+//! | a pool's members become partners, and only they use what is lent | `pool.rs` | on changes, each second, at the end |
 //! | an agent's state matches its disk | `memory.rs` | at the end |
 //!
 //! Only honest nodes are judged. Tests check invariant 10 (the same seed gives the same run) by running twice. Links that duplicate messages check
@@ -39,6 +40,7 @@ mod notices;
 mod once;
 mod operators;
 mod parties;
+mod pool;
 mod promises;
 mod quiet;
 mod recent;
@@ -109,6 +111,7 @@ pub struct Auditor {
     tasks: tasks::Tasks,
     lines: line::Lines,
     usage: usage::Usage,
+    pool: pool::PoolChecks,
     /// The nodes that have terms for lending.
     lenders: BTreeMap<NodeNo, (notices::Notices, standbys::Standbys)>,
     digests: Digests,
@@ -163,6 +166,7 @@ impl Auditor {
             tasks: tasks::Tasks::default(),
             lines: line::Lines::default(),
             usage: usage::Usage::default(),
+            pool: pool::PoolChecks::default(),
             lenders: BTreeMap::new(),
             digests: Digests::new(scenario),
             next_sweep: Time::default(),
@@ -229,6 +233,7 @@ impl Auditor {
                 self.tasks.record_stop(*node);
                 self.lines.record_stop(*node);
                 self.usage.record_stop(world, *node);
+                self.pool.record_stop(*node);
             }
             WorldEvent::Struck(act) => {
                 self.promises.record_fault(act);
@@ -240,6 +245,7 @@ impl Auditor {
             }
             WorldEvent::Over => {
                 self.removals.check_quiet(world)?;
+                pool::check_quiet(world)?;
                 self.operators.check_quiet(world)?;
                 votes::check_quiet(world)?;
                 recurring::check_quiet(world)?;
@@ -253,8 +259,10 @@ impl Auditor {
                 self.liveness.record_event(event);
                 self.tasks.record_event(*node, event);
                 self.lines.record_event(world, *node, event);
+                self.usage.record_event(world, *node, event);
             }
-            WorldEvent::Sent { .. } | WorldEvent::Healed => {}
+            WorldEvent::Healed => self.usage.record_healing(world),
+            WorldEvent::Sent { .. } => {}
         }
         if self.turns.due(world.now()) {
             self.nodes.iter_mut().for_each(|node| node.queries.turn());
@@ -271,6 +279,7 @@ impl Auditor {
             self.removals.sweep(world)?;
             self.schedules.sweep(world)?;
             self.tasks.sweep(world)?;
+            self.pool.sweep(world)?;
             for (node, (notices, standbys)) in self.lenders.iter_mut().filter(|(it, _)| world.agent(**it).is_some()) {
                 notices.sweep(world, *node)?;
                 standbys.sweep(world, *node)?;
@@ -287,6 +296,7 @@ impl Auditor {
         self.schedules.record_batch(world, node, batch);
         self.tasks.check_batch(world, node, batch)?;
         self.lines.check_batch(world, node, batch)?;
+        self.pool.check_batch(world, node, batch)?;
         let touched = |tables: &[Table]| batch.rows.iter().any(|row| tables.contains(&row.table));
         let Some(managers) = world.managers(node) else { return Ok(()) };
         if touched(&[Table::Allocations, Table::Flavours, Table::Interconnect])

@@ -177,7 +177,7 @@ impl Meter {
             domains,
             prices: self.prices,
             bytes_per_node: 0,
-            partners: plan.partners.clone(),
+            partners: world.partner_pairs(),
             decided: decided(world),
             faults: self.faults,
             misbehaviour: None,

@@ -26,7 +26,7 @@ pub use faults::{Fault, FaultKind, FaultTarget, Schedule};
 pub(crate) use invalid::hint;
 pub use load::{Load, Pattern, Placement, Program, TaskLoad};
 pub use misbehaviour::{Misbehaviour, MisbehaviourKind};
-pub use options::{LendingSpec, Periods, ReplaySpec, ScenarioOptions};
+pub use options::{LendingSpec, Periods, PoolSpec, ReplaySpec, ScenarioOptions};
 pub use read::ScenarioError;
 
 pub(crate) use names::{DomainName, ROLES, node_suffix};

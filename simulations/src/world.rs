@@ -29,6 +29,7 @@ mod node;
 pub mod observe;
 mod operators;
 mod owners;
+pub(crate) mod pools;
 mod queue;
 mod retries;
 mod rows;
@@ -96,6 +97,7 @@ pub struct World {
     lenders: BTreeSet<String>,
     /// The terms on which machines are lent until their owners change them.
     lending: BTreeMap<NodeNo, rear::Lending>,
+    pool: Option<Box<pools::Pool>>,
     jobs: jobs::Jobs,
     encodes_messages: bool,
     has_liars: bool,
@@ -156,6 +158,7 @@ enum ScheduledEvent {
     Misbehave { node: NodeNo, run: u32 },
     Backup { node: NodeNo },
     Owner(Box<owners::Habit>),
+    Pool(pools::PoolEvent),
     CleanUp,
     Heal,
 }
@@ -218,6 +221,7 @@ impl World {
             volumes: 0,
             lenders: scenario.all_domains().filter(|it| scenario.domains[it.kind].lends()).map(|it| it.name).collect(),
             lending: BTreeMap::new(),
+            pool: None,
             jobs: jobs::Jobs::default(),
             encodes_messages: as_bytes,
             has_liars,
@@ -238,7 +242,7 @@ impl World {
         Ok(world)
     }
 
-    /// Creates a world as [`new`](Self::new) does, with the owners that the options describe.
+    /// Creates a world as [`new`](Self::new) does, with the owners and the pool that the options describe.
     ///
     /// # Errors
     /// Fails as that does, or if the options are invalid.
@@ -251,6 +255,9 @@ impl World {
         scenario.check_options(options).map_err(|invalid| PlanError(invalid.to_string()))?;
         let mut world = Self::new(scenario, plan, seed)?;
         world.plan_lending(scenario, &options.lending, seed);
+        if let Some(pool) = options.pool {
+            world.plan_pool(pool, scenario.quiet, seed);
+        }
         Ok(world)
     }
 
@@ -357,6 +364,7 @@ impl World {
             ScheduledEvent::Misbehave { node, run } => self.misbehave(node, run),
             ScheduledEvent::Backup { node } => self.back_up(node),
             ScheduledEvent::Owner(habit) => self.follow_habit(habit),
+            ScheduledEvent::Pool(event) => _ = self.run_pool_event(event),
             ScheduledEvent::CleanUp => self.clean_up(),
             ScheduledEvent::Heal => self.end_all_faults(),
         }

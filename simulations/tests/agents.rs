@@ -20,6 +20,7 @@ mod members;
 mod moves;
 mod networks;
 mod path_crashes;
+mod pools;
 mod random_actions;
 mod repeats;
 mod restarts;

@@ -94,6 +94,7 @@ const HUNTS: &[MutationSearch] = &[
     MutationSearch::new(Mutation::SignalledSucceeds, "turns", 4),
     MutationSearch::new(Mutation::NewestStandbyWins, "turns", 4),
     MutationSearch::new(Mutation::CountTwice, "midnight", 4),
+    MutationSearch::new(Mutation::ApproveFormer, "small-pool", 4),
 ];
 
 const fn hunt(bug: Bug, scenario: &'static str, seeds: u64) -> MutationSearch {

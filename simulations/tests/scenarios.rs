@@ -42,6 +42,15 @@ fn all_holds(name: &str, nodes: u32, minutes: u64, seeds: u64) {
     assert_eq!(first.trace_hash, run(1..2).outcomes[0].trace_hash, "the same seed must give the same run");
 }
 
+/// One run is as costly as dozens of the small pool.
+#[test]
+#[cfg_attr(debug_assertions, ignore = "needs a release build")]
+fn all_holds_in_a_pool_of_32_labs() {
+    let (scenario, options) = shipped::with_options("pool").expect("the scenario must be shipped");
+    let outcome = run::with_options(&scenario, &options, 1, &Trim::default(), None, &mut |_| ControlFlow::Continue(()));
+    assert_eq!(outcome.unwrap().violations, [], "repeat: tombolo sim pool --seed 1");
+}
+
 macro_rules! scenarios {
     ($($test:ident: $name:literal, $nodes:literal nodes, $minutes:literal min, $seeds:literal seeds;)*) => {
         $(#[test]
@@ -77,6 +86,7 @@ scenarios! {
     all_holds_when_members_are_removed: "expelled", 200 nodes, 60 min, 3 seeds;
     all_holds_among_operators_of_zones: "zones", 200 nodes, 60 min, 3 seeds;
     all_holds_when_nine_domains_vote: "moot", 200 nodes, 60 min, 3 seeds;
+    all_holds_in_a_small_pool: "small-pool", 200 nodes, 60 min, 2 seeds;
     all_holds_when_disks_are_lost: "disk-loss", 200 nodes, 60 min, 3 seeds;
     all_holds_when_clocks_are_off: "clock-skew", 200 nodes, 60 min, 3 seeds;
     all_holds_through_an_upgrade: "rolling-upgrade", 200 nodes, 60 min, 3 seeds;
@@ -87,6 +97,7 @@ scenarios! {
     all_holds_in_a_market_of_catalogues: "catalogue-market", 200 nodes, 60 min, 3 seeds;
     all_holds_on_a_bad_day: "bad-day", 200 nodes, 60 min, 3 seeds;
     all_holds_among_resellers: "resellers", 200 nodes, 60 min, 3 seeds;
+    all_holds_at_the_start_of_a_pool: "pool", 12 nodes, 1 min, 2 seeds;
     all_holds_among_a_hundred_domains: "hundred-domains", 200 nodes, 5 min, 2 seeds;
     all_holds_when_a_hundred_domains_vote: "hundred-votes", 200 nodes, 60 min, 2 seeds;
     all_holds_at_the_start_of_a_large_job: "hundred-thousand-tasks", 6 nodes, 2 min, 2 seeds;

@@ -40,7 +40,7 @@ impl Operators {
 
     /// Checks that both partners know each other's latest statement, and that no zone is in use.
     pub(super) fn check_quiet(&self, world: &World) -> Checked {
-        for &(one, other) in &world.plan().partners {
+        for (one, other) in world.partner_pairs() {
             let (Some(a), Some(b)) = (self.managing_node(world, one), self.managing_node(world, other)) else {
                 continue;
             };

@@ -4,16 +4,20 @@
 //! be equal to the millisecond, with one exception: when a node is away for long, it doesn't know exactly when it left, which leaves a
 //! range for local use and for contracts that expire meanwhile. Nodes aren't checked if their clock was set back or their disk was lost.
 
+mod receipts;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent::{Batch, Managers};
+use agent::{Batch, Command, Event, Managers};
 use contract::{
     ContractState, ContractView, Part,
     usage::{Day, Direction},
 };
+use federation::commands::OperatorCommand;
 use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Time};
 use rear_proto::{Table, local::Side};
 
+use self::receipts::{ANSWERED_WITHIN, Counted, SIGNED_WITHIN};
 use super::{Checked, failed};
 use crate::{
     plan::{FaultAct, NodeNo},
@@ -36,6 +40,8 @@ type Id = [u8; 16];
 pub(super) struct Usage {
     logs: BTreeMap<NodeNo, Log>,
     unchecked: BTreeSet<NodeNo>,
+    /// When all faults ended, unless one has struck since.
+    healed: Option<Time>,
 }
 
 #[derive(Debug, Default)]
@@ -44,6 +50,8 @@ struct Log {
     batches: Vec<Time>,
     /// Each entry with the number of batches before it, and its time.
     entries: Vec<(usize, Time, Entry)>,
+    /// When the operator last asked for receipts.
+    asked: Option<Time>,
 }
 
 #[derive(Debug)]
@@ -65,7 +73,7 @@ impl Usage {
     pub(super) fn record_batch(&mut self, world: &World, node: NodeNo, event: &str, batch: &Batch) {
         let Some(managers) = world.managers(node) else { return };
         let now = world.clock(node);
-        let Log { batches, entries } = self.logs.entry(node).or_default();
+        let Log { batches, entries, .. } = self.logs.entry(node).or_default();
         let mut add = |entry| entries.push((batches.len(), now, entry));
         match (event, batches.last()) {
             ("clock set", _) => _ = self.unchecked.insert(node),
@@ -103,13 +111,27 @@ impl Usage {
         log.entries.truncate(log.entries.partition_point(|(batch, ..)| *batch < stored));
     }
 
+    pub(super) fn record_event(&mut self, world: &World, node: NodeNo, event: &Event) {
+        if let Event::Command { command, .. } = event
+            && matches!(**command, Command::Operate(OperatorCommand::SignUsage))
+        {
+            self.logs.entry(node).or_default().asked = Some(world.now());
+        }
+    }
+
+    pub(super) const fn record_healing(&mut self, world: &World) {
+        self.healed = Some(world.now());
+    }
+
     pub(super) fn record_fault(&mut self, act: &FaultAct) {
+        self.healed = None;
         if let FaultAct::LostDisk { node, .. } = act {
             self.unchecked.insert(*node);
         }
     }
 
     pub(super) fn check_quiet(&self, world: &World) -> Checked {
+        let mut counted = BTreeMap::new();
         for (node, log) in self.logs.iter().filter(|(node, _)| !self.unchecked.contains(node)) {
             let Some(managers) = world.managers(*node) else { continue };
             let now = world.clock(*node);
@@ -128,12 +150,21 @@ impl Usage {
                     return failed("usage", *node, detail);
                 }
             }
+            if world.misbehaving().of(*node).is_none() {
+                counted.insert(*node, Counted { sums, signed_by: self.healed.map(|healed| log.signed_by(healed)) });
+            }
         }
-        Ok(())
+        receipts::check(world, &counted)
     }
 }
 
 impl Log {
+    /// Returns the time by which the node must have receipts for everything.
+    fn signed_by(&self, healed: Time) -> Time {
+        let changed = self.entries.last().map_or(healed, |(_, at, _)| healed.max(*at));
+        self.asked.filter(|asked| *asked > changed).map_or(changed + SIGNED_WITHIN, |asked| asked + ANSWERED_WITHIN)
+    }
+
     /// Adds up the log, given how much of a long absence counts for every use.
     fn count(&self, now: Time, overrun: Span) -> Totals {
         let mut totals = Totals::new();

@@ -102,11 +102,11 @@ fn groups(world: &World, membership: &Membership) -> Vec<BTreeSet<DomainNo>> {
     let is_member = |node: &NodeNo| membership.members.contains_key(&world.domain_key(*node));
     let mut unvisited: BTreeSet<DomainNo> =
         (0..world.count()).filter(is_member).map(|node| world.domain(node)).collect();
-    let mut groups = Vec::new();
+    let (partners, mut groups) = (world.partner_pairs(), Vec::new());
     while let Some(first) = unvisited.pop_first() {
         let (mut group, mut open) = (BTreeSet::from([first]), vec![first]);
         while let Some(one) = open.pop() {
-            for &(a, b) in &world.plan().partners {
+            for &(a, b) in &partners {
                 let other = if a == one { b } else { a };
                 if (a == one || b == one) && unvisited.remove(&other) {
                     group.insert(other);

@@ -11,8 +11,8 @@ use rear_proto::{
 };
 
 use super::{
-    DomainSpec, Fault, FaultKind, FaultTarget, LendingSpec, LinkSpec, Load, Misbehaviour, Partners, Pattern, Program,
-    Range, Scenario, ScenarioOptions, Schedule, TaskLoad,
+    DomainSpec, Fault, FaultKind, FaultTarget, LendingSpec, LinkSpec, Load, Misbehaviour, Partners, Pattern, PoolSpec,
+    Program, Range, Scenario, ScenarioOptions, Schedule, TaskLoad,
     invalid::{Invalid, hint},
     names::ROLES,
 };
@@ -60,6 +60,10 @@ fn within<T: PartialOrd + fmt::Display + Copy>(path: &str, what: &Range<T>, leas
     at_least(path, what.least, least)?;
     ensure(what.least <= what.most, path, || "the range must begin with the lower value".to_owned())?;
     at_most(path, what.most, most)
+}
+
+fn check_times(times: &[(&str, Option<Range<Span>>)]) -> Checked {
+    times.iter().try_for_each(|(key, time)| time.map_or(Ok(()), |it| within(key, &it, Span::secs(1), MAX_LENGTH)))
 }
 
 fn share(path: &str, what: f64) -> Checked {
@@ -115,11 +119,41 @@ impl Scenario {
         for (at, lending) in options.lending.iter().enumerate() {
             self.check_lending(lending).map_err(|invalid| invalid.within(&format!("lending[{at}]")))?;
         }
+        options.pool.as_ref().map_or(Ok(()), |pool| self.check_pool(pool))?;
         let Some(replay) = &options.replay else { return Ok(()) };
+        ensure(options.pool.is_none(), "pool", || "doesn't work with [replay]: use 'partners' instead".to_owned())?;
         at_least("replay.speed", replay.speed, 1)?;
         at_most("replay.resume", replay.resume, MAX_LENGTH)?;
         at_most("replay.warm-up", replay.warm_up, self.length)?;
         share("replay.checkpoints", replay.checkpoints)
+    }
+
+    fn check_pool(&self, pool: &PoolSpec) -> Checked {
+        at_most("domains", self.domain_count(), federation::MAX_POOL_MEMBERS as u64)?;
+        ensure(self.partners == Partners::None, "partners", || {
+            "the members of a pool become partners by themselves: remove this key".to_owned()
+        })?;
+        for (at, domains) in self.domains.iter().enumerate() {
+            at_least(&format!("domains[{at}].supernodes"), domains.supernodes, 1)?;
+            ensure(!domains.exposes, &format!("domains[{at}].exposes"), || {
+                "the members of a pool share only what they lend: set 'exposes = false'".to_owned()
+            })?;
+        }
+        for (at, fault) in self.faults.iter().enumerate() {
+            let interferes = matches!(fault.trouble, FaultKind::Deal | FaultKind::Propose | FaultKind::LostDisk);
+            ensure(!interferes, &format!("faults[{at}].kind"), || {
+                "this kind would change the pool's members or loans: remove the fault, or [pool]".to_owned()
+            })?;
+        }
+        within("pool.join-count", &pool.join_count, 1, u32::MAX)?;
+        share("pool.crashes", pool.crashes)?;
+        check_times(&[
+            ("pool.join-every", Some(pool.join_every)),
+            ("pool.remove-every", pool.remove_every),
+            ("pool.leave-every", pool.leave_every),
+            ("pool.return-after", pool.return_after),
+            ("pool.sign-every", pool.sign_every),
+        ])
     }
 
     fn check_lending(&self, lending: &LendingSpec) -> Checked {
@@ -133,14 +167,13 @@ impl Scenario {
             ensure(lending.change_every.is_none(), "change-every", || "requires 'notice'".to_owned())?;
             ensure(lending.outside_use.is_none(), "outside-use", || "requires 'notice'".to_owned())?;
         }
-        let times = [
+        check_times(&[
             ("change-every", lending.change_every),
             ("pause.after", lending.pause.map(|it| it.after)),
             ("pause.lasts", lending.pause.map(|it| it.lasts)),
             ("outside-use.after", lending.outside_use.map(|it| it.after)),
             ("outside-use.lasts", lending.outside_use.map(|it| it.lasts)),
-        ];
-        times.iter().try_for_each(|(key, time)| time.map_or(Ok(()), |it| within(key, &it, Span::secs(1), MAX_LENGTH)))
+        ])
     }
 
     fn check_misbehaviour(&self, misbehaviour: &Misbehaviour) -> Checked {

@@ -1,4 +1,4 @@
-//! The tables that [`Scenario`](super::Scenario) has no fields for: `[[lending]]` and `[replay]`.
+//! The tables that [`Scenario`](super::Scenario) has no fields for: `[[lending]]`, `[pool]` and `[replay]`.
 
 use std::path::PathBuf;
 
@@ -14,16 +14,18 @@ use super::{FaultTarget, Range, misbehaviour::target, yes};
 pub struct ScenarioOptions {
     /// How owners lend their machines. A machine follows the first entry that names it.
     pub lending: Vec<LendingSpec>,
+    /// The pool that the domains form.
+    pub pool: Option<PoolSpec>,
     /// The job trace to replay.
     pub replay: Option<ReplaySpec>,
 }
 
 impl ScenarioOptions {
-    pub(super) const KEYS: [&'static str; 2] = ["lending", "replay"];
+    pub(super) const KEYS: [&'static str; 3] = ["lending", "pool", "replay"];
 
     /// Returns whether the scenario is complete without these options.
     pub const fn is_empty(&self) -> bool {
-        self.lending.is_empty() && self.replay.is_none()
+        self.lending.is_empty() && self.pool.is_none() && self.replay.is_none()
     }
 }
 
@@ -56,6 +58,41 @@ pub struct Periods {
     pub after: Range<Span>,
     /// The duration of a period.
     pub lasts: Range<Span>,
+}
+
+/// A pool, which the first domain founds and the others join in random order.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+#[non_exhaustive]
+pub struct PoolSpec {
+    /// The time between two groups of newcomers.
+    pub join_every: Range<Span>,
+    /// The number of domains that join at the same moment.
+    pub join_count: Range<u32>,
+    /// The share of joins during which the founder or the newcomer crashes, from 0 to 1.
+    pub crashes: f64,
+    /// The time between two removals by vote.
+    pub remove_every: Option<Range<Span>>,
+    /// The time between two members that leave.
+    pub leave_every: Option<Range<Span>>,
+    /// The time after which a former member gets a new invitation.
+    pub return_after: Option<Range<Span>>,
+    /// The time after which an operator asks for receipts again.
+    pub sign_every: Option<Range<Span>>,
+}
+
+impl Default for PoolSpec {
+    fn default() -> Self {
+        Self {
+            join_every: Range::just(Span::secs(10)),
+            join_count: Range::just(1),
+            crashes: 0.0,
+            remove_every: None,
+            leave_every: None,
+            return_after: None,
+            sign_every: None,
+        }
+    }
 }
 
 /// How to replay a job trace.

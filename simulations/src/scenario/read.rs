@@ -38,7 +38,7 @@ impl Scenario {
     /// Returns the first syntax error or invalid value, with its line and key. Refuses a scenario with [`ScenarioOptions`].
     pub fn read(name: &str, text: &str) -> Result<Self, ScenarioError> {
         let (scenario, options) = Self::read_with_options(name, text)?;
-        let what = "[[lending]] and [replay] are not supported here: run this scenario with `tombolo sim`";
+        let what = "[[lending]], [pool] and [replay] are not supported here: run this scenario with `tombolo sim`";
         options
             .is_empty()
             .then_some(scenario)

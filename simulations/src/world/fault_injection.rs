@@ -275,6 +275,7 @@ const fn retry_of(setup: PendingStep) -> Option<ScheduledEvent> {
         | PendingStep::Accepted { .. }
         | PendingStep::RemovedByTest { .. }
         | PendingStep::LoanEnded { .. }
+        | PendingStep::Pool { .. }
         | PendingStep::Reported { .. } => None,
     }
 }

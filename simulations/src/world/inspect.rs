@@ -93,6 +93,12 @@ impl World {
         self.managers(node)?.federation.governance()
     }
 
+    /// Returns whether a node is up, and knows another node's domain as a partner.
+    pub(crate) fn has_as_partner(&self, node: NodeNo, other: NodeNo) -> bool {
+        let mut partners = self.managers(node).into_iter().flat_map(|it| it.federation.partners(self.now));
+        partners.any(|partner| partner.domain.key == self.domain_key(other))
+    }
+
     /// Returns a node's agent while it is up.
     pub fn agent(&self, node: NodeNo) -> Option<&Agent> {
         self.node(node).agent.as_deref()

@@ -61,7 +61,7 @@ impl World {
 
     /// Returns whether owners, and nothing else, can end the tasks of this world early.
     pub(crate) fn has_only_interruptions(&self) -> bool {
-        let is_reliable = self.links.inside.lost == 0 && self.links.between.lost == 0;
+        let is_reliable = self.links.inside.lost == 0 && self.links.between.lost == 0 && self.pool.is_none();
         !self.lending.is_empty() && self.plan.acts.is_empty() && self.misbehaving.is_empty() && is_reliable
     }
 

@@ -4,7 +4,7 @@ use agent::{Command, CommandResponse};
 use kernel::{IntentId, Span};
 use rear_proto::Refusal;
 
-use super::{ScheduledEvent, World, observe::WorldEvent};
+use super::{ScheduledEvent, World, observe::WorldEvent, pools::PoolStep};
 use crate::plan::{DomainNo, FaultAct, NodeNo};
 
 /// The validity of invitations, long enough for all partners to accept theirs.
@@ -30,6 +30,8 @@ pub(crate) enum PendingStep {
     RemovedByTest { node: NodeNo },
     /// The end of a loan, at the lender's supernode.
     LoanEnded { node: NodeNo },
+    /// A command for a domain in a pool.
+    Pool { lab: DomainNo, step: PoolStep },
     /// A batch of news from the workers of a job.
     Reported { node: NodeNo, intent: IntentId, batch: u64 },
 }
@@ -75,7 +77,11 @@ impl World {
                 self.notify_observers(&WorldEvent::Struck(&FaultAct::Remove { node }))
             }
             (Some(PendingStep::LoanEnded { node }), Ok(response)) => self.loan_ended(node, response),
-            (Some(PendingStep::RemovedByTest { .. } | PendingStep::LoanEnded { .. }), Err(_)) => {}
+            (Some(PendingStep::Pool { lab, step }), Ok(response)) => _ = self.pool_step_done(lab, step, response),
+            (
+                Some(PendingStep::RemovedByTest { .. } | PendingStep::LoanEnded { .. } | PendingStep::Pool { .. }),
+                Err(_),
+            ) => {}
             (Some(PendingStep::Reported { node, intent, batch }), result) => {
                 self.batch_reported((node, intent), batch, &result)
             }

@@ -95,7 +95,9 @@ async fn simulate(cli: Cli) -> anyhow::Result<()> {
     let trim = trim(&args)?;
     if args.on == On::Processes {
         if !options.is_empty() {
-            bail!(WrongUsage("[[lending]] and [replay] don't work with real daemons: leave out --on".to_owned()));
+            bail!(WrongUsage(
+                "[[lending]], [pool] and [replay] don't work with real daemons: leave out --on".to_owned()
+            ));
         }
         return with_daemons::run_with_daemons(&name, &scenario, &trim, &args, json).await;
     }
