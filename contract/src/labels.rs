@@ -2,6 +2,7 @@
 //!
 //! The new key has none of the old channel keys, by which orders usually find their data. But its replicas have the same names,
 //! and so the same labels. Data passes to it once: afterwards it holds the label, and a new application starts empty as usual.
+//! From then on the old channel key leads to nothing, by whichever path its orders arrive.
 
 use std::collections::BTreeMap;
 
@@ -16,8 +17,10 @@ pub(crate) const LABEL_PREFIX: &[u8] = b"label/";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Label {
     label: Key,
-    /// The partner of the latest order.
-    buyer: DomainKey,
+    /// The partner of the latest order, and the name by which that order's channel key finds data.
+    buyer: (DomainKey, AllocationId),
+    /// Once the data has passed to a new key: the only name that leads to it.
+    only_for: Option<AllocationId>,
     /// The partner that has last used the allocation, and when it began to. An order that lapses doesn't count.
     holder: Option<(DomainKey, Time)>,
 }
@@ -46,17 +49,24 @@ impl Labels {
         (holder != *partner).then_some(*id)
     }
 
+    /// Returns whether an allocation has passed to another key than the one whose orders have this name.
+    pub(crate) fn is_lost_to(&self, id: &AllocationId, name: AllocationId) -> bool {
+        self.by_allocation.get(id).and_then(|it| it.only_for).is_some_and(|only| only != name)
+    }
+
     /// Notes a partner's order for an allocation.
-    pub(crate) fn ordered(&mut self, id: AllocationId, buyer: DomainKey, label: Key) -> Option<Row> {
+    pub(crate) fn ordered(&mut self, id: AllocationId, buyer: (DomainKey, AllocationId), label: Key) -> Option<Row> {
         let known = self.by_allocation.get(&id).copied();
-        let new = Label { label, buyer, holder: known.and_then(|it| it.holder) };
+        let new = Label { label, buyer, ..known.unwrap_or(Label { label, buyer, only_for: None, holder: None }) };
         (known != Some(new)).then(|| self.put(id, new))
     }
 
-    /// Notes that the buyer of an allocation has begun to use it.
-    pub(crate) fn used(&mut self, id: AllocationId, now: Time) -> Option<Row> {
-        let known = *self.by_allocation.get(&id)?;
-        Some(self.put(id, Label { holder: Some((known.buyer, now)), ..known }))
+    /// Notes that an order with this name has begun to use an allocation.
+    pub(crate) fn used(&mut self, id: AllocationId, name: AllocationId, now: Time) -> Option<Row> {
+        let known = *self.by_allocation.get(&id).filter(|it| it.buyer.1 == name)?;
+        let has_passed = known.holder.is_some_and(|(holder, _)| holder != known.buyer.0);
+        let only_for = has_passed.then_some(name).or(known.only_for);
+        Some(self.put(id, Label { holder: Some((known.buyer.0, now)), only_for, ..known }))
     }
 
     /// Forgets an allocation whose data is gone.
@@ -96,14 +106,17 @@ mod tests {
         let [current, deleted] = [1, 2].map(|n| AllocationId([n; 16]));
         for (id, at) in [(deleted, 1), (current, 2)] {
             assert_eq!(labels.inherited(&OLD, &label), None, "a new application starts empty");
-            labels.ordered(id, OLD, label);
-            labels.used(id, Time(at));
+            labels.ordered(id, (OLD, id), label);
+            labels.used(id, id, Time(at));
         }
 
         assert_eq!(labels.inherited(&NEW, &label), Some(current));
-        labels.ordered(current, NEW, label);
+        let name = AllocationId([3; 16]);
+        labels.ordered(current, (NEW, name), label);
+        labels.used(current, current, Time(3));
         assert_eq!(labels.inherited(&NEW, &label), Some(current), "that order may lapse");
-        labels.used(current, Time(3));
+        labels.used(current, name, Time(4));
         assert_eq!(labels.inherited(&NEW, &label), None);
+        assert!(labels.is_lost_to(&current, current) && !labels.is_lost_to(&current, name));
     }
 }

@@ -57,8 +57,8 @@ impl Invitations {
     }
 
     /// Returns the invitation that the secret of another domain's invitation replies to, unless it has expired.
-    pub(crate) fn replied(&self, secret: &[u8; 16], now: Time) -> Option<(Digest, InvitationRecord)> {
-        let found = self.0.iter().find(|(digest, record)| reply_secret(digest) == *secret && record.expires > now);
+    pub(crate) fn replied(&self, me: &DomainKey, secret: &[u8; 16], now: Time) -> Option<(Digest, InvitationRecord)> {
+        let found = self.0.iter().find(|(digest, record)| reply_secret(me, digest) == *secret && record.expires > now);
         found.map(|(digest, record)| (*digest, record.clone()))
     }
 
@@ -70,9 +70,16 @@ impl Invitations {
     }
 }
 
-/// Returns the secret of the reply to an invitation, from the digest of that invitation's secret.
-pub(crate) fn reply_secret(invitation: &Digest) -> [u8; 16] {
-    Key::derive("tombolo reply 1", &[invitation.as_bytes()]).0
+/// Returns the secret of the reply to an invitation, from the digest of that invitation's secret. It begins with a mark, by which the
+/// inviter recognises a reply even after it has forgotten the invitation.
+pub(crate) fn reply_secret(inviter: &DomainKey, invitation: &Digest) -> [u8; 16] {
+    let mut secret = Key::derive("tombolo reply 1", &[invitation.as_bytes()]).0;
+    secret[..4].copy_from_slice(&Key::derive("tombolo reply mark 1", &[inviter.as_bytes()]).0[..4]);
+    secret
+}
+
+pub(crate) fn is_reply(secret: &[u8; 16], inviter: &DomainKey) -> bool {
+    secret[..4] == reply_secret(inviter, &Digest([0; 32]))[..4]
 }
 
 /// Returns the stand-in for a secret in a token that only tells a partner new addresses. It is of no use to any other domain.

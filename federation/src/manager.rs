@@ -152,6 +152,8 @@ pub struct Manager {
     user_limits: BTreeMap<UserName, Resources>,
     /// The roster of each issuer.
     rosters: BTreeMap<NodeId, manager_messages::Roster>,
+    /// At an issuer: the users of members that have left its roster because their certificates have expired.
+    lapsed: BTreeMap<NodeId, UserName>,
     timers: Timers<Timer>,
     hellos: RateLimit<NodeId>,
     joins: RateLimit<NodeId>,
@@ -218,6 +220,7 @@ impl Manager {
             tokens: Tokens::new(),
             user_limits: BTreeMap::new(),
             rosters: BTreeMap::new(),
+            lapsed: BTreeMap::new(),
             timers: Timers::default(),
             pending_requests: BTreeMap::new(),
             next_request: 0,

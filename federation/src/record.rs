@@ -33,6 +33,8 @@ pub(crate) const SECRET: &[u8] = b"secret";
 pub(crate) const REVOKED: &[u8] = b"revoked/";
 /// Prefix for the name of a user who has a limit.
 pub(crate) const USER_LIMIT: &[u8] = b"user-limit/";
+/// Prefix for the id of a member that had a user when its certificate expired.
+pub(crate) const LAPSED: &[u8] = b"lapsed/";
 /// Prefix for the id of an issuer that has a roster.
 pub(crate) const ROSTER: &[u8] = b"roster/";
 /// Keys of table `partners`: prefixes for a partner's domain, for the digest of an invitation's secret, and for a
@@ -49,6 +51,8 @@ pub(crate) const PARTNER_LINK: &[u8] = b"edge/";
 pub(crate) const QUOTA_USE: &[u8] = b"stake/";
 /// Key of the zones that are shared with federations.
 pub(crate) const FEDERATION_SHARES: &[u8] = b"federation-shares";
+/// Key of the zones that are no longer shared with federations, with their limits.
+pub(crate) const FORMER_SHARES: &[u8] = b"former-shares";
 /// Key of the admissions to pools that aren't decided yet.
 pub(crate) const ADMISSIONS: &[u8] = b"admissions";
 /// Prefix for the first key of a loan that has moved to another key.
@@ -152,6 +156,17 @@ impl Record for RosterRecord {}
 
 pub(crate) fn roster(issuer: &NodeId, roster: Roster) -> Row {
     row(Table::Membership, ROSTER, issuer.as_bytes(), Some(&RosterRecord { roster }))
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct LapsedRecord {
+    pub(crate) user: UserName,
+}
+
+impl Record for LapsedRecord {}
+
+pub(crate) fn lapsed(node: &NodeId, user: Option<UserName>) -> Row {
+    row(Table::Membership, LAPSED, node.as_bytes(), user.map(|user| LapsedRecord { user }).as_ref())
 }
 
 /// A partner link.

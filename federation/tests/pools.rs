@@ -288,3 +288,38 @@ fn an_admission_is_proposed_again_if_too_many_electors_have_left() {
     campus.net.advance(MOMENT);
     assert_eq!(campus.members(GAMMA), ["delta"]);
 }
+
+#[test]
+fn a_member_that_is_removed_at_once_cannot_reach_its_data() {
+    let mut campus = Campus::with(&[ALPHA]);
+    campus.propose(GAMMA, Change::RemoveMember { member: key("alpha"), at_once: true });
+    assert!(campus.net.nodes[&GAMMA].partners.iter().all(|partner| !partner.on) && !campus.relays_for(GAMMA, ALPHA));
+}
+
+#[test]
+fn the_limit_of_an_ended_loan_applies_again() {
+    let mut campus = Campus::with(&[ALPHA]);
+    let (OperatorCommand::CreateZone(zone), pool) = (zone(1), campus.pool) else { unreachable!() };
+    let limit = vec![(kernel::Resource::Gpu, kernel::Quantity::ZERO)];
+    campus.net.done(GAMMA, OperatorCommand::LendToPool { zone, pool, limit });
+    campus.net.done(GAMMA, OperatorCommand::UnshareFromFederation { zone: zone_id(1), federation: pool });
+    campus.net.restart(GAMMA);
+    campus.online(GAMMA);
+    campus.lend(GAMMA);
+    assert!(campus.net.link(ALPHA, "gamma").granted(&zone_id(1)).unwrap().quota.limit.gpu.is_zero());
+}
+
+#[test]
+fn only_the_supernode_that_has_joined_lends_to_the_pool() {
+    let mut campus = Campus::with(&[ALPHA]);
+    for first in [ALPHA, GAMMA] {
+        campus.net.join(first + 1, first, Role::Supernode, Config::default());
+        campus.net.connect(first, first + 1);
+        campus.net.advance(MOMENT);
+        let OperatorCommand::CreateZone(zone) = zone(1) else { unreachable!() };
+        let refusal =
+            campus.net.refused(first + 1, OperatorCommand::LendToPool { zone, pool: campus.pool, limit: Vec::new() });
+        assert!(refusal.text().contains("--node"), "{refusal}");
+        campus.lend(first);
+    }
+}

@@ -34,7 +34,7 @@ fn replace(net: &mut Net) -> PartnerToken {
 fn a_reconnection_token_only_works_for_its_partner_and_grants_nothing() {
     let mut net = lent();
     let token = net.nodes[&BETA].manager.reconnection("mira", net.now + DAY).unwrap();
-    assert_eq!(net.nodes[&ALPHA].manager.token_kind(net.now, &token), TokenKind::Reconnection);
+    assert_eq!(net.nodes[&ALPHA].manager.token_kind(&token), TokenKind::Reconnection);
     assert_eq!(join(&mut net, GAMMA, &token).unwrap_err().code(), Code::NotAMember);
     net.operate(BETA, end(None)).unwrap();
     join(&mut net, ALPHA, &token).unwrap();
@@ -53,7 +53,7 @@ fn a_lender_that_cannot_be_reached_joins_by_the_reply() {
     let reply = reply(&mut net, &token);
     net.restart(ALPHA);
     net.restart(BETA);
-    assert_eq!(net.nodes[&BETA].manager.token_kind(net.now, &reply), TokenKind::Reply);
+    assert_eq!(net.nodes[&BETA].manager.token_kind(&reply), TokenKind::Reply);
     net.found_as(GAMMA, "gamma", Role::Supernode, Config::default());
     net.connect(GAMMA, ALPHA);
     assert_eq!(net.partner_accept(GAMMA, &reply, "alpha").unwrap_err().code(), Code::NotAMember);
@@ -65,15 +65,14 @@ fn a_lender_that_cannot_be_reached_joins_by_the_reply() {
 }
 
 #[test]
-fn the_reply_to_a_withdrawn_invitation_lends_nothing() {
+fn the_reply_to_a_withdrawn_invitation_is_refused() {
     let mut net = Net::two();
     let token = lend(&mut net, Some("mira"), Some(4)).unwrap().unwrap();
     let reply = reply(&mut net, &token);
     net.operate(BETA, end(None)).unwrap();
     net.connect(BETA, ALPHA);
-    net.partner_accept(BETA, &reply, "alpha").unwrap();
-    net.advance(Span::secs(2));
-    assert_eq!(granted(&net, ALPHA), None);
+    assert!(net.partner_accept(BETA, &reply, "alpha").unwrap_err().text().contains("withdrawn"));
+    assert!(!is_partner(&net, BETA, ALPHA));
 }
 
 #[test]
@@ -93,8 +92,36 @@ fn a_loan_moves_to_a_new_key_and_the_old_one_loses_everything() {
     net.lineages.clear();
     net.restart(BETA);
     assert_eq!(net.lineages[&BETA][&key("gamma")], key("alpha"));
-    assert_ne!(net.lineages[&BETA][&key("alpha")], key("alpha"), "under another name, it would get the heir's data");
+    let spare = lend(&mut net, Some("spare"), None).unwrap().unwrap();
+    assert_eq!(join(&mut net, ALPHA, &spare).unwrap_err().code(), Code::Closed, "it would reach the heir's data");
     assert_eq!(net.nodes[&BETA].manager.predecessors("mira"), [key("alpha")].into());
+}
+
+#[test]
+fn ending_the_loan_undoes_a_replacement_until_a_new_key_has_joined() {
+    let mut net = lent();
+    replace(&mut net);
+    net.operate(BETA, end(Some("mira"))).unwrap();
+    let token = lend(&mut net, Some("mira"), None).unwrap().unwrap();
+    join(&mut net, ALPHA, &token).unwrap();
+    assert_eq!(granted(&net, ALPHA), Some(4));
+    assert!(net.nodes[&BETA].manager.predecessors("mira").is_empty());
+}
+
+#[test]
+fn a_member_that_returns_keeps_its_user() {
+    let mut net = Net::domain(1);
+    let token = net.invite_user(1, "bob");
+    let joined = net.try_join(2, 1, &token).unwrap();
+    net.add(2, federation::genesis::joined(&token, id(2), &joined, net.now).unwrap(), Config::default());
+    net.advance(DAY.times(40));
+    net.join(3, 1, Role::Node, Config::default());
+    assert!(net.nodes[&1].manager.member_users().is_empty());
+    net.restart(1);
+    net.connect(1, 2);
+    let token = net.invite(1, Role::Node, DAY).unwrap();
+    net.done(2, OperatorCommand::Rejoin(Box::new(token)));
+    assert_eq!(net.nodes[&1].manager.member_users(), [(id(2), "bob".parse().unwrap())].into());
 }
 
 #[test]

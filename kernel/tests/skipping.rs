@@ -17,8 +17,11 @@ const IGNORED: &[(&str, usize)] = &[
     // Measurements: `just simulated-tasks`.
     ("simulations/tests/agents/tasks.rs", 1),
     ("simulations/tests/agents/usage.rs", 1),
-    // The stage `simulator` runs it.
+    // A measurement that docs/internals/performance.md describes.
+    ("simulations/tests/agents/pools.rs", 1),
+    // The stage `simulator` runs them.
     ("simulations/tests/regressions.rs", 1),
+    ("simulations/tests/scenarios.rs", 1),
 ];
 
 fn has_tests(text: &str) -> bool {

@@ -48,7 +48,8 @@ impl Manager {
         let (name, link, side) = (entry.name(), entry.record.link, entry.record.side);
         if let Some(row) = first_activation {
             cx.emit(Effect::Keep(row));
-            cx.emit_all(self.labels.used(entry.allocation(&self.data_names), cx.now).map(Effect::Keep));
+            let (allocation, data) = (entry.allocation(&self.data_names), crate::allocation::data_name(&entry.order));
+            cx.emit_all(self.labels.used(allocation, data, cx.now).map(Effect::Keep));
             self.meter_contract(cx, id);
         }
         self.sales.activate(&name);

@@ -122,8 +122,10 @@ impl Manager {
         let share = share.or_else(|| relay::share_of(order, &pending.caller));
         let label = share.as_ref().map(|share| share.partner).zip(label);
         let inherited = || label.and_then(|(partner, label)| self.labels.inherited(&partner, &label));
-        let known = self.data_names.find(order).or_else(|| inherited().filter(|_| inherits && !order.returns()));
-        let (allocation, data) = (known.unwrap_or_else(|| self.data_names.allocation(order, away)), data_name(order));
+        let data = data_name(order);
+        let found = Some(self.data_names.allocation(order, away)).filter(|id| !self.labels.is_lost_to(id, data));
+        let is_first = inherits && !order.returns() && self.data_names.find(order).is_none();
+        let allocation = is_first.then(inherited).flatten().or(found).unwrap_or_else(|| node(name));
         let customer = Box::new(match share {
             Some(share) => Customer::Partner(share),
             None if pending.abroad => Customer::Foreign,
@@ -189,7 +191,9 @@ impl Manager {
         };
         let Some(pending) = self.sales.get_mut(&name).and_then(Sale::take_request) else { return };
         let PendingReserve { order: signed, abroad, waiters, trace, early_release, label, .. } = pending;
-        cx.emit_all(label.and_then(|it| self.labels.ordered(allocation, it.0, it.1)).map(Effect::Keep));
+        if let Some(((partner, label), order)) = label.as_deref().zip(signed.claimed()) {
+            cx.emit_all(self.labels.ordered(allocation, (*partner, data_name(order)), *label).map(Effect::Keep));
+        }
         let (Some(order), None) = (signed.claimed().cloned(), &early_release) else {
             let (reason, released) = early_release.unwrap_or((EndReason::Released, Waiters::default()));
             return self.return_grant(cx, name, reason, waiters, released);

@@ -20,7 +20,7 @@ use super::{
 pub(crate) async fn accept(state: State, Json(body): Json<BorrowBody>) -> Answer<TokenAccepted> {
     let (token, name) = read(&state, body).await?;
     let copy = token.clone();
-    let kind = state.0.agent.read(move |managers, now| managers.federation.token_kind(now, &copy)).await?;
+    let kind = state.0.agent.read(move |managers, _| managers.federation.token_kind(&copy)).await?;
     let copy = token.clone();
     let axum::Json(partner) =
         partners::changed(&state, Command::PartnerAccept { token: Box::new(token), name }).await?;

@@ -117,7 +117,7 @@ pub(crate) async fn limit(
 ) -> Answer<LoanLimit> {
     let (_, zone) = machine(&state, node.as_deref()).await?;
     let limit = match meant_pool(&state, &zone, pool, to.clone()).await? {
-        Some(pool) => pool.zones.get(&zone).copied().unwrap_or(Quota::whole().limit),
+        Some(pool) => state.0.agent.read(move |managers, _| managers.federation.pool_limit(&zone, pool.id)).await?,
         None => state.0.agent.read(move |managers, _| managers.federation.loan_limit(&zone, to.as_deref())).await??,
     };
     Ok(axum::Json(LoanLimit { limit: zones::limits(&limit) }))
@@ -173,8 +173,23 @@ pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<L
         managers.rear.kept().filter(|it| it.share().is_some_and(|share| keys.contains(&share.partner))).count()
     };
     let kept = if node == state.0.id { Some(state.0.agent.read(count).await?) } else { None };
-    let other_zones = shared_zones(&state, node, to.clone()).await?;
-    Ok(axum::Json(LoanEnded { to, is_pool: false, contracts, kept, deleted: doomed.len(), other_zones }))
+    let mut other_zones = shared_zones(&state, node, to.clone()).await?;
+    let (id, borrower) = (zone.clone(), to.clone());
+    let query = move |managers: &Managers, _| {
+        managers.federation.loans(&id).into_iter().find(|it| it.borrower == borrower)?.pool
+    };
+    let through_pool = state.0.agent.read(query).await?;
+    other_zones.retain(|other| through_pool.is_none() || other != zone.as_str());
+    Ok(axum::Json(LoanEnded {
+        through_pool,
+        still_lent_to: Vec::new(),
+        to,
+        is_pool: false,
+        contracts,
+        kept,
+        deleted: doomed.len(),
+        other_zones,
+    }))
 }
 
 /// Ends the loan to a pool, and waits until the contracts of its members have ended with it.
@@ -195,8 +210,19 @@ async fn end_for_pool(state: &State, zone: ZoneId, pool: PoolView) -> Answer<Loa
     };
     // The loan has ended either way.
     let _ = timeout(END_TIMEOUT, ended).await;
+    let (_, others) = find(state, &zone, Borrower::Pool(&pool.name)).await?;
+    let still_lent_to = others.into_iter().filter(|it| it.partner && !it.is_pool).map(|it| it.to).collect();
     let (to, other_zones) = (pool.name, Vec::new());
-    Ok(axum::Json(LoanEnded { to, is_pool: true, contracts, kept: None, deleted: 0, other_zones }))
+    Ok(axum::Json(LoanEnded {
+        through_pool: None,
+        still_lent_to,
+        to,
+        is_pool: true,
+        contracts,
+        kept: None,
+        deleted: 0,
+        other_zones,
+    }))
 }
 
 /// Returns a borrower's key, and those that its loans had before.

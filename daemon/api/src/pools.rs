@@ -38,7 +38,8 @@ pub(crate) async fn invite(
         invitations::issue(&state, OperatorCommand::InviteToPool { pool: before.id, name: body.to.clone(), ttl })
             .await?;
     let was_invited = before.invited.contains(&body.to);
-    let reconnection = invitations::reconnection(&state, body.to, ttl).await?.filter(|_| token.is_none());
+    let reconnection = invitations::reconnection(&state, body.to, ttl).await?;
+    let (is_partner, reconnection) = (reconnection.is_some(), reconnection.filter(|_| token.is_none()));
     let addresses = token.as_ref().or(reconnection.as_ref().map(|(token, _)| token)).map(|it| &it.inviter.addresses);
     Ok(axum::Json(PoolInvitation {
         pool: find(&state, pool).await?,
@@ -46,6 +47,7 @@ pub(crate) async fn invite(
         token: token.map(|token| token.to_string()),
         reconnection: reconnection.map(|(token, connected)| Reconnection { token: token.to_string(), connected }),
         was_invited,
+        is_partner,
     }))
 }
 

@@ -135,6 +135,12 @@ pub struct LoanEnded {
     /// Number of the borrower's allocations whose data this call has deleted.
     #[serde(default)]
     pub deleted: usize,
+    /// The pool through which the borrower can still use the machine.
+    #[serde(default)]
+    pub through_pool: Option<String>,
+    /// After the loan to a pool: the borrowers that keep a loan of their own.
+    #[serde(default)]
+    pub still_lent_to: Vec<String>,
     /// Zones through which the borrower can still use the machine.
     pub other_zones: Vec<String>,
 }

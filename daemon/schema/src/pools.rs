@@ -79,6 +79,8 @@ pub struct PoolInvitation {
     pub reconnection: Option<Reconnection>,
     /// Whether the domain already had an unused invitation, which no longer works.
     pub was_invited: bool,
+    /// Whether the name belongs to an existing partner, so that only that domain can use the invitation.
+    pub is_partner: bool,
     /// Why the domain might be unable to reach this node.
     pub warning: Option<String>,
 }

@@ -175,7 +175,10 @@ pub fn owner(managers: &Managers, names: &Names<'_>, allocation: AllocationId) -
     let Some(buyer) = allocation.role.buyer() else { return Some(managers.federation.display_name()) };
     let is_abroad = allocation.contract.is_some_and(|contract| managers.contract.is_abroad(&contract));
     let partner = match allocation.share() {
-        Some(share) => names.of_partner(&share.partner),
+        Some(share) => {
+            let replaced = || managers.federation.replaced_borrower(&share.partner).map(str::to_owned);
+            names.of_partner(&share.partner).or_else(replaced)
+        }
         // The buyer may be a supernode of this domain that only relays.
         None if is_abroad => names.of(&buyer).filter(|_| managers.federation.name(&buyer).is_none()),
         None => return Some(node_name(names, &buyer)),

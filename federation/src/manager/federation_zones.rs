@@ -92,7 +92,15 @@ impl Manager {
         }
         let record = (!shares.is_empty()).then(|| FederationSharesRecord { shares: shares.clone() });
         cx.emit(Effect::Keep(record::interconnect(record::FEDERATION_SHARES, b"", record.as_ref())));
-        self.links.federation_shares = shares;
+        let mut former = self.links.former_shares.clone();
+        former.extend(std::mem::replace(&mut self.links.federation_shares, shares));
+        let has_zone = |zone: &ZoneId| self.interconnect().zones().any(|(id, _)| id == zone);
+        former.retain(|key, _| !self.links.federation_shares.contains_key(key) && has_zone(&key.0));
+        if former != self.links.former_shares {
+            let record = (!former.is_empty()).then(|| FederationSharesRecord { shares: former.clone() });
+            cx.emit(Effect::Keep(record::interconnect(record::FORMER_SHARES, b"", record.as_ref())));
+            self.links.former_shares = former;
+        }
         self.schedule_update(cx.now, None);
         self.update_members_links(cx);
     }

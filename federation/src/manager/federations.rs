@@ -100,8 +100,9 @@ impl Manager {
             |former: Option<&FormerMember>| former.is_some_and(|it| since.is_none_or(|since| since <= it.at));
         let me = self.own_domain()?;
         self.memberships().find_map(|(membership, is_member)| {
-            // A former member of a pool only loses the shared zones, and can still fetch its data.
-            let is_valid = |former| !membership.is_pool && is_valid(former);
+            // A former member of a pool only loses the shared zones and can still fetch its data, unless it was removed at once.
+            let is_valid =
+                |former: Option<&FormerMember>| is_valid(former.filter(|it| it.at_once || !membership.is_pool));
             if is_member && is_valid(membership.former_members.get(partner)) {
                 Some("it is no longer a member of this domain's federation")
             } else if !is_member

@@ -13,7 +13,7 @@ use super::Manager;
 use crate::{
     authorise::not_a_member,
     domain_trust::DomainTrust,
-    invitations::{reconnection_secret, reply_secret},
+    invitations::{is_reply, reconnection_secret, reply_secret},
     messages::{CommandResponse, Context, Effect},
     record::{self, Grant, InvitationRecord},
     timers::Timer,
@@ -31,15 +31,27 @@ pub enum TokenKind {
 }
 
 impl Manager {
-    pub fn token_kind(&self, now: Time, token: &PartnerToken) -> TokenKind {
+    pub fn token_kind(&self, token: &PartnerToken) -> TokenKind {
         let is_reconnection = self.own_domain().is_some_and(|me| token.secret == reconnection_secret(&me));
-        if self.invitations.replied(&token.secret, now).is_some() {
+        if self.own_domain().is_some_and(|me| is_reply(&token.secret, &me)) {
             TokenKind::Reply
         } else if is_reconnection && self.partners.get_live(&token.domain.key).is_some() {
             TokenKind::Reconnection
         } else {
             TokenKind::Invitation
         }
+    }
+
+    /// Returns the invitation that a token replies to, if it is a reply.
+    pub(super) fn replied(
+        &self,
+        now: Time,
+        token: &PartnerToken,
+    ) -> Result<Option<(Digest, InvitationRecord)>, Refusal> {
+        let Some(me) = self.own_domain().filter(|me| is_reply(&token.secret, me)) else { return Ok(None) };
+        let text = "this line replies to an invitation that has expired, or that you have replaced or withdrawn: send the current \
+                    invitation, or a new one from `tombolo lend`, and run the reply to that";
+        self.invitations.replied(&me, &token.secret, now).map(Some).ok_or_else(|| Refusal::new(Code::Expired, text))
     }
 
     /// Returns a token that tells a partner this node's current addresses.
@@ -97,13 +109,13 @@ impl Manager {
         name: String,
     ) -> Result<PartnerToken, Refusal> {
         let (inviter, expires) = (token.domain.key, token.expires);
-        match self.token_kind(cx.now, token) {
+        match self.token_kind(token) {
             TokenKind::Reconnection => self.token(reconnection_secret(&inviter), expires),
             TokenKind::Reply => Err(Refusal::new(Code::Unavailable, "neither domain can reach the other")),
             TokenKind::Invitation => {
                 self.check_name(&name, Some(&inviter))?;
                 let reply = InvitationRecord { name, expires, used: None, grant: Grant::Reply(inviter) };
-                self.store_invitation(cx, reply_secret(&Digest::of(&token.secret)), reply)
+                self.store_invitation(cx, reply_secret(&inviter, &Digest::of(&token.secret)), reply)
             }
         }
     }
@@ -156,7 +168,7 @@ impl Manager {
         match &invitation.grant {
             Grant::Nothing | Grant::Reply(_) => {}
             Grant::Loan(terms) => {
-                self.succeed(cx, domain, &name);
+                self.succeed(cx, domain, &invitation.name, name);
                 // The operator may have deleted the zone. The borrower then sees no offers, and the lender no loan.
                 let _ = self.share_loan(cx, domain, terms, &[]);
             }
@@ -178,23 +190,25 @@ impl Manager {
             let is_valid = by == *key && self.pool_of(invitation).is_none_or(|(pool, _)| self.is_in_pool(&pool, key));
             return known.filter(|_| is_valid).ok_or_else(not_a_member);
         }
+        self.check_not_replaced(key)?;
         let name = match &invitation.grant {
             Grant::Reply(inviter) if inviter != key => return Err(not_a_member()),
-            Grant::Loan(_) if self.was_replaced(&invitation.name, key) => {
-                let text = "the invitation is for a new key, but your node has the key that it replaces: join with a \
-                            new node, in an empty data directory";
-                return Err(Refusal::new(Code::Closed, text));
-            }
+            Grant::Loan(_) if self.awaited_heir(&invitation.name).is_some() => known.clone(),
             Grant::Loan(terms) if !terms.is_named => self.name_of_borrower(domain),
             Grant::Pool(_) => known.clone(),
             Grant::Nothing | Grant::Loan(_) | Grant::Reply(_) => None,
         };
         let name = name.unwrap_or_else(|| invitation.name.clone());
-        if known.is_some_and(|known| known != name) {
-            return Err(Refusal::new(Code::Closed, "your domain is already a partner, through another invitation"));
+        if let Some(known) = known.filter(|known| *known != name) {
+            let text = format!(
+                "your domain is already a partner, through another invitation: ask for one with the name '{known}'"
+            );
+            return Err(Refusal::new(Code::Closed, text));
         }
         if self.partners.is_taken(&name, Some(key)) {
-            let text = "the partner name of this invitation now belongs to another domain: ask for a new invitation";
+            let text = format!(
+                "the name '{name}' in this invitation belongs to another domain: ask for an invitation with a different name"
+            );
             return Err(Refusal::new(Code::Closed, text));
         }
         Ok(name)

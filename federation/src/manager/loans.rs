@@ -105,6 +105,13 @@ impl Manager {
         Err(Refusal::new(Code::Malformed, text))
     }
 
+    /// Returns the limit of each member of a pool. The limit of an ended loan applies again.
+    pub fn pool_limit(&self, zone: &ZoneId, pool: FederationId) -> Resources {
+        let key = (zone.clone(), pool);
+        let known = self.links.federation_shares.get(&key).or(self.links.former_shares.get(&key));
+        known.copied().unwrap_or(Quota::whole().limit)
+    }
+
     /// Returns the limit of a borrower, or of the zone's only one. The limit of an ended loan applies again.
     ///
     /// # Errors
@@ -132,9 +139,9 @@ impl Manager {
         pool: FederationId,
         changes: Vec<(Resource, Quantity)>,
     ) -> Result<(), Refusal> {
+        self.check_pool_home(&pool)?;
         let zone = self.provide_loan_zone(cx, zone)?;
-        let known = self.federations_with(&zone).find(|(id, _)| *id == pool);
-        let mut limit = known.map_or(Quota::whole().limit, |(_, limit)| *limit);
+        let mut limit = self.pool_limit(&zone, pool);
         for (resource, amount) in changes {
             *limit.of_mut(resource) = amount;
         }

@@ -29,6 +29,8 @@ const MAX_PARTNER_MESSAGES: u32 = 400;
 pub(super) struct LinkState {
     pub(super) interconnect: Interconnect,
     pub(super) federation_shares: FederationShares,
+    /// Those that have ended. Their limits apply again if a zone is lent to the same pool.
+    pub(super) former_shares: FederationShares,
     pub(super) quota_uses: QuotaTable,
     /// Digest of the secret with which planned domains can connect to this one.
     pub(super) secret: Option<Digest>,
@@ -295,6 +297,9 @@ impl Manager {
         } else if key == record::FEDERATION_SHARES {
             let FederationSharesRecord { shares } = decode(table, value)?;
             links.federation_shares = shares;
+        } else if key == record::FORMER_SHARES {
+            let FederationSharesRecord { shares } = decode(table, value)?;
+            links.former_shares = shares;
         } else if key == record::ADMISSIONS {
             self.pools.undecided = decode(table, value)?;
         } else if let Some(first) = key.strip_prefix(record::SUCCESSION) {

@@ -126,6 +126,7 @@ impl Manager {
         name: String,
         trust: DomainTrust,
     ) -> Result<(), Refusal> {
+        self.check_not_replaced(&domain)?;
         let before = self.partners.get(&domain);
         let (theirs, last_heard) = before.map_or((None, None), |partner| (partner.grants_access, partner.last_heard));
         let before = before.map(|partner| partner.decided);
@@ -133,6 +134,7 @@ impl Manager {
             let text = format!("too many partners: the limit is {}", self.config.partners);
             return Err(Refusal::new(Code::Overloaded, text));
         }
+        self.reinstate(cx, domain, &name);
         let decided = (next_decision_time(cx.now, before), self.me);
         let partner = Partner { name, state: PartnerState::On, decided, trust, grants_access: theirs, last_heard };
         self.partners.put(domain, partner);

@@ -73,7 +73,7 @@ impl Manager {
             let text = format!("the token was created by this domain, {}, which cannot be its own partner", own.name);
             return Err(Refusal::new(Code::Malformed, text));
         }
-        if let Some((_, replied)) = self.invitations.replied(&token.secret, cx.now) {
+        if let Some((_, replied)) = self.replied(cx.now, token)? {
             self.check_redeemable(&replied, &token.domain)?;
             if let Some(pool) = self.pool_of(&replied) {
                 accept.set(accept::POOL, &pool);
@@ -267,7 +267,7 @@ impl Manager {
         };
         // The operator may have changed partners while the request was pending.
         self.acting_domain()?;
-        if let Some((digest, replied)) = self.invitations.replied(&token.secret, cx.now) {
+        if let Some((digest, replied)) = self.replied(cx.now, token)? {
             self.redeem(cx, Some(digest), &replied, trust)?;
         } else {
             self.check_name(&name, Some(&domain))?;

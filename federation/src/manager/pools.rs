@@ -115,7 +115,7 @@ impl Manager {
             }
             _ => {
                 let text =
-                    format!("this domain is in several pools '{name}': use an id from `tombolo federation list`");
+                    format!("this domain is in several pools '{name}': use an id from `tombolo federation show`");
                 Err(Refusal::new(Code::Malformed, text))
             }
         }

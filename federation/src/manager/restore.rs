@@ -101,6 +101,9 @@ impl Manager {
         } else if let Some(issuer) = key.strip_prefix(record::ROSTER) {
             let RosterRecord { roster } = decode(table, value)?;
             self.rosters.insert(NodeId(record::key32(table, issuer)?), roster);
+        } else if let Some(node) = key.strip_prefix(record::LAPSED) {
+            let record::LapsedRecord { user } = decode(table, value)?;
+            self.lapsed.insert(NodeId(record::key32(table, node)?), user);
         } else if let Some(node) = key.strip_prefix(record::REVOKED) {
             let RevokedRecord { until } = decode(table, value)?;
             self.restored.revoked.push((NodeId(record::key32(table, node)?), until));

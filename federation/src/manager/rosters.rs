@@ -47,10 +47,11 @@ impl Manager {
         Err(Refusal::new(Code::Overloaded, text))
     }
 
-    /// Records the user of a node that has just joined.
+    /// Records the user of a node that has just joined. One that returns without a user keeps the one that it had.
     pub(super) fn enrol(&mut self, cx: &mut Context<'_>, node: NodeId, user: Option<UserName>) {
         let mut users = self.invited_members();
-        users.extend(user.map(|user| (node, user)));
+        let earlier = self.lapsed.remove(&node).inspect(|_| cx.emit(Effect::Keep(record::lapsed(&node, None))));
+        users.extend(user.or(earlier).map(|user| (node, user)));
         self.publish_roster(cx, users);
     }
 
@@ -63,6 +64,12 @@ impl Manager {
 
     /// Replaces this node's roster, and tells the members if it has changed.
     pub(super) fn publish_roster(&mut self, cx: &mut Context<'_>, users: BTreeMap<NodeId, UserName>) {
+        for (node, user) in self.rosters.get(&self.me).map(|it| it.users.clone()).unwrap_or_default() {
+            if !users.contains_key(&node) && !self.is_revoked(&node) {
+                cx.emit(Effect::Keep(record::lapsed(&node, Some(user))));
+                self.lapsed.insert(node, user);
+            }
+        }
         let limits = users.values().filter_map(|user| Some((*user, *self.user_limits.get(user)?))).collect();
         if self.store_roster(cx, self.me, Roster { users, limits }) {
             self.send_news(cx);

@@ -319,7 +319,9 @@ impl Net {
                 Effect::Contract(ToContract::SumUsage) => queue.extend(self.sum_usage(n).into_iter().map(|it| (n, it))),
                 Effect::Contract(ToContract::Lineages(lineages)) => drop(self.lineages.insert(n, lineages)),
                 Effect::Rear(manager_messages::ToRear::EndSale { contract }) => self.ended.push((n, contract)),
-                Effect::Rear(_) | Effect::Contract(ToContract::Shares(_)) => {}
+                Effect::Rear(_)
+                | Effect::Orchestrator(_)
+                | Effect::Contract(ToContract::Shares(_) | ToContract::Roster(_)) => {}
                 Effect::Contract(ToContract::Resolved { allocation: order, route, .. }) => {
                     self.quota_results.push((n, order, route.map(|_| ())))
                 }

@@ -25,6 +25,13 @@ impl Net {
         })
     }
 
+    pub fn invite_user(&mut self, n: u8, user: &str) -> Token {
+        let (ticket, verb) = (self.ticket(), Box::new(OperatorCommand::InviteUser(user.parse().unwrap(), super::DAY)));
+        self.input(n, Input::OperatorCommand { ticket, verb, known: CommandContext::default() });
+        let Ok(CommandResponse::Invited(token)) = self.responses.remove(&ticket).unwrap() else { panic!("no token") };
+        token
+    }
+
     pub fn remove(&mut self, n: u8, node: u8) -> Result<(), Refusal> {
         let ticket = self.ticket();
         self.input(n, Input::Remove { ticket, node: id(node) });

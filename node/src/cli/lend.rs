@@ -7,7 +7,10 @@ pub(super) mod pool;
 mod stop;
 mod terms;
 
-use std::net::IpAddr;
+use std::{
+    io::{self, IsTerminal as _},
+    net::IpAddr,
+};
 
 use clap::Args;
 use daemon::{
@@ -51,7 +54,7 @@ pub(crate) struct LendArgs {
     #[arg(long, requires_all = ["pool", "to"], conflicts_with_all = ["stop", "node", "limit", "cpu", "memory", "gpu", "storage", "notice", "hours", "price", "reach", "registry"])]
     no_offer: bool,
     /// Move the borrower's loans to a new key, with their limits and data, for example after a laptop was stolen. The old
-    /// key loses all access at once
+    /// key loses all access to your machines at once
     #[arg(long, requires = "to", conflicts_with_all = ["pool", "stop"])]
     replace: bool,
     #[command(flatten)]
@@ -60,7 +63,7 @@ pub(crate) struct LendArgs {
     /// unlimited
     #[arg(long, value_name = "AMOUNTS")]
     limit: Option<String>,
-    /// Don't ask before --limit lifts a limit, or before --pool founds a further pool
+    /// Don't ask before --limit lifts a limit, --pool founds a further pool, or --replace replaces a key
     #[arg(short, long)]
     yes: bool,
     /// The lifetime of the invitation; the loan lasts until you end it
@@ -176,7 +179,11 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
         return lend_to_pool(global, &mut node, &args, pool).await;
     }
     limit::check(&node.client()?, &body, args.yes).await?;
-    prepare(&mut node, &args, offers).await?;
+    if let Some(to) = args.to.as_ref().filter(|_| args.replace && !args.yes) {
+        confirm_replacement(to)?;
+    }
+    // A machine that has a loan to move needs no preparation.
+    prepare(&mut node, &args, offers && (!args.replace || args.has_terms())).await?;
     let response = node.client()?.post("/v1/loans", &body).await?;
     if global.json() {
         return terminal::print_json(&response);
@@ -185,6 +192,14 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
         describe(global, &node, &args, &response).await?;
     invitation::Line { to: loan.to, token, reconnection, was_invited, warning }
         .print(args.ttl, args.machine.address.is_some())
+}
+
+fn confirm_replacement(to: &str) -> anyhow::Result<()> {
+    if io::stdin().is_terminal() && io::stderr().is_terminal() {
+        let question = format!("Stop the workloads of {to}, and give its loans and data to a new key?");
+        anyhow::ensure!(terminal::confirm(&question)?, "the loan was not changed");
+    }
+    Ok(())
 }
 
 /// Lends the machine to a pool, invites a member, or both. Founds the pool if it is new.
@@ -226,7 +241,13 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
         None => {}
     }
     let (Some(invited), Some(to)) = (invited, args.to.clone()) else { return Ok(()) };
-    let PoolInvitation { token, reconnection, was_invited, warning, .. } = response::read(&invited)?;
+    let PoolInvitation { token, reconnection, was_invited, is_partner, warning, .. } = response::read(&invited)?;
+    if is_partner && token.is_some() {
+        terminal::eprint_line(&format!(
+            "note: {to} is already your partner, so only that domain can use this invitation. For a new key, choose another \
+             name, or first run `tombolo partner remove {to} --force-local`"
+        ));
+    }
     let line = invitation::Line { to, token, reconnection, was_invited, warning };
     line.print_for_pool(args.ttl, args.machine.address.is_some())
 }

@@ -16,7 +16,7 @@ async fn a_lender_without_an_address_joins_by_the_borrowers_reply() {
     refused(&failed, 1, &["cannot reach ben at 127.0.0.1:"]);
     let reply = failed.stderr.split_whitespace().find(|word| word.starts_with("tombolo-partner-")).unwrap();
 
-    // It listens on another port now, so the invitation is of no use.
+    ben.0.configure("listen = []").unwrap();
     ben.run(&["node", "start"]).await;
     assert!(ben.run(&["join", reply]).await.contains("mira, which has now joined"));
     until(async || mira.0.json(&["loans"]).await.unwrap()[0]["limit"]["cpu"] == "1").await;
@@ -27,11 +27,10 @@ async fn a_borrower_finds_its_lender_again_by_a_new_line() {
     let sandbox = support::sandbox();
     let [ben, mira] = ["ben", "mira"].map(|name| Machine::new(&sandbox, name));
     mira.first(&["join", &ben.first(&["lend", "--to", "mira"]).await.0]).await;
-    // Both get new ports.
-    for command in ["stop", "start"] {
-        for machine in [&ben, &mira] {
-            machine.run(&["node", command]).await;
-        }
+    // Mira only dials out, as behind a router, and Ben moves.
+    for (machine, listen) in [(&mira, "[]"), (&ben, "[\"/ip4/127.0.0.2/tcp/0\"]")] {
+        machine.run(&["node", "stop"]).await;
+        machine.0.configure(&format!("listen = {listen}")).unwrap();
     }
     let joined = mira.run(&["join", &ben.run(&["lend", "--to", "mira"]).await]).await;
     assert!(joined.contains("ben, which is connected again"), "{joined}");

@@ -16,7 +16,7 @@ fn remedy(partner: &PartnerView) -> Option<String> {
     let PartnerView { name, state, grants_access, supernodes, ban_reason, .. } = partner;
     if ban_reason.is_some() {
         return Some(format!(
-            "change the rules of the federation that forbids contracts with {name} (see `tombolo federation list`)"
+            "change the rules of the federation that forbids contracts with {name} (see `tombolo federation show`)"
         ));
     }
     let is_lost = *state == PartnerState::On

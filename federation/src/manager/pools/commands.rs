@@ -1,6 +1,6 @@
 //! The operator's commands for pools.
 
-use kernel::{FederationId, Span};
+use kernel::{Digest, FederationId, Span};
 use rear_proto::{
     Code, Extensions, Refusal,
     extensions::{Extended as _, rules},
@@ -29,7 +29,7 @@ impl Manager {
             || self.pools().iter().any(|it| it.name == name)
         {
             let text = format!(
-                "there is already a pool or federation '{name}' (see `tombolo federation list`): ask its founder for an \
+                "there is already a pool or federation '{name}' (see `tombolo federation show`): ask its founder for an \
                  invitation, or choose another name"
             );
             return Err(Refusal::new(Code::Closed, text));
@@ -63,6 +63,7 @@ impl Manager {
             return Ok(None);
         }
         self.check_founder(&pool)?;
+        self.check_pool_home(&id)?;
         let others = pool.members.len() + pool.joining.len() + pool.invited.iter().filter(|it| **it != name).count();
         if others + 1 >= MAX_POOL_MEMBERS {
             let text = format!(
@@ -74,6 +75,30 @@ impl Manager {
         }
         self.check_name(&name, partner.as_ref())?;
         self.issue_invitation(cx, name, ttl, Grant::Pool(id)).map(Some)
+    }
+
+    /// Refuses a command if another supernode of this domain has founded or joined a pool. Only that one deals with the members.
+    pub(crate) fn check_pool_home(&self, id: &FederationId) -> Result<(), Refusal> {
+        let (Some(me), Some(pool), Some(governance)) = (self.own_domain(), self.pool(id), self.governance()) else {
+            return Ok(());
+        };
+        let home = if pool.founder().is_some_and(|founder| founder.key == me) {
+            let creation = governance.chronicle(id)?.decision(&Digest(id.0));
+            creation
+                .and_then(|it| Some(it.claimed()?.proposal.claimed()?.teller))
+                .filter(|node| self.is_announced(node))
+        } else {
+            None
+        };
+        let is_here = pool.members.keys().any(|key| self.interconnect().link(key).is_some());
+        let elsewhere = || pool.members.keys().find_map(|key| self.supernode_of(key)).filter(|_| !is_here);
+        let Some(node) = home.or_else(elsewhere) else { return Ok(()) };
+        let (name, own) = (self.name(&node).map_or_else(|| node.to_string(), str::to_owned), self.me);
+        let text = format!(
+            "supernode {name} manages pool {} for this domain, so run the command there; to lend this machine, add --node {own}",
+            pool.name
+        );
+        Err(Refusal::new(Code::Unavailable, text))
     }
 
     fn check_founder(&self, pool: &PoolView) -> Result<(), Refusal> {

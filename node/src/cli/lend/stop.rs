@@ -14,54 +14,74 @@ pub(super) async fn stop(global: &Global, body: &EndLoanBody) -> anyhow::Result<
     let client = Client::find(global)?;
     let response = client.post("/v1/loans/end", body).await?;
     let zones: Vec<Zone> = client.read("/v1/zones").await?;
-    response::print_response(global, &response, |LoanEnded { to, is_pool, contracts, kept, deleted, other_zones }| {
-        if is_pool {
-            return end_for_pool(global, &to.cell(), contracts);
-        }
-        let is_shared = |zone: &&Zone| {
-            let mut users = zone.own.iter().flat_map(|own| &own.partners);
-            users.any(|user| user.name == to) && !other_zones.contains(&zone.zone)
-        };
-        let elsewhere: Vec<_> = zones.iter().filter(is_shared).map(|zone| zone.zone.clone()).collect();
-        let ended = match contracts {
-            0 => format!("ended the loan to {}", to.cell()),
-            _ => format!("ended the loan to {}, and {}", to.cell(), count(contracts, "contract")),
-        };
-        let ended = match &other_zones[..] {
-            [] => ended,
-            zones => format!("{ended}; the borrower can still use this machine through {}", terms::zones(zones)),
-        };
-        let ended = match kept {
-            _ if deleted > 0 => format!("{ended}\ndeleted the borrower's data"),
-            Some(1..) => format!(
-                "{ended}\nthe borrower's data stays here: `{}` lists it\nto delete it, run `{}`",
-                global.command("tombolo ps --disk"),
-                global
-                    .command(&format!(
-                        "tombolo lend --stop{} --delete-data",
-                        format_args!(" --to {}", worker::command::quoted(&to))
-                    ))
-                    .cell(),
-            ),
-            None if contracts > 0 => {
-                format!("{ended}\n`tombolo ps --disk` on that machine lists the data that stays there")
+    response::print_response(
+        global,
+        &response,
+        |LoanEnded { through_pool, still_lent_to, to, is_pool, contracts, kept, deleted, other_zones }| {
+            if is_pool {
+                return end_for_pool(global, &to.cell(), contracts, &still_lent_to);
             }
-            Some(0) | None => ended,
-        };
-        match &elsewhere[..] {
-            [] => ended,
-            zones => format!(
-                "{ended}\nthe borrower can still use other machines, in {}: pass --node NODE to end those loans",
-                terms::zones(zones)
-            ),
-        }
-    })
+            let is_shared = |zone: &&Zone| {
+                let mut users = zone.own.iter().flat_map(|own| &own.partners);
+                users.any(|user| user.name == to) && !other_zones.contains(&zone.zone)
+            };
+            let elsewhere: Vec<_> = zones
+                .iter()
+                .filter(|_| through_pool.is_none())
+                .filter(is_shared)
+                .map(|zone| zone.zone.clone())
+                .collect();
+            let ended = match contracts {
+                0 => format!("ended the loan to {}", to.cell()),
+                _ => format!("ended the loan to {}, and {}", to.cell(), count(contracts, "contract")),
+            };
+            let ended = match &other_zones[..] {
+                [] => ended,
+                zones => format!("{ended}; the borrower can still use this machine through {}", terms::zones(zones)),
+            };
+            let ended = match through_pool {
+                Some(pool) => format!("{ended}; as a member of pool {}, it can still use this machine", pool.cell()),
+                None => ended,
+            };
+            let ended = match kept {
+                _ if deleted > 0 => format!("{ended}\ndeleted the borrower's data"),
+                Some(1..) => format!(
+                    "{ended}\nthe borrower's data stays here: `{}` lists it\nto delete it, run `{}`",
+                    global.command("tombolo ps --disk"),
+                    global
+                        .command(&format!(
+                            "tombolo lend --stop{} --delete-data",
+                            format_args!(" --to {}", worker::command::quoted(&to))
+                        ))
+                        .cell(),
+                ),
+                None if contracts > 0 => {
+                    format!("{ended}\n`tombolo ps --disk` on that machine lists the data that stays there")
+                }
+                Some(0) | None => ended,
+            };
+            match &elsewhere[..] {
+                [] => ended,
+                zones => format!(
+                    "{ended}\nthe borrower can still use other machines, in {}: pass --node NODE to end those loans",
+                    terms::zones(zones)
+                ),
+            }
+        },
+    )
 }
 
-fn end_for_pool(global: &Global, pool: &str, contracts: usize) -> String {
+fn end_for_pool(global: &Global, pool: &str, contracts: usize, borrowers: &[String]) -> String {
     let contracts = if contracts == 0 { String::new() } else { format!(", and {}", count(contracts, "contract")) };
+    let others = match borrowers {
+        [] => String::new(),
+        _ => format!(
+            "\nthe machine is still lent to {} by name: --to NAME ends such a loan",
+            borrowers.join(", ").cell()
+        ),
+    };
     format!(
-        "ended the loan to pool {pool}{contracts}\nthe members' data stays on the machine: `{}` lists it\n\
+        "ended the loan to pool {pool}{contracts}{others}\nthe members' data stays on the machine: `{}` lists it\n\
          your domain is still a member, and can use the machines of the others",
         global.command("tombolo ps --disk")
     )

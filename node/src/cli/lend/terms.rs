@@ -48,7 +48,7 @@ pub(super) fn describe(
     if lent.inherits {
         facts.push((
             "replaces",
-            format!("the earlier key of {name}, which has lost all access; the new one gets its data"),
+            format!("the earlier key of {name}, which can no longer use your machines; the new one gets its data"),
         ));
     }
     if !other_zones.is_empty() {

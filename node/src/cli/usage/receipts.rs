@@ -89,12 +89,14 @@ pub(super) fn verify(global: &Global, file: &Path) -> anyhow::Result<()> {
     const REMEDY: &str = "create one with `tombolo --json usage --receipts`";
     let name = text::shown(file);
     let text = text::read_or_stdin(file, MAX_FILE).with_context(|| format!("cannot read {name}"))?;
-    let all = match serde_json::from_str(&text)
-        .with_context(|| format!("{name} is not a JSON file of receipts ({REMEDY})"))?
-    {
-        Value::Array(all) => all,
-        one => vec![one],
-    };
+    let mut all = Vec::new();
+    // Several files may have been joined.
+    for value in serde_json::Deserializer::from_str(&text).into_iter() {
+        match value.with_context(|| format!("{name} is not a JSON file of receipts ({REMEDY})"))? {
+            Value::Array(many) => all.extend(many),
+            one => all.push(one),
+        }
+    }
     if all.iter().all(|it| it.get("proof").is_none()) {
         bail!("{name} contains no receipts: {REMEDY}");
     }
