@@ -38,7 +38,7 @@ async function user() {
     await page.locator(`nav [aria-current][href="#/${name}"]`).waitFor();
     await loaded(page);
     // The overview shows its earlier data at first, which had no intent.
-    if (name === "overview") await page.getByRole("heading", { name: "Running" }).waitFor();
+    if (name === "overview") await page.getByRole("heading", { name: "Running", exact: true }).waitFor();
     assert.deepEqual(await page.getByRole("main").getByRole("button").allTextContents(), expected, name);
     if (name === "overview") await inspectWidths(page, "user");
   }

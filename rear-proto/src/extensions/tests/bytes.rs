@@ -153,6 +153,14 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(answer::RUN, 0x0102, 1, "02010000");
     pin!(answer::SAME_HOP, (), 3, "");
     pin!(services::MORE_PORTS, vec![1, 2], 3, "0102");
+    let pool = || (FederationId([0xfe; 32]), "p".to_owned());
+    pin!(accept::POOL, pool(), 2, &format!("{key} 0170"));
+    pin!(accepted::POOL, pool(), 1, &format!("{key} 0170"));
+    pin!(rules::POOL, (), 1, "");
+    let member = (DomainKey([0xfe; 32]), Party { node: NodeId([0xfe; 32]), addresses: words() });
+    pin!(statement::POOL_MEMBERS, vec![member], 10, &format!("01 {key} {key} 02 0161 00"));
+    pin!(hello::USAGE, vec![1, 2], 23, "0102");
+    pin!(order::DATA_LABEL, (Key([0xfe; 16]), true), 13, &format!("{id} 01"));
 
     assert!(unpinned.is_empty(), "pin the bytes of {unpinned:?}");
 }
