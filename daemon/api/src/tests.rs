@@ -23,7 +23,7 @@ const READ: &str = "
     GET    /metrics /v1/status /v1/peers /v1/map /v1/history /v1/lending /v1/hosted /v1/virtual-nodes /v1/events
     GET    /v1/intents /v1/intents/{id} /v1/intents/{id}/explain /v1/intents/{id}/events /v1/intents/{id}/usage
     GET    /v1/intents/{id}/gpus /v1/intents/{id}/scale /v1/intents/{id}/services
-    GET    /v1/usage
+    GET    /v1/usage /v1/receipts /v1/pools
     GET    /v1/volumes /v1/hosted/volumes /v1/hosted/data /v1/backups /v1/backups/{name}
     GET    /v1/flavours /v1/candidates /v1/reservations /v1/contracts /v1/allocations /v1/routers /v1/ratings
     GET    /v1/domain /v1/domain/members /v1/domain/names /v1/users /v1/ps /v1/loans /v1/evictions
@@ -52,7 +52,7 @@ const OPERATE: &str = "
     POST   /v1/backups/{name} /v1/backups/{name}/{number}
     DELETE /v1/volumes/{id} /v1/backups/{name}/schedule /v1/backups/{name}/{number}
     POST   /v1/flavours /v1/reservations /v1/reservations/{id}/purchase /v1/contracts/{id}/renew /v1/release /v1/drain
-    POST   /v1/loans/pause /v1/loans/resume /v1/evictions
+    POST   /v1/loans/pause /v1/loans/resume /v1/evictions /v1/receipts
     DELETE /v1/evictions/{name}
     DELETE /v1/flavours/{id}
     POST   /v1/subscriptions /v1/subscriptions/{id}/run /v1/library/subscriptions /v1/library/subscriptions/{id}/run
