@@ -100,7 +100,6 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use super::*;
-    use crate::relay::{Purpose, Route};
 
     #[test]
     fn a_member_can_make_others_punch_only_public_addresses_of_quic() {
@@ -117,9 +116,5 @@ mod tests {
     #[test]
     fn a_circuit_is_no_address_of_a_node() {
         assert!(listen::parse("/ip4/198.51.100.1/tcp/1/p2p-circuit").is_err());
-        let (relay, peer) = (NodeId([1; 32]), NodeId([2; 32]));
-        for address in [Route::shown(relay), Route { relay, purpose: Purpose::Traffic }.to(&peer)] {
-            assert!(listen::parse(&address.to_string()).is_err());
-        }
     }
 }

@@ -145,3 +145,16 @@ async fn copy(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin,
         tokio::task::coop::consume_budget().await;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_route_is_no_address_of_a_node() {
+        let (relay, peer) = (NodeId([1; 32]), NodeId([2; 32]));
+        for address in [Route::shown(relay), Route { relay, purpose: Purpose::Traffic }.to(&peer)] {
+            assert!(crate::listen::parse(&address.to_string()).is_err());
+        }
+    }
+}

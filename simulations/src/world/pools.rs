@@ -20,7 +20,7 @@ use rear_proto::{flavour::Party, governance::Change, operator::ZoneId, partner::
 use super::{
     ScheduledEvent, World,
     operators::{pick, zone_of},
-    retries::{INVITED, PendingStep},
+    retries::{INVITED, PendingStep, PoolStep},
 };
 use crate::{
     plan::{DomainNo, NodeNo},
@@ -93,14 +93,6 @@ pub(super) enum PoolEvent {
         is_last: bool,
     },
     Crash(NodeNo),
-}
-
-/// A command whose response an operator waits for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PoolStep {
-    Invite,
-    Join,
-    Lend { machine: NodeNo },
 }
 
 impl Pool {

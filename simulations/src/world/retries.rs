@@ -4,7 +4,7 @@ use agent::{Command, CommandResponse};
 use kernel::{IntentId, Span};
 use rear_proto::Refusal;
 
-use super::{ScheduledEvent, World, observe::WorldEvent, pools::PoolStep};
+use super::{ScheduledEvent, World, observe::WorldEvent};
 use crate::plan::{DomainNo, FaultAct, NodeNo};
 
 /// The validity of invitations, long enough for all partners to accept theirs.
@@ -34,6 +34,14 @@ pub(crate) enum PendingStep {
     Pool { lab: DomainNo, step: PoolStep },
     /// A batch of news from the workers of a job.
     Reported { node: NodeNo, intent: IntentId, batch: u64 },
+}
+
+/// A command whose response a pool's operator waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PoolStep {
+    Invite,
+    Join,
+    Lend { machine: NodeNo },
 }
 
 impl World {
