@@ -248,7 +248,7 @@ impl Driver {
         self.swarm.dial(options).ok().map(|()| dial)
     }
 
-    /// Goes on with the round of a failed dial, if it has one.
+    /// Continues the round of attempts that a failed dial belongs to, if any.
     pub(super) fn relay_failed(&mut self, dial: ConnectionId) {
         let mut members = self.relays.members.iter_mut();
         let found = members.find_map(|(peer, member)| Some((*peer, member.round.take_if(|it| it.dial == dial)?)));
