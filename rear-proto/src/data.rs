@@ -117,6 +117,8 @@ pub struct PodOptions {
     pub earlier_log: Vec<LogLine>,
     /// Whether it yields to all other programs of the machine.
     pub is_guest: bool,
+    /// The time that it must get to stop if its provider's cluster preempts it; `None` under a firm contract.
+    pub notice: Option<kernel::Span>,
     /// Whether it has outlived an earlier run of the node, and is about to be stopped. The driver only restores its network, and
     /// starts nothing.
     pub only_reconnects: bool,
