@@ -137,7 +137,7 @@ gpus prefix:
     cargo build
     .ci/gpus target/debug/tombolo {{ prefix }}
 
-# The manifests of both kinds of nodes, from their chart (wants Go and Debian)
+# The manifests of both kinds of nodes, from their chart (wants micromamba, to install Helm)
 manifest:
     .ci/kubernetes/chart manifests
 

@@ -1,6 +1,6 @@
 # Tombolo as a provider in a cluster, with the default settings. Build the image first (`just release`), and write its name in
 # two places below. Then: kubectl apply -f deploy/kubernetes/provider.yaml
-# `just manifest` renders this file from the chart with the digest 4cb6d77072803648.
+# `just manifest` renders this file from the chart with the digest b222a645dd9e9292.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -56,6 +56,7 @@ data:
 
     [[discovery.expose]]
     partners = ["*"]
+
 ---
 # Source: tombolo/templates/resources.yaml
 # A copy of what the node knows, in the format of its API. Only the deletion of an Intent has an effect: it is released.
@@ -86,6 +87,7 @@ spec:
         - { name: Federation, type: string, jsonPath: .spec.name }
         - { name: State, type: string, jsonPath: .status.state }
         - { name: Policy, type: string, jsonPath: .spec.policy }
+
 ---
 # Source: tombolo/templates/rights.yaml
 # In the whole cluster: its capacity, and namespaces for contracts. Kubernetes can't limit these rights to the namespaces that
@@ -264,6 +266,7 @@ metadata:
     app.kubernetes.io/version: "0.4.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: tombolo }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
+
 ---
 # Source: tombolo/templates/node.yaml
 apiVersion: v1

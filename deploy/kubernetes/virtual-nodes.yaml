@@ -1,6 +1,6 @@
 # Tombolo in a cluster that also gets virtual nodes from partners, with the default settings. Build the image first
 # (`just release`), and write its name in two places below. Then: kubectl apply -f deploy/kubernetes/virtual-nodes.yaml
-# `just manifest` renders this file from the chart with the digest 4cb6d77072803648.
+# `just manifest` renders this file from the chart with the digest b222a645dd9e9292.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -69,6 +69,7 @@ data:
 
     [[discovery.expose]]
     partners = ["*"]
+
 ---
 # Source: tombolo/templates/resources.yaml
 # A copy of what the node knows, in the format of its API. Only the deletion of an Intent has an effect: it is released.
@@ -197,6 +198,7 @@ spec:
         - { name: Intent, type: string, jsonPath: .spec.name }
         - { name: Phase, type: string, jsonPath: .spec.phase }
         - { name: Reason, type: string, jsonPath: .spec.reason }
+
 ---
 # Source: tombolo/templates/rights.yaml
 # In the whole cluster: its capacity, and namespaces for contracts. Kubernetes can't limit these rights to the namespaces that
@@ -494,6 +496,7 @@ metadata:
     app.kubernetes.io/version: "0.4.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: tombolo }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
+
 ---
 # Source: tombolo/templates/virtual-nodes.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -521,6 +524,7 @@ metadata:
     app.kubernetes.io/version: "0.4.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: extension-apiserver-authentication-reader }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
+
 ---
 # Source: tombolo/templates/node.yaml
 apiVersion: v1
