@@ -50,7 +50,8 @@ use crate::{
     node_instance::NodeInstance,
     reach,
     redial::{RedialSchedule, Target},
-    relay::{Arrivals, Relaying},
+    relay::Arrivals,
+    relaying::Relaying,
     streams::{Incoming, OpenError, OpenRequest, Outgoing, StreamKind},
     swarm::TUNNELS_PER_PEER,
 };

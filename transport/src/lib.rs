@@ -26,7 +26,7 @@
 //! | dialling | `address_book.rs`, `redial.rs`, `named.rs`, `proxy.rs` |
 //! | QUIC, and its congestion control | `quic.rs`, `quic/congestion.rs` |
 //! | hole punching | `driver/introductions.rs`, `circuits.rs` |
-//! | connections through a member of a pool | `relay.rs`, `pool.rs`, `driver/relays.rs` |
+//! | connections through a member of a pool | `relay.rs`, `relaying.rs`, `pool.rs`, `driver/relays.rs` |
 //! | changes of the public address | `driver/moves.rs` |
 //! | restarted and copied nodes | `node_instance.rs`, `driver/instances.rs` |
 //! | simulated networks | `carrier.rs` |
@@ -59,6 +59,7 @@ mod quic;
 mod reach;
 mod redial;
 mod relay;
+mod relaying;
 mod renamed;
 mod request;
 mod serve;

@@ -1,160 +1,20 @@
-//! Connections between two members of a pool through a third. The relay joins two tunnels, and the ends run Noise and Yamux over
-//! them, as they would over TCP.
-//!
-//! ```text
-//!  /tombolo/relay/1     caller ── to, purpose, id ──► relay ── from, purpose, id ──► peer
-//!                       caller ◄────── verdict ────── relay ◄─────── verdict ─────── peer
-//! ```
+//! Connections between two members of a pool through a third. The ends run Noise and Yamux over tunnels to the relay, as they would
+//! over TCP.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `route.rs` | the addresses by which libp2p knows such connections |
 //! | `ends.rs` | libp2p's transport for them |
 //! | `pacing.rs` | the limit on the bytes that are on their way |
+//! | `../relaying.rs` | the protocol that opens and joins the tunnels |
 //! | `../driver/relays.rs` | when a node uses which relay |
 
 mod ends;
 mod pacing;
 mod route;
 
-use std::{io, sync::Arc};
-
-use kernel::NodeId;
-use tokio::{
-    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, split},
-    sync::{mpsc, oneshot},
-    time::timeout,
-};
-use tokio_util::compat::FuturesAsyncReadCompatExt as _;
-
 pub(crate) use self::{
     ends::{Arrivals, Ends},
+    pacing::MAX_FRAME,
     route::{Purpose, Route},
 };
-use crate::{
-    handle::{Command, Shared},
-    pool::{Place, Pool, Refusal},
-    streams::{Outgoing, StreamKind},
-    tunnel::Tunnel,
-};
-
-/// The first byte of a request to a relay, and of one from a relay.
-const TO: u8 = 0;
-const FROM: u8 = 1;
-/// The verdict that is no [`Refusal`].
-const ACCEPTED: u8 = 0;
-/// The relay's buffer for each direction: one frame of `pacing.rs`.
-const BUFFER: usize = pacing::MAX_FRAME;
-/// The tunnels of this protocol have a budget of their own with each peer.
-const GROUP: [u8; 16] = *b"/tombolo/relay/1";
-
-/// What the tasks of this protocol need. It doesn't keep the transport running.
-#[derive(Clone)]
-pub(crate) struct Relaying {
-    pub(crate) commands: mpsc::WeakSender<Command>,
-    pub(crate) shared: Arc<Shared>,
-}
-
-impl Relaying {
-    /// Opens a tunnel to a directly connected peer, sends a request, and waits for the verdict.
-    async fn ask(&self, peer: NodeId, side: u8, purpose: Purpose, other: NodeId) -> io::Result<Tunnel> {
-        let asking = async {
-            let (response, opened) = oneshot::channel();
-            let commands = self.commands.upgrade().ok_or(io::ErrorKind::NotConnected)?;
-            let _ = commands.send(Command::Open { peer, kind: StreamKind::Relay, response }).await;
-            drop(commands);
-            let opened = opened.await.map_err(|_| io::ErrorKind::NotConnected)?;
-            let Outgoing { stream, link, permit } = opened.map_err(io::Error::other)?;
-            let mut tunnel = Tunnel::new(stream.compat(), permit, peer, link, &self.shared.unread);
-            tunnel.grouping().join(GROUP);
-            tunnel.write_all(&[&[side, purpose as u8][..], &other.0].concat()).await?;
-            match tunnel.read_u8().await? {
-                ACCEPTED => Ok(tunnel),
-                number => Err(io::Error::other(refusal(number))),
-            }
-        };
-        // The other half is for the handshake.
-        timeout(self.shared.config.connect_within.to_std() / 2, asking).await?
-    }
-
-    /// Serves a tunnel that a member has opened: as the relay, or as the far end.
-    pub(crate) async fn serve(self, peer: NodeId, mut tunnel: Tunnel, arrivals: Arrivals) -> io::Result<()> {
-        tunnel.grouping().join(GROUP);
-        let mut request = [0; 34];
-        timeout(self.shared.config.transfer_within.to_std(), tunnel.read_exact(&mut request)).await??;
-        let [side, purpose, other @ ..] = request;
-        let (other, pool) = (NodeId(other), &self.shared.pool);
-        let refusal = match (side, Purpose::from_number(purpose)) {
-            (TO, Some(purpose)) => match self.pass_on(peer, purpose, other).await {
-                Ok((place, far)) => {
-                    tunnel.write_u8(ACCEPTED).await?;
-                    return join(tunnel, far, &place, pool).await;
-                }
-                Err(refusal) => refusal,
-            },
-            (FROM, _) if !pool.contains(&other) => Refusal::NoMember,
-            (FROM, Some(Purpose::Introduction)) if self.shared.config.hole_punching.is_none() => Refusal::Unsupported,
-            (FROM, Some(purpose)) => {
-                tunnel.write_u8(ACCEPTED).await?;
-                arrivals.add(Route { relay: peer, purpose }, tunnel);
-                return Ok(());
-            }
-            _ => Refusal::Unsupported,
-        };
-        tunnel.write_u8(refusal as u8).await?;
-        tunnel.shutdown().await
-    }
-
-    async fn pass_on(&self, from: NodeId, purpose: Purpose, to: NodeId) -> Result<(Place, Tunnel), Refusal> {
-        let place = self.shared.pool.admit(&from, &to)?;
-        let far = self.ask(to, FROM, purpose, from).await;
-        Ok((place, far.map_err(|error| error.downcast().unwrap_or(Refusal::NotConnected))?))
-    }
-}
-
-const fn refusal(number: u8) -> Refusal {
-    match number {
-        1 => Refusal::NoMember,
-        2 => Refusal::NotConnected,
-        3 => Refusal::Full,
-        _ => Refusal::Unsupported,
-    }
-}
-
-/// Copies in both directions until one of them ends: Yamux has no use for half a connection.
-async fn join(near: Tunnel, far: Tunnel, place: &Place, pool: &Pool) -> io::Result<()> {
-    let ((from_near, to_near), (from_far, to_far)) = (split(near), split(far));
-    tokio::select! {
-        biased;
-        () = place.revoked() => Ok(()),
-        ended = copy(from_near, to_far, pool) => ended,
-        ended = copy(from_far, to_near, pool) => ended,
-    }
-}
-
-async fn copy(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin, pool: &Pool) -> io::Result<()> {
-    loop {
-        // An idle connection never touches this memory.
-        let mut buffer = Vec::with_capacity(BUFFER);
-        if from.read_buf(&mut buffer).await? == 0 {
-            return Ok(());
-        }
-        pool.count_bytes(buffer.len());
-        to.write_all(&buffer).await?;
-        // Tunnels never yield by themselves.
-        tokio::task::coop::consume_budget().await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_route_is_no_address_of_a_node() {
-        let (relay, peer) = (NodeId([1; 32]), NodeId([2; 32]));
-        for address in [Route::shown(relay), Route { relay, purpose: Purpose::Traffic }.to(&peer)] {
-            assert!(crate::listen::parse(&address.to_string()).is_err());
-        }
-    }
-}

@@ -18,7 +18,7 @@ use crate::{
     listen::{self, StartError},
     network::Network,
     pool::Pool,
-    relay::{Ends, Relaying},
+    relaying::Relaying,
     session::Sessions,
     swarm,
     tunnel::Unread,
@@ -83,7 +83,7 @@ async fn start_on(
         stopped: CancellationToken::new(),
     });
     let (members, relaying) = (Members::default(), Relaying { commands: commands.downgrade(), shared: shared.clone() });
-    let (ends, arrivals) = Ends::new(relaying.clone());
+    let (ends, arrivals) = relaying.ends();
     let swarm = swarm::build(&shared.config, key, network, &members, ends).map_err(failed)?;
     let mut driver = Driver::new(swarm, inbox, outbox, members, relaying, arrivals);
     driver.listen(listen, &listened, probe).await?;

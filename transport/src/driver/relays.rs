@@ -22,7 +22,8 @@ use tokio_util::time::{DelayQueue, delay_queue::Key};
 use super::{Connection, Driver};
 use crate::{
     id,
-    relay::{Arrivals, Purpose, Relaying, Route},
+    relay::{Arrivals, Purpose, Route},
+    relaying::Relaying,
 };
 
 /// Pauses before rounds; the first is the head start of a peer's own addresses.

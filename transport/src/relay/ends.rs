@@ -7,6 +7,7 @@ use std::{
 };
 
 use futures::future::{BoxFuture, Ready, ready};
+use kernel::NodeId;
 use libp2p::{
     Multiaddr, Transport, TransportError,
     core::transport::{DialOpts, ListenerId, TransportEvent},
@@ -15,17 +16,19 @@ use libp2p::{
 use tokio::sync::mpsc;
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt as _};
 
-use super::{Relaying, Route, TO, pacing::Paced};
+use super::{pacing::Paced, route::Route};
 use crate::{id, tunnel::Tunnel};
 
 /// Inbound connections that wait for the swarm, which takes them at once; further ones are reset.
 const WAITING: usize = 256;
 
 type Bytes = Compat<Paced<Tunnel>>;
+/// Opens a tunnel to a peer through a relay.
+type Open = Box<dyn Fn(Route, NodeId) -> BoxFuture<'static, io::Result<Tunnel>> + Send>;
 
 /// The transport.
 pub(crate) struct Ends {
-    relaying: Relaying,
+    open: Open,
     arrivals: mpsc::Receiver<(Route, Tunnel)>,
     listener_id: ListenerId,
 }
@@ -35,15 +38,15 @@ pub(crate) struct Ends {
 pub(crate) struct Arrivals(mpsc::Sender<(Route, Tunnel)>);
 
 impl Arrivals {
-    pub(super) fn add(&self, route: Route, tunnel: Tunnel) {
+    pub(crate) fn add(&self, route: Route, tunnel: Tunnel) {
         let _ = self.0.try_send((route, tunnel));
     }
 }
 
 impl Ends {
-    pub(crate) fn new(relaying: Relaying) -> (Self, Arrivals) {
+    pub(crate) fn new(open: Open) -> (Self, Arrivals) {
         let (sender, arrivals) = mpsc::channel(WAITING);
-        (Self { relaying, arrivals, listener_id: ListenerId::next() }, Arrivals(sender))
+        (Self { open, arrivals, listener_id: ListenerId::next() }, Arrivals(sender))
     }
 }
 
@@ -63,11 +66,11 @@ impl Transport for Ends {
 
     fn dial(&mut self, address: Multiaddr, _: DialOpts) -> Result<Self::Dial, TransportError<io::Error>> {
         let peer = if let Some(Protocol::P2p(peer)) = address.iter().last() { id::node(&peer) } else { None };
-        let Some((Route { relay, purpose }, peer)) = Route::of(&address).zip(peer) else {
+        let Some((route, peer)) = Route::of(&address).zip(peer) else {
             return Err(TransportError::MultiaddrNotSupported(address));
         };
-        let relaying = self.relaying.clone();
-        Ok(Box::pin(async move { Ok(Paced::new(relaying.ask(relay, TO, purpose, peer).await?).compat()) }))
+        let opening = (self.open)(route, peer);
+        Ok(Box::pin(async move { Ok(Paced::new(opening.await?).compat()) }))
     }
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<TransportEvent<Self::ListenerUpgrade, io::Error>> {

@@ -32,7 +32,7 @@ const LEAST_WINDOW: usize = 64 << 10;
 const MOST_WINDOW: usize = 4 << 20;
 const HEAD: usize = 4;
 /// The longest frame that this node sends: a tunnel takes it in one write.
-pub(super) const MAX_FRAME: usize = 32 << 10;
+pub(crate) const MAX_FRAME: usize = 32 << 10;
 
 /// One end of a relayed connection. One task must do both its reading and its writing, as Yamux does.
 pub(crate) struct Paced<S> {

@@ -24,7 +24,7 @@ pub(crate) struct Route {
 }
 
 impl Purpose {
-    pub(super) const fn from_number(number: u8) -> Option<Self> {
+    pub(crate) const fn from_number(number: u8) -> Option<Self> {
         match number {
             0 => Some(Self::Traffic),
             1 => Some(Self::Introduction),
