@@ -164,6 +164,9 @@ enum Command {
     /// Connect a cluster's pods with a daemon elsewhere; the daemon starts this in a pod
     #[command(name = "serve-relay", hide = true)]
     ServeRelay,
+    /// Copy this program to a volume; the daemon starts this in a pod
+    #[command(name = "install-program", hide = true)]
+    InstallProgram,
     /// Receive the files of a library; the daemon starts this in a pod
     #[command(name = "receive-files", hide = true)]
     ReceiveFiles {
@@ -501,6 +504,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         // `main` runs it.
         Command::ReadTables { .. } | Command::ServeSockets { .. } | Command::RunTasks { .. } => Ok(()),
         Command::ServeRelay => Ok(runtime::serve_relay().await?),
+        Command::InstallProgram => Ok(runtime::install_program()?),
         Command::ReceiveFiles { folder } => Ok(runtime::receive_files(std::io::stdin().lock(), &folder)?),
         Command::ServeImages { target } => Ok(runtime::serve_images(target).await?),
         Command::ServeNetworkTest { target } => Ok(runtime::serve_network_test(target).await?),

@@ -17,15 +17,16 @@ pub use containers::{
     COPIED, Containers, ContainersConfig, DiskFloor, DiskSpace, EngineError, EngineFacts, EngineProblem, Footprint,
     Isolation, OutsideMeter, OutsideReading, TRIAL_ARGS, TrialFailure, TrialStep, Verdict, check_engine,
     command_client, create_image, describe_engine, find_engine, find_gpus, image_ids, judge_engine, native_hosts,
-    open_engine, registry_of, remove_containers, remove_image, serve_sockets, serve_trial, start_remedy, try_engine,
+    open_engine, remove_containers, remove_image, serve_sockets, serve_trial, start_remedy, try_engine,
 };
 pub use driver::data::{
     BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, Lifetimes, PodOptions, VolumeAccess,
 };
 pub use driver::datagrams::Senders;
+pub use driver::image::registry_of;
 pub use driver::library::{Library, NoLibrary, RegistryAccess, StoredImage};
 pub use driver::logs::{Clock, LogChunk, LogLine, LogStream};
-pub use driver::network::{Isolated, MorePorts, Name, NamedPort, Names, Network};
+pub use driver::network::{Isolated, MorePorts, Name, NamedPort, Names, Network, Replicas};
 pub use driver::pod::{GpuKind, Place, PodSpec, Pull};
 pub use driver::spec::{Allow, Digest, Limits, Restart, Spec};
 pub use driver::{CallError, Cause, ConnectError, Driver, Event, Reason, StartError, Status, Stream, Usage};
@@ -33,8 +34,8 @@ pub use drivers::Drivers;
 pub use gpus::{Problem as GpuProblem, Survey as MachineGpus};
 pub use kubernetes::{
     ClusterAccess, ClusterError, Gpu, GpuObstacle, GpuPool, GpuSurvey, Kubernetes, KubernetesConfig, Machine,
-    Placeholder, RelayConfig, Right, UnusableGpus, liqo, receive_files, requested, serve_images, serve_network_test,
-    serve_relay,
+    Placeholder, RelayConfig, Right, UnusableGpus, install_program, liqo, receive_files, requested, serve_images,
+    serve_network_test, serve_relay,
 };
 pub use wasm_driver::{
     Cache, CacheError, CacheLimits, CompilerProcess, Config, Customers, InUse, Kind, NotAComponent, OpenError, Wasm,

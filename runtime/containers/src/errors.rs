@@ -1,12 +1,12 @@
 //! Errors of the container engine.
 
 use bollard::errors::Error;
+use driver::image::registry_of;
 use driver::lifecycle::Ended;
 use driver::pod::PodSpec;
 use driver::{Cause, Reason};
 
 use super::platforms;
-use super::registry::registry_of;
 
 /// The message for an image over the limit of this node.
 pub(super) const TOO_LARGE: &str = "the image is too large for this node";

@@ -13,6 +13,7 @@ use bollard::errors::Error;
 use bollard::query_parameters::{CreateImageOptionsBuilder, RemoveImageOptions};
 use bollard::{Docker, models::ImageInspect};
 use driver::clock::now;
+use driver::image::{HealthCheck, Login, logins};
 use driver::library::{RegistryAccess, StoredImage};
 use driver::logs::Logs;
 use driver::pod::Pull;
@@ -23,11 +24,9 @@ use rear_proto::pod::Probe;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::copying::without_digest;
-use super::credentials::credentials;
 use super::disk::{Disk, LOOK_INTERVAL};
 use super::errors::{NO_ROOM, OVER_BUDGET, PullFailure, TOO_LARGE, is_missing};
 use super::finding::{client, find_engine};
-use super::image_check;
 use super::library_images::{self, name_in_engine};
 use super::pulled::{self, List, Pulled};
 use super::recent_pulls::RecentPulls;
@@ -335,7 +334,8 @@ impl Images {
         {
             return Ok(found);
         }
-        let logins = credentials(image, &access.logins).into_iter().map(|login| (Some(login), Some(&*customer)));
+        let logins =
+            logins(image, &access.logins).into_iter().map(|login| (Some(credentials(login)), Some(&*customer)));
         // The last attempt has no login, so that an expired one doesn't block a public image. Without empty credentials, Podman
         // would use the provider's for images of other domains.
         let anonymous = ((pull == Pull::Always).then(DockerCredentials::default), None);
@@ -427,6 +427,17 @@ fn failure(image: &str, error: &Error) -> PullFailure {
     PullFailure::of(error)
 }
 
+fn credentials(login: Login) -> DockerCredentials {
+    DockerCredentials {
+        username: login.username,
+        password: login.password,
+        identitytoken: login.identity_token,
+        registrytoken: login.registry_token,
+        serveraddress: Some(login.address),
+        ..DockerCredentials::default()
+    }
+}
+
 fn refused(reason: &str) -> Error {
     Error::DockerStreamError { error: reason.to_owned() }
 }
@@ -442,7 +453,11 @@ impl From<ImageInspect> for Image {
             architecture: found.architecture.unwrap_or_default(),
             is_root,
             user,
-            check: config.healthcheck.and_then(|health| image_check::probe(health, config.shell)),
+            check: config.healthcheck.and_then(|it| {
+                let check =
+                    HealthCheck { test: it.test, interval: it.interval, timeout: it.timeout, retries: it.retries };
+                check.probe(config.shell)
+            }),
             volumes: BTreeSet::from_iter(config.volumes.unwrap_or_default()),
             entry_point: config.entrypoint.unwrap_or_default(),
             args: config.cmd.unwrap_or_default(),

@@ -18,7 +18,7 @@
 //! | `finding.rs`, `engine.rs` | the engine of this machine; calls to it |
 //! | `profile.rs`, `responses.rs` | the facts that it reports; its responses with unknown values |
 //! | `trial.rs`, `engine_watch.rs`, `admission.rs` | tests it with a pod; repeats that after changes; holds pods back meanwhile |
-//! | `images.rs`, `registry.rs`, `credentials.rs` | images; their registries; the credentials for these |
+//! | `images.rs` | images |
 //! | `pulled.rs` | how long images stay after their last workload |
 //! | `library_images.rs`, `copying.rs` | loads images from the libraries of customers; the progress of copies from there |
 //! | `settings.rs`, `volumes.rs`, `variables.rs` | the settings that isolate a container; its volumes and variables |
@@ -48,7 +48,6 @@ mod board;
 mod calls;
 mod cgroups;
 mod copying;
-mod credentials;
 mod current;
 mod devices;
 mod digests;
@@ -61,7 +60,6 @@ mod finding;
 mod footprint;
 mod gpu_watch;
 mod handshakes;
-mod image_check;
 mod images;
 mod interruptions;
 mod labels;
@@ -92,7 +90,6 @@ mod profile;
 mod program;
 mod pulled;
 mod recent_pulls;
-mod registry;
 mod removal;
 mod requests;
 mod responses;
@@ -155,7 +152,6 @@ pub use self::leftovers::remove_containers;
 pub use self::outside_use::{OutsideMeter, OutsideReading};
 pub use self::own_image::{create_image, remove_image};
 pub use self::platforms::native_hosts;
-pub use self::registry::registry_of;
 pub use self::trial::{Isolation, TRIAL_ARGS, TrialFailure, TrialStep, serve_trial, try_engine};
 
 /// Settings of the driver.

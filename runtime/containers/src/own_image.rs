@@ -5,12 +5,13 @@ use std::io;
 use bollard::Docker;
 use bollard::errors::Error;
 use bollard::query_parameters::{CreateImageOptionsBuilder, RemoveImageOptions};
+use driver::program::FOLDER;
 use futures::TryStreamExt as _;
 use futures::future::BoxFuture;
 
 use super::errors::{is_missing, message};
 use super::finding::connect;
-use super::program::{FOLDER, Program};
+use super::program::Program;
 use super::{EngineError, find_engine};
 
 /// Creates an image that runs this program with `args`.

@@ -1,29 +1,17 @@
-//! The files that this program needs to run in any container: itself and its shared libraries.
+//! Mounts this program in containers.
 //!
-//! The originals may be moved, deleted or upgraded at any time, so containers mount a folder with the node's own copies.
+//! The originals of its files may be moved, deleted or upgraded at any time, so containers mount a folder with the node's own copies.
 
 mod copies;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use object::elf::{DT_SONAME, FileHeader32, FileHeader64};
-use object::read::elf::{Dyn as _, FileHeader};
-use object::{Endianness, ReadCache};
-
-/// The folder with all the files in a container.
-pub(super) const FOLDER: &str = "/.tombolo/bin";
-/// The name of the executable there, and of the folder with the copies.
-const PROGRAM: &str = "program";
-/// Linux appends this to the path of an open file that was removed or replaced.
-const DELETED: &str = " (deleted)";
-
-/// The arguments with which this program is the worker of a job; the job's command follows.
-pub(super) const WORKER_ARGS: [&str; 2] = ["run-tasks", "--"];
+use driver::program::{self, DELETED, FOLDER, PROGRAM};
 
 /// The running program, to be mounted in a container.
 #[derive(Debug, Clone)]
@@ -37,17 +25,11 @@ pub(super) struct Program {
 impl Program {
     /// Returns the files of this process.
     pub(super) fn current() -> io::Result<Self> {
-        Self::open(Path::new("/proc/self/exe"), &String::from_utf8_lossy(&fs::read("/proc/self/maps")?))
+        Ok(Self::of(program::files()?))
     }
 
-    fn open(executable: &Path, maps: &str) -> io::Result<Self> {
-        let mut files = BTreeMap::from([(PROGRAM.to_owned(), File::open(executable)?)]);
-        for (name, path) in libraries(maps) {
-            let file = File::open(path)?;
-            let wanted = soname::<FileHeader64<_>>(&file).or_else(|| soname::<FileHeader32<_>>(&file));
-            files.insert(wanted.unwrap_or_else(|| name.to_owned()), file);
-        }
-        Ok(Self { files: Arc::new(files), copies: None })
+    fn of(files: BTreeMap<String, File>) -> Self {
+        Self { files: Arc::new(files), copies: None }
     }
 
     /// Returns the files of this process, and keeps copies in the driver's folder if they can run from there.
@@ -90,36 +72,14 @@ impl Program {
         originals.collect()
     }
 
-    /// Returns the command that runs the program in the container. The dynamic loader is named, since the place where
-    /// the program expects it doesn't exist there.
+    /// Returns the command that runs the program in the container.
     pub(super) fn command(&self, args: &[String]) -> Vec<String> {
-        let loader = self.files.keys().find(|name| name.starts_with("ld") || name.starts_with("libc.musl"));
-        let loader = loader.map(|name| [format!("{FOLDER}/{name}"), "--library-path".to_owned(), FOLDER.to_owned()]);
-        loader.into_iter().flatten().chain([format!("{FOLDER}/{PROGRAM}")]).chain(args.iter().cloned()).collect()
+        program::command(self.files.keys().map(String::as_str).find(|name| program::is_loader(name)), args)
     }
 }
 
 fn open_path(file: &File) -> PathBuf {
     format!("/proc/self/fd/{}", file.as_raw_fd()).into()
-}
-
-/// Returns the file names and paths of the shared libraries in a process's list of mapped files.
-fn libraries(maps: &str) -> BTreeSet<(&str, &str)> {
-    let paths = maps.lines().filter_map(|line| Some(line[line.find('/')?..].trim_end_matches(DELETED)));
-    let files = paths.filter_map(|path| Some((path.rsplit_once('/')?.1, path)));
-    files.filter(|(name, _)| name.ends_with(".so") || name.contains(".so.")).collect()
-}
-
-/// Returns the name by which programs ask for a library. On many systems, that is only a link to its file.
-fn soname<Elf: FileHeader<Endian = Endianness>>(library: &File) -> Option<String> {
-    let data = &ReadCache::new(library);
-    let header = Elf::parse(data).ok()?;
-    let endian = header.endian().ok()?;
-    let sections = header.sections(endian, data).ok()?;
-    let (entries, strings) = sections.dynamic(endian, data).ok()??;
-    let entry = entries.iter().find(|entry| entry.tag(endian) == DT_SONAME)?;
-    let name = entry.string(endian, sections.strings(endian, data, strings).ok()?).ok()?;
-    String::from_utf8(name.to_vec()).ok().filter(|name| !name.contains('/'))
 }
 
 #[cfg(test)]
@@ -134,7 +94,7 @@ mod tests {
         let path = folder.join("download");
         fs::write(&path, content).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
-        Program::open(&path, "").unwrap()
+        Program::of(program::files_of(&path, "").unwrap())
     }
 
     #[test]
@@ -145,7 +105,7 @@ mod tests {
             fs::copy(library, &renamed).unwrap();
             format!("7f00-7f01 r--p 00000000 fe:00 2     {}\n", renamed.display())
         });
-        let program = Program::open(Path::new("/proc/self/exe"), &maps.collect::<String>()).unwrap();
+        let program = Program::of(program::files_of(Path::new("/proc/self/exe"), &maps.collect::<String>()).unwrap());
         assert!(program.files.keys().eq(own.files.keys()));
         let command = program.command(&["serve".to_owned()]);
         assert!(command[0].starts_with("/.tombolo/bin/ld"));

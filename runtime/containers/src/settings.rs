@@ -11,6 +11,7 @@ use bollard::models::{ContainerCreateBody, HostConfig, HostConfigLogConfig, Moun
 use bollard::query_parameters::CreateImageOptionsBuilder;
 use driver::data::{DataOptions, Lifetimes};
 use driver::pod::{PodSpec, capabilities};
+use driver::program::{self, WORKER_ARGS};
 use driver::spec::Limits;
 use futures::TryStreamExt as _;
 use rear_proto::pod::Container;
@@ -24,7 +25,7 @@ use super::labels::{DEFINITION, IMAGE, KEPT, SETTINGS};
 use super::names::NAME_FILES;
 use super::namespace::{NAME_SERVER, VOLUMES};
 use super::processors::billionths;
-use super::program::{self, Program, WORKER_ARGS};
+use super::program::Program;
 use super::volumes::{PlannedMount, Source, user};
 
 /// The image of the containers that hold a namespace: an empty file system. No registry can have this name, so that no

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use hickory_proto::op::{Message, MessageType, ResponseCode};
-use hickory_proto::rr::{Record, RecordType};
+use hickory_proto::rr::{Name, Record, RecordType};
 
 use crate::patterns::{covering, is_public_name};
 
 /// Largest query over UDP.
 pub const MAX_QUERY: usize = 4096;
-/// Seconds for which a program may remember an answer. A name keeps its address while the pod runs.
+/// Seconds for which a program may remember an answer. In a cluster, a name gets another address with each new pod.
 const TTL: u32 = 5;
 
 /// The most hosts that the log of one pod names as unreachable.
@@ -33,11 +33,20 @@ impl MissedHosts {
     }
 }
 
+/// Returns the name that a query asks for.
+pub fn question(query: &[u8]) -> Option<String> {
+    Some(plain(&Message::from_vec(query).ok()?.queries.first()?.name))
+}
+
+fn plain(name: &Name) -> String {
+    name.to_ascii().trim_end_matches('.').to_ascii_lowercase()
+}
+
 /// Returns the answer to a query; `None` if it can't be read. A name without an address of its own has that of its narrowest
 /// pattern. `miss` gets the names that have neither.
-pub fn answer(
+pub fn answer<A: IntoIterator<Item = IpAddr>>(
     query: &[u8],
-    address_of: impl Fn(&str) -> Option<IpAddr>,
+    addresses_of: impl Fn(&str) -> A,
     mut miss: impl FnMut(&str),
 ) -> Option<Vec<u8>> {
     let query = Message::from_vec(query).ok()?;
@@ -48,18 +57,17 @@ pub fn answer(
     answer.metadata.recursion_desired = query.metadata.recursion_desired;
     answer.metadata.recursion_available = true;
     for question in query.queries {
-        let name = question.name.to_ascii().trim_end_matches('.').to_ascii_lowercase();
-        match address_of(&name).or_else(|| covering(&name).iter().find_map(|pattern| address_of(pattern))) {
-            Some(address)
-                if question.query_type == if address.is_ipv4() { RecordType::A } else { RecordType::AAAA } =>
-            {
+        let name = plain(&question.name);
+        let of = |name: &String| Some(Vec::from_iter(addresses_of(name))).filter(|all| !all.is_empty());
+        let addresses = of(&name).or_else(|| covering(&name).iter().find_map(of));
+        if addresses.is_none() {
+            answer.metadata.response_code = ResponseCode::NXDomain;
+            miss(&name);
+        }
+        // A name may exist, but have no data of the type.
+        for address in addresses.into_iter().flatten() {
+            if question.query_type == if address.is_ipv4() { RecordType::A } else { RecordType::AAAA } {
                 answer.add_answer(Record::from_rdata(question.name.clone(), TTL, address.into()));
-            }
-            // It exists, but has no data of this type.
-            Some(_) => {}
-            None => {
-                answer.metadata.response_code = ResponseCode::NXDomain;
-                miss(&name);
             }
         }
         answer.add_query(question);

@@ -8,6 +8,8 @@
 //! | `lifecycle.rs`, `logs.rs`, `clock.rs` | status, restarts and output of workloads |
 //! | `pod_data.rs`, `data.rs` | the data of a running pod; what stopped workloads leave behind |
 //! | `stops.rs` | stops that keep or delete data in one call |
+//! | `image.rs`, `image/` | the configuration of an image, its registry, and logins for that |
+//! | `program.rs` | this program in a container of any image |
 //! | `library.rs` | images and files from the libraries of customers |
 //! | `network.rs`, `links.rs`, `dns.rs` | the names that workloads can open, and connections to them |
 //! | `fair.rs` | fair shares of costly work |
@@ -20,6 +22,7 @@ pub mod data;
 pub mod datagrams;
 pub mod dns;
 pub mod fair;
+pub mod image;
 pub mod library;
 pub mod lifecycle;
 pub mod links;
@@ -29,6 +32,7 @@ pub mod outside;
 pub mod patterns;
 pub mod pod;
 pub mod pod_data;
+pub mod program;
 pub mod spec;
 pub mod stops;
 pub mod tls;

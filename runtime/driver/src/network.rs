@@ -40,6 +40,16 @@ pub struct MorePorts {
     pub udp: Vec<u16>,
 }
 
+/// The replicas behind a name that has all TCP ports.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct Replicas {
+    /// The ids of those that are workloads of this node.
+    pub here: Vec<String>,
+    /// Whether there are others. They may be about to arrive.
+    pub has_others: bool,
+}
+
 /// Connects workloads to each other.
 #[async_trait]
 pub trait Network: Send + Sync {
@@ -55,6 +65,11 @@ pub trait Network: Send + Sync {
     /// Returns the further ports of one of a workload's names, by its first form. They change together with the names.
     fn more_ports(&self, _id: &str, _name: &str) -> MorePorts {
         MorePorts::default()
+    }
+
+    /// Returns the replicas that accept connections to one of a workload's names with all ports, by its first form.
+    async fn replicas(&self, _id: &str, _name: &str) -> Replicas {
+        Replicas::default()
     }
 
     /// Opens a stream for the [`datagrams`](crate::datagrams) of one sender in a workload to a UDP port of a name.

@@ -19,8 +19,8 @@ use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
-use super::KubernetesConfig;
 use super::access::ClusterAccess;
+use super::config::KubernetesConfig;
 use super::endpoint::{Endpoint, OwnPod};
 use super::errors::{code, message, unless_missing, with_timeouts};
 use super::machine::{Machine, resources};
@@ -63,6 +63,8 @@ pub(super) struct Cluster {
     pub(super) without_endpoints: Mutex<BTreeSet<String>>,
     /// The Services behind the names that customers' pods can open.
     pub(super) name_services: NameServices,
+    /// The pods that each pod opens directly.
+    pub(super) links: watch::Sender<BTreeMap<Key, BTreeSet<Key>>>,
     /// The number of Services of customers' pods.
     pub(super) services: Arc<ServiceSlots>,
     /// The endpoint at which pods reach this node; `None` until there is one.
@@ -128,6 +130,7 @@ impl Cluster {
             writes_slices: AtomicBool::new(false),
             without_endpoints: Mutex::default(),
             name_services: NameServices::default(),
+            links: watch::Sender::default(),
             services: Arc::default(),
             endpoint: watch::Sender::new(endpoint),
             reaches_pods: settings.reaches_pods || is_inside || relay.is_some(),

@@ -16,6 +16,7 @@ use super::relay::{Listening, Protocol, Relay};
 
 /// Label that each cluster gives its namespaces: their name.
 const NAMESPACE: &str = "kubernetes.io/metadata.name";
+
 impl Cluster {
     /// Returns this node's endpoint, as soon as there is one.
     pub(super) async fn endpoint(&self) -> Endpoint {
@@ -54,17 +55,7 @@ impl Cluster {
     /// by labels only.
     pub(super) async fn own_peers(&self) -> Vec<NetworkPolicyPeer> {
         let Endpoint { address, pod } = self.endpoint().await;
-        let pod = pod.and_then(|pod| {
-            let labels = |name: &str, value: String| {
-                let labels = BTreeMap::from([(name.to_owned(), value)]);
-                Some(LabelSelector { match_labels: Some(labels), match_expressions: None })
-            };
-            Some(NetworkPolicyPeer {
-                namespace_selector: labels(NAMESPACE, pod.namespace),
-                pod_selector: labels(PROGRAM, pod.program?),
-                ip_block: None,
-            })
-        });
+        let pod = pod.and_then(|pod| Some(pod_peer(pod.namespace, PROGRAM, pod.program?)));
         [address_peer(&address.to_string())].into_iter().chain(pod).collect()
     }
 }
@@ -74,4 +65,17 @@ pub(super) fn address_peer(address: &str) -> NetworkPolicyPeer {
     let bits = if address.contains(':') { 128 } else { 32 };
     let block = IPBlock { cidr: format!("{address}/{bits}"), except: None };
     NetworkPolicyPeer { ip_block: Some(block), ..NetworkPolicyPeer::default() }
+}
+
+/// Returns the pods of a namespace that have a label as the peer of NetworkPolicies.
+pub(super) fn pod_peer(namespace: String, label: &str, value: String) -> NetworkPolicyPeer {
+    let labels = |name: &str, value: String| {
+        let labels = BTreeMap::from([(name.to_owned(), value)]);
+        Some(LabelSelector { match_labels: Some(labels), match_expressions: None })
+    };
+    NetworkPolicyPeer {
+        namespace_selector: labels(NAMESPACE, namespace),
+        pod_selector: labels(label, value),
+        ip_block: None,
+    }
 }

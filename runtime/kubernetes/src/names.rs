@@ -2,17 +2,16 @@
 //!
 //! ```text
 //! pod ── name in its hosts file ── Service without selector ── port of this node ── Network::open
+//! pod ── name with all ports ───── address of another pod, see `neighbours.rs`
 //! pod ── other question ────────── Service without selector ── name server at this node
 //! ```
 //! The pods of a contract share these Services. This node accepts connections only from pods that know the name, or their machines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::dns::{self, MAX_QUERY, MissedHosts};
 use driver::links::{MAX_CONNECTIONS, Target, reachable};
 use driver::logs::Logs;
 use driver::network::{Name, Names, Network};
@@ -25,18 +24,18 @@ use k8s_openapi::api::networking::v1::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::Error;
-use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::net::UdpSocket;
 use tokio::sync::{Semaphore, watch};
-use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::cluster::{Cluster, POD};
-use super::connections::address_peer;
+use super::connections::{address_peer, pod_peer};
 use super::endpoint::Endpoint;
 use super::errors::message;
+use super::name_server::{Addresses, NameServer};
 use super::name_service::{Client, Membership, NameService, OwnPort, Published};
+use super::neighbours::Neighbours;
 use super::relay::Protocol;
 use super::service_slots::{NO_SERVICES, PodServices};
 use super::watching::Key;
@@ -45,8 +44,6 @@ use super::watching::Key;
 const DNS_PORT: u16 = 53;
 /// Pause before changed names are published again.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
-/// How long a pod may run before the API server reports its address.
-const ADDRESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The names of one pod.
 pub(super) struct PodNames {
@@ -64,12 +61,12 @@ pub(super) struct PodNames {
     services: BTreeMap<String, Membership>,
     client: Client,
     addresses: Addresses,
+    neighbours: Arc<Neighbours>,
+    /// The pods that its NetworkPolicy names.
+    peers: BTreeSet<Key>,
     name_server: Option<(OwnPort, PodServices)>,
     logs: Arc<Logs>,
 }
-
-/// The addresses of names in any form.
-type Addresses = Arc<Mutex<BTreeMap<String, IpAddr>>>;
 
 /// The way from a pod to its names.
 pub(super) struct Resolution {
@@ -94,6 +91,7 @@ impl PodNames {
         let endpoint = cluster.endpoint.subscribe();
         let connections = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let client = Client { pod: cluster.pods.follow(&key), connections };
+        let neighbours = Neighbours::new(spec.id.clone(), key.clone(), Arc::clone(&cluster), Arc::clone(&network));
         Self {
             spec,
             network,
@@ -106,6 +104,8 @@ impl PodNames {
             services: BTreeMap::new(),
             client,
             addresses: Addresses::default(),
+            neighbours: Arc::new(neighbours),
+            peers: BTreeSet::new(),
             name_server: None,
             logs,
         }
@@ -114,8 +114,11 @@ impl PodNames {
     /// Publishes all later changes; never ends. A running pod keeps its hosts file, so only its name server
     /// knows new names.
     pub(super) async fn follow(mut self) {
+        let mut links = self.neighbours.changes();
+        links.mark_changed();
         loop {
             let changed = tokio::select! {
+                changed = links.changed() => if self.neighbours.peers() == self.peers { continue } else { changed },
                 changed = self.names.changed() => changed,
                 changed = self.endpoint.changed() => changed,
             };
@@ -137,7 +140,12 @@ impl PodNames {
     pub(super) async fn publish(&mut self) -> Result<Resolution, Error> {
         let names = Arc::clone(&self.names.borrow_and_update());
         self.endpoint.mark_unchanged();
-        let all = reachable(&names, &self.spec.reach, &self.logs);
+        let is_direct = |(name, is_outside): &(Name, bool)| {
+            !is_outside && name.forms.first().is_some_and(|first| self.neighbours.has_all_ports(first))
+        };
+        let (direct, all): (Vec<_>, Vec<_>) =
+            reachable(&names, &self.spec.reach, &self.logs).into_iter().partition(is_direct);
+        self.neighbours.update(&Vec::from_iter(direct.iter().map(|(name, _)| &*name.forms))).await;
         let (mut hosts, mut addresses, mut permissions) = (Vec::new(), BTreeMap::new(), Vec::new());
         let (mut own_ports, mut used) = (Vec::new(), BTreeSet::new());
         for (name, is_outside) in &all {
@@ -232,24 +240,36 @@ impl PodNames {
 
     /// Permits connections between the pod and this node: all into the pod, and those to its own ports out of it. `services`
     /// permit the same connections for networks that see them before the cluster has replaced the address of a Service.
-    async fn publish_policy(&self, own_ports: Vec<u16>, services: Vec<NetworkPolicyEgressRule>) -> Result<(), Error> {
-        let peers = self.cluster.own_peers().await;
-        let here = || Some(peers.clone());
+    /// All connections with its neighbours are permitted, too.
+    async fn publish_policy(
+        &mut self,
+        own_ports: Vec<u16>,
+        services: Vec<NetworkPolicyEgressRule>,
+    ) -> Result<(), Error> {
+        let node = self.cluster.own_peers().await;
+        let peers = self.neighbours.peers();
+        let neighbours: Vec<_> =
+            peers.iter().map(|(namespace, name)| pod_peer(namespace.clone(), POD, name.clone())).collect();
         let names = own_ports.into_iter().map(|port| policy_port(port, "TCP"));
         let ports = names.chain(self.name_server.iter().map(|(port, _)| policy_port(port.number, "UDP"))).collect();
-        let own = NetworkPolicyEgressRule { ports: Some(ports), to: here() };
-        let egress = [own].into_iter().chain(services).collect();
+        let own = NetworkPolicyEgressRule { ports: Some(ports), to: Some(node.clone()) };
+        // A rule without peers would permit everything.
+        let direct =
+            (!neighbours.is_empty()).then(|| NetworkPolicyEgressRule { ports: None, to: Some(neighbours.clone()) });
+        let egress = [own].into_iter().chain(services).chain(direct).collect();
         let selector = BTreeMap::from([(POD.to_owned(), self.key.1.clone())]);
         let policy = NetworkPolicy {
             metadata: self.metadata(self.key.1.clone()),
             spec: Some(NetworkPolicySpec {
                 pod_selector: Some(LabelSelector { match_labels: Some(selector), match_expressions: None }),
-                ingress: Some(vec![NetworkPolicyIngressRule { from: here(), ports: None }]),
+                ingress: Some(vec![NetworkPolicyIngressRule { from: Some([node, neighbours].concat()), ports: None }]),
                 egress: Some(egress),
                 policy_types: Some(vec!["Ingress".to_owned(), "Egress".to_owned()]),
             }),
         };
-        self.cluster.apply(&self.key.0, policy).await.map(drop)
+        self.cluster.apply(&self.key.0, policy).await?;
+        self.peers = peers;
+        Ok(())
     }
 
     fn metadata(&self, name: String) -> ObjectMeta {
@@ -260,10 +280,15 @@ impl PodNames {
     async fn serve_names(&self) -> io::Result<OwnPort> {
         let socket = UdpSocket::bind((self.cluster.listen_address().await, 0)).await?;
         let number = socket.local_addr()?.port();
-        let (cluster, addresses) = (Arc::clone(&self.cluster), Arc::clone(&self.addresses));
-        let answering =
-            answer_queries(socket, addresses, self.cluster.pods.follow(&self.key), cluster, Arc::clone(&self.logs));
-        let serving = AbortOnDropHandle::new(tokio::spawn(answering));
+        let server = NameServer {
+            socket,
+            pod: self.cluster.pods.follow(&self.key),
+            cluster: Arc::clone(&self.cluster),
+            addresses: Arc::clone(&self.addresses),
+            neighbours: Arc::clone(&self.neighbours),
+            logs: Arc::clone(&self.logs),
+        };
+        let serving = AbortOnDropHandle::new(tokio::spawn(server.run()));
         Ok(OwnPort { number, serving, _open: self.cluster.open_port(Protocol::Udp, number).await })
     }
 }
@@ -276,27 +301,6 @@ fn is_in_network(names: &Names, name: &str) -> bool {
         .is_some_and(|(_, last)| !last.contains('.') && !is_listed(last) && !is_listed(&format!("{name}.svc")))
 }
 
-async fn answer_queries(
-    socket: UdpSocket,
-    addresses: Addresses,
-    pod: watch::Receiver<Option<Arc<Pod>>>,
-    cluster: Arc<Cluster>,
-    logs: Arc<Logs>,
-) {
-    let (mut query, mut missed) = ([0; MAX_QUERY], MissedHosts::default());
-    loop {
-        // An error is that of an earlier response.
-        let Ok((length, from)) = socket.recv_from(&mut query).await else { continue };
-        if is_from(cluster.origin(from), &mut pod.clone()).await {
-            let miss = |name: &str| missed.note(name).into_iter().for_each(|note| logs.note(&note));
-            let answer = dns::answer(&query[..length], |name| addresses.lock().get(name).copied(), miss);
-            if let Some(answer) = answer {
-                let _ = socket.send_to(&answer, from).await;
-            }
-        }
-    }
-}
-
 /// Returns a rule that permits connections to ports of a Service.
 fn permitted<'a>(address: &str, ports: impl IntoIterator<Item = (u16, &'a str)>) -> NetworkPolicyEgressRule {
     let ports = ports.into_iter().map(|(port, protocol)| policy_port(port, protocol)).collect();
@@ -305,22 +309,6 @@ fn permitted<'a>(address: &str, ports: impl IntoIterator<Item = (u16, &'a str)>)
 
 fn policy_port(port: u16, protocol: &str) -> NetworkPolicyPort {
     NetworkPolicyPort { port: Some(IntOrString::Int(port.into())), protocol: Some(protocol.to_owned()), end_port: None }
-}
-
-/// Returns whether an address belongs to the pod or to its machine, as soon as that is known.
-async fn is_from(address: IpAddr, pod: &mut watch::Receiver<Option<Arc<Pod>>>) -> bool {
-    let has_address = |pod: &Option<Arc<Pod>>| pod.as_ref().is_some_and(|pod| addresses(pod).next().is_some());
-    match timeout(ADDRESS_TIMEOUT, pod.wait_for(has_address)).await {
-        Ok(Ok(pod)) => pod.as_ref().is_some_and(|pod| addresses(pod).any(|known| known == address.to_canonical())),
-        _ => false,
-    }
-}
-
-/// Returns the addresses of a pod and of its machine, from which its connections may come.
-fn addresses(pod: &Pod) -> impl Iterator<Item = IpAddr> {
-    let status = pod.status.as_ref();
-    let all = status.into_iter().flat_map(|status| status.pod_ip.iter().chain(&status.host_ip));
-    all.filter_map(|address| address.parse().ok())
 }
 
 #[cfg(test)]

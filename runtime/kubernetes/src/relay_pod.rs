@@ -12,11 +12,12 @@ use kube::api::DeleteParams;
 use tokio::time::{sleep, timeout};
 
 use super::cluster::Cluster;
+use super::config::RelayConfig;
 use super::endpoint::{Endpoint, OwnPod, PROGRAM};
 use super::errors::{message, unless_missing};
 use super::namespaces::{Security, helper_spec, open_policy};
 use super::relay::{PORT, RETRY_PAUSE, Relay};
-use super::{RelayConfig, status};
+use super::status;
 
 /// Purpose of the relay's namespace.
 const PURPOSE: &str = "relay";

@@ -1,66 +1,41 @@
 //! The task of one workload: creates its pod, follows it, and replaces it if the cluster ends it.
 
+mod follow;
+mod removal;
+
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use driver::data::Lifetimes;
 use driver::library::{self, Library};
-use driver::lifecycle::{Backoff, Ended, Lifecycle, Restarts, backing_off};
-use driver::logs::Logs;
+use driver::lifecycle::{Backoff, Ended, Restarts, backing_off};
 use driver::network::Network;
-use driver::pod::{Place, PodSpec};
-use driver::pod_data::PodData;
+use driver::pod::Place;
 use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
-use futures::future::join_all;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kernel::Quantity;
-use kube::api::DeleteParams;
-use kube::{Api, Error, ResourceExt as _};
-use rear_proto::pod::PodReport;
-use tokio::sync::watch;
-use tokio_util::task::AbortOnDropHandle;
+use kube::{Error, ResourceExt as _};
 
 use super::cluster::{Cluster, POD, WORKLOAD, contract_of};
-use super::errors::{code, message, unless_missing};
+use super::errors::{code, message};
 use super::files;
+use super::image_config::ImageConfigs;
 use super::images::{Images, PodImages};
 use super::manifest::Objects;
 use super::names::PodNames;
+use super::neighbours::Neighbours;
 use super::placement::Placement;
 use super::service_slots::NO_SERVICES;
 use super::status::{self, Meaning};
-use super::watching::Key;
-use super::{output, report};
+use super::workload::Workload;
 
-/// Time for the last lines of a pod that has ended.
-const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
-/// Pause between two looks at a pod that is being removed, in case the watch has missed its end.
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Time after the grace period in which a machine reports the end of a pod, if the machine still runs.
 pub(super) const LOST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause after a failed call.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(2);
-/// How long a pod waits for capacity on the machine whose capacity was sold.
-const PLACEHOLDER_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// State shared between the driver and the task.
-pub(super) struct Workload {
-    pub(super) spec: Arc<PodSpec>,
-    /// The time that its containers get to stop: its own wish, within the limit of this node.
-    pub(super) grace: Duration,
-    pub(super) lifecycle: Lifecycle,
-    pub(super) logs: Arc<Logs>,
-    pub(super) cluster: Arc<Cluster>,
-    pub(super) key: Key,
-    /// The state of its containers, for the customer.
-    pub(super) report: watch::Sender<PodReport>,
-    pub(super) data: PodData,
-    /// The claims that its task has left; unset if that has not removed everything else.
-    pub(super) left: OnceLock<BTreeSet<String>>,
-}
 
 /// The task of one workload.
 pub(super) struct PodTask {
@@ -94,36 +69,9 @@ impl PodTask {
             return lifecycle.report(Status::Stopped).await;
         }
         self.remove_objects().await;
+        Neighbours::forget(cluster, key);
         cluster.pods.forget(key);
         lifecycle.report(Status::Stopped).await;
-    }
-
-    /// Removes all objects of the pod except its claims. Repeats that until it succeeds, or the node stops.
-    async fn remove_objects(&self) {
-        let Workload { spec, lifecycle, cluster, key, left, data, .. } = &*self.workload;
-        loop {
-            let removed = if spec.pod.keeps_data() || !data.known().is_empty() {
-                cluster.remove_objects(&spec.id, key).await
-            } else {
-                cluster.remove_owner(key).await.map(|()| BTreeSet::new())
-            };
-            match removed {
-                Ok(claims) => return drop(left.set(claims)),
-                // Without the namespace, this node has no rights there either.
-                Err(error) if code(&error) == 403 => return,
-                Err(error) => {
-                    tracing::warn!(
-                        id = spec.id,
-                        error = message(&error),
-                        "cannot remove a pod's Kubernetes objects, and will try again"
-                    );
-                }
-            }
-            tokio::select! {
-                () = tokio::time::sleep(RETRY_PAUSE) => {}
-                () = lifecycle.closing() => return,
-            }
-        }
     }
 
     /// Checks that no expected claim of the pod is missing.
@@ -171,9 +119,11 @@ impl PodTask {
 
     /// Runs one pod. `Err` if it could not be created, or the cluster has ended it.
     async fn run_once(&self) -> Result<Status, Ended> {
-        let Workload { spec, cluster, key, .. } = &*self.workload;
+        let Workload { spec, cluster, key, data, .. } = &*self.workload;
         let folders = library::folders(&spec.id, library::references(&spec.pod), &*self.library).await?;
         let images = PodImages::new(spec, &*self.library, self.images.as_ref()).await?;
+        let keeps_files = data.options().lifetimes == Lifetimes::Docker;
+        let configs = ImageConfigs::read(spec, &*self.library, |it| keeps_files || it.worker || it.image_check).await?;
         let created = cluster.create_contract(&key.0, contract_of(&spec.id), &spec.within, &spec.place).await;
         created.map_err(|error| self.refusal(&error))?;
         let owner = cluster.create_owner(key).await.map_err(|error| self.refusal(&error))?;
@@ -186,7 +136,7 @@ impl PodTask {
         let resolution = names.publish().await.map_err(|error| self.refusal(&error))?;
         let cluster = Arc::clone(&self.workload.cluster);
         let program = cluster.endpoint().await.pod.map(|pod| pod.image);
-        let objects = Objects::of(spec, &key.1, resolution, cluster.version, program.as_deref());
+        let objects = Objects::of(spec, &key.1, resolution, cluster.version, program.as_deref(), &configs);
         let mut objects = objects.map_err(Ended::Final)?;
         images.rename(&mut objects.pod);
         let assigned = cluster.assign_claims(&spec.id, key, &mut objects.pod, &mut objects.claims);
@@ -280,164 +230,6 @@ impl PodTask {
         placement.restrict(pod);
         placement.give_gpus(pod, &spec.pod, bought);
         Ok(())
-    }
-
-    /// Reports the pod's status until it ends.
-    async fn follow(&self, claims: &BTreeSet<String>) -> Result<Status, Ended> {
-        let Workload { spec, lifecycle, logs, cluster, key, report, .. } = &*self.workload;
-        let memory = Quantity::bytes(spec.limits.memory_bytes).to_string();
-        let mut pod = cluster.pods.follow(key);
-        let outputs = spec.pod.all_containers().map(|container| {
-            let (pods, name, pod) = (cluster.api::<Pod>(&key.0), key.1.clone(), pod.clone());
-            let copying = output::copy(pods, name, container.name.clone(), pod, Arc::clone(logs));
-            AbortOnDropHandle::new(tokio::spawn(copying))
-        });
-        let outputs: Vec<_> = outputs.collect();
-        let (mut last, mut has_way) = (Status::Starting, false);
-        let mut unchanged = std::pin::pin!(tokio::time::sleep(PLACEHOLDER_TIMEOUT));
-        let ended = loop {
-            let now = pod.borrow_and_update().clone();
-            if let Some(pod) = &now {
-                report.send_if_modified(|known| std::mem::replace(known, report::of(pod)) != *known);
-                // Until then the claims are empty, and must not tie the workload to this provider.
-                if status::has_started(pod) {
-                    self.workload.data.found(claims.clone(), lifecycle).await;
-                }
-            }
-            let meaning = match &now {
-                Some(pod) => status::of(pod, &memory),
-                None if self.is_gone(&cluster.api(&key.0)).await => {
-                    Meaning::Lost("the cluster removed its pod".to_owned())
-                }
-                None => Meaning::Status(last.clone()),
-            };
-            match meaning {
-                // It may have done a part of its work.
-                Meaning::Lost(reason) if !self.workload.data.resumes(spec.restart) => {
-                    break Ok(Status::Failed { reason: Reason::new(Cause::Lost, reason) });
-                }
-                Meaning::Lost(reason) => break Err(Ended::Failure(Reason::new(Cause::Lost, reason))),
-                // The next pod starts with an empty disk.
-                Meaning::Status(Status::Failed { reason })
-                    if reason.cause == Some(Cause::DiskLimit) && spec.restart != Restart::Never =>
-                {
-                    break Err(Ended::Failure(reason));
-                }
-                Meaning::Status(status) if status.has_ended() => break Ok(status),
-                Meaning::Status(status) if status != last => {
-                    if let Status::BackingOff { reason, .. } = &status {
-                        logs.note(reason.text());
-                    }
-                    lifecycle.report(status.clone()).await;
-                    last = status;
-                }
-                Meaning::Status(_) => {}
-            }
-            let has_no_room = now.as_ref().is_some_and(|pod| status::is_unschedulable(pod));
-            if let Some(waiting) = now.as_ref().filter(|_| has_no_room && !has_way) {
-                match cluster.make_way(spec, key, waiting).await {
-                    Ok(()) => has_way = true,
-                    Err(error) => {
-                        tracing::warn!(
-                            id = spec.id,
-                            error = message(&error),
-                            "cannot free a contract's reserved capacity yet"
-                        );
-                    }
-                }
-            }
-            // The pod may never change again.
-            let repeats_call = now.is_none() || (has_no_room && !has_way);
-            let may_move = has_no_room && spec.place.machine.is_some() && !self.is_moved.load(Ordering::Relaxed);
-            tokio::select! {
-                biased;
-                changed = pod.changed() => {
-                    if changed.is_err() {
-                        break Err(Ended::Failure(Reason::new(Cause::Lost, "the API server stopped sending updates about pods")));
-                    }
-                    unchanged.set(tokio::time::sleep(PLACEHOLDER_TIMEOUT));
-                }
-                () = tokio::time::sleep(RETRY_PAUSE), if repeats_call => {}
-                () = &mut unchanged, if may_move => {
-                    self.is_moved.store(true, Ordering::Relaxed);
-                    // Otherwise the next attempt would adopt this pod, which the scheduler can't place elsewhere.
-                    self.remove_pod().await;
-                    break Err(Ended::Failure(Reason::new(Cause::NotStarted, "the cluster machine that \
-                        provides the contract's capacity has no room for the pod")));
-                }
-            }
-        };
-        let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, join_all(outputs)).await;
-        ended
-    }
-
-    async fn is_gone(&self, pods: &Api<Pod>) -> bool {
-        match pods.get_opt(&self.workload.key.1).await {
-            Ok(found) => {
-                let is_gone = found.is_none();
-                if !is_gone {
-                    self.workload.cluster.pods.set(&self.workload.key, found);
-                }
-                is_gone
-            }
-            Err(_) => false,
-        }
-    }
-
-    /// Deletes the pod, and returns when it is gone, or the node stops. The grace period may become shorter meanwhile.
-    async fn remove_pod(&self) {
-        let Workload { spec, lifecycle, cluster, key, .. } = &*self.workload;
-        let own = self.workload.grace;
-        let (pods, mut order) = (cluster.api::<Pod>(&key.0), lifecycle.stop_order());
-        let mut is_late = false;
-        loop {
-            let grace = order.borrow_and_update().map_or(own, |ordered| ordered.min(own));
-            // A shutdown orders a stop without grace, which is not meant for the pod.
-            if lifecycle.is_closing() {
-                return;
-            }
-            let seconds = if is_late { 0 } else { u32::try_from(grace.as_secs()).unwrap_or(u32::MAX) };
-            let deleted = pods.delete(&key.1, &DeleteParams::default().grace_period(seconds)).await;
-            let removed = async {
-                match unless_missing(deleted.map(drop)) {
-                    Ok(None) => {}
-                    Ok(Some(())) => self.removed(&pods, cluster.pods.follow(key)).await,
-                    Err(error) => {
-                        tracing::warn!(
-                            id = spec.id,
-                            error = message(&error),
-                            "cannot remove a pod, and will try again"
-                        );
-                        tokio::time::sleep(RETRY_PAUSE).await;
-                    }
-                }
-            };
-            tokio::select! {
-                () = removed => if self.is_gone(&pods).await { return },
-                _ = order.changed() => {}
-                // The cluster completes the deletion.
-                () = lifecycle.closing() => return,
-                // A machine that is gone never reports the end of its pods.
-                () = tokio::time::sleep(grace + LOST_TIMEOUT), if !is_late => is_late = true,
-            }
-        }
-    }
-
-    async fn removed(&self, pods: &Api<Pod>, mut pod: watch::Receiver<Option<Arc<Pod>>>) {
-        loop {
-            let known = pod.borrow_and_update().clone();
-            let Some(known) = known else { return };
-            // Kubelets keep the object for ten seconds more.
-            if status::has_terminated(&known) {
-                let deleted = pods.delete(&known.name_any(), &DeleteParams::default().grace_period(0)).await;
-                if matches!(unless_missing(deleted.map(drop)), Ok(None)) {
-                    return;
-                }
-            }
-            if tokio::time::timeout(CHECK_INTERVAL, pod.changed()).await.is_err() && self.is_gone(pods).await {
-                return;
-            }
-        }
     }
 
     /// The reason for an error of the API server.

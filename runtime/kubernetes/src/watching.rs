@@ -31,6 +31,11 @@ impl Pods {
         self.0.lock().entry(key.clone()).or_default().subscribe()
     }
 
+    /// Returns the latest state of a pod that exists.
+    pub(super) fn find(&self, key: &Key) -> Option<Arc<Pod>> {
+        self.0.lock().get(key)?.borrow().clone()
+    }
+
     /// Returns the most bytes that each pod of a namespace may write.
     pub(super) fn disk_limits(&self, namespace: &str) -> Vec<u64> {
         let of = |(_, seen): (&Key, &Seen)| seen.borrow().as_deref().and_then(disk_limit);

@@ -6,10 +6,10 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use driver::program::WORKER_ARGS;
 use serde::{Deserialize, Serialize};
 
 use crate::cgroups::{self, AppliedLimits};
-use crate::program::WORKER_ARGS;
 
 /// The arguments for which this program must call [`serve_trial`].
 pub const TRIAL_ARGS: [&str; 3] = [WORKER_ARGS[0], WORKER_ARGS[1], COMMAND];

@@ -3,19 +3,33 @@
 use std::collections::BTreeMap;
 
 use base64::Engine as _;
-use bollard::auth::DockerCredentials;
 use serde::Deserialize;
 
 use super::registry::{DEFAULT_REGISTRY, registry_of};
 
+/// The credentials for one registry.
+#[derive(Clone, Default)]
+pub struct Login {
+    /// The registry, as the entry names it.
+    pub address: String,
+    /// The name of the user.
+    pub username: Option<String>,
+    /// The password of the user.
+    pub password: Option<String>,
+    /// A token for which the registry issues tokens for access.
+    pub identity_token: Option<String>,
+    /// A token for access.
+    pub registry_token: Option<String>,
+}
+
 /// Credentials for registries, in the format of Docker's `config.json`.
 #[derive(Deserialize)]
 struct DockerConfig {
-    auths: BTreeMap<String, Login>,
+    auths: BTreeMap<String, Entry>,
 }
 
 #[derive(Deserialize)]
-struct Login {
+struct Entry {
     username: Option<String>,
     password: Option<String>,
     /// User name and password, separated by a colon, in Base64.
@@ -26,7 +40,7 @@ struct Login {
 
 /// Returns the credentials that are meant for an image, in the order in which kubelets try them: an address may have a path
 /// (`registry.example/team`), and the longest one comes first.
-pub(super) fn credentials(image: &str, files: &[Vec<u8>]) -> Vec<DockerCredentials> {
+pub fn logins(image: &str, files: &[Vec<u8>]) -> Vec<Login> {
     let configs = files.iter().filter_map(|file| serde_json::from_slice::<DockerConfig>(file).ok());
     let mut logins: Vec<_> =
         configs.flat_map(|config| config.auths).filter(|(address, _)| is_for(address, image)).collect();
@@ -34,21 +48,21 @@ pub(super) fn credentials(image: &str, files: &[Vec<u8>]) -> Vec<DockerCredentia
     logins.into_iter().map(|(address, login)| login.with_address(address)).collect()
 }
 
-impl Login {
-    fn with_address(self, address: String) -> DockerCredentials {
+impl Entry {
+    fn with_address(self, address: String) -> Login {
         // Podman refuses a token that comes with a user name, as those of Azure do.
-        if let identitytoken @ Some(_) = self.identitytoken.filter(|token| !token.is_empty()) {
-            return DockerCredentials { identitytoken, serveraddress: Some(address), ..DockerCredentials::default() };
+        if let identity_token @ Some(_) = self.identitytoken.filter(|token| !token.is_empty()) {
+            return Login { identity_token, address, ..Login::default() };
         }
         let decoded = self.auth.and_then(|auth| base64::engine::general_purpose::STANDARD.decode(auth.trim()).ok());
         let decoded = decoded.and_then(|pair| String::from_utf8(pair).ok());
         let pair = decoded.as_deref().and_then(|pair| pair.split_once(':'));
-        DockerCredentials {
+        Login {
             username: self.username.or_else(|| Some(pair?.0.to_owned())),
             password: self.password.or_else(|| Some(pair?.1.to_owned())),
-            registrytoken: self.registrytoken,
-            serveraddress: Some(address),
-            ..DockerCredentials::default()
+            registry_token: self.registrytoken,
+            identity_token: None,
+            address,
         }
     }
 }
@@ -95,7 +109,7 @@ mod tests {
         let hub = br#"{"auths":{"https://index.docker.io/v1/":{"auth":"YW5uOnNlY3JldDox"}}}"#.to_vec();
         let own = br#"{"auths":{"registry:5000":{"username":"bob","password":"pass"}}}"#.to_vec();
         let login = |image: &str| {
-            let found = credentials(image, &[b"{}".to_vec(), hub.clone(), own.clone()]).into_iter().next()?;
+            let found = logins(image, &[b"{}".to_vec(), hub.clone(), own.clone()]).into_iter().next()?;
             Some((found.username.unwrap(), found.password.unwrap()))
         };
         assert_eq!(login("nginx"), Some(("ann".into(), "secret:1".into())));
@@ -103,8 +117,8 @@ mod tests {
         assert_eq!(login("ghcr.io/a/web"), None);
         assert_eq!(login("index.docker.io/a/web"), login("nginx"));
         let token = br#"{"auths":{"a.example":{"auth":"MDo=","identitytoken":"t"}}}"#.to_vec();
-        let found = credentials("a.example/web", &[token]).remove(0);
-        assert_eq!((found.username, found.identitytoken.as_deref()), (None, Some("t")));
+        let found = logins("a.example/web", &[token]).remove(0);
+        assert_eq!((found.username, found.identity_token.as_deref()), (None, Some("t")));
     }
 
     #[test]
@@ -117,7 +131,7 @@ mod tests {
             "*.registry.example": login("regions"),
         }});
         let names = |image: &str| {
-            let found = credentials(image, &[serde_json::to_vec(&auths).unwrap()]);
+            let found = logins(image, &[serde_json::to_vec(&auths).unwrap()]);
             found.into_iter().map(|it| it.username.unwrap()).collect::<Vec<_>>()
         };
         assert_eq!(names("registry.example/group/web:1"), ["group", "everything"]);

@@ -1,7 +1,7 @@
 //! The registry that the reference of an image names.
 
 /// The registry of images without one in their reference.
-pub(super) const DEFAULT_REGISTRY: &str = "docker.io";
+pub const DEFAULT_REGISTRY: &str = "docker.io";
 
 /// Returns the registry in the reference of an image.
 pub fn registry_of(image: &str) -> &str {

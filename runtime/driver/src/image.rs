@@ -1,0 +1,9 @@
+//! What drivers know about container images.
+
+mod config;
+mod logins;
+mod registry;
+
+pub use self::config::{HealthCheck, ImageConfig};
+pub use self::logins::{Login, logins};
+pub use self::registry::{DEFAULT_REGISTRY, registry_of};

@@ -1,0 +1,191 @@
+//! The driver as its caller sees it.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `operations.rs` | the trait [`Driver`](driver::Driver) |
+//! | `holding.rs` | the capacity of contracts that no workload uses |
+//! | `leftovers.rs` | pods of earlier runs, which have no task |
+
+mod holding;
+mod leftovers;
+mod operations;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use driver::Event;
+use driver::library::{Library, NoLibrary};
+use driver::lifecycle::{Registry, Reports};
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
+
+use super::access::ClusterAccess;
+use super::cluster::Cluster;
+use super::config::{ClusterError, KubernetesConfig};
+use super::copies::{self, CopiedRows};
+use super::images::{self, Images};
+use super::machine::Machine;
+use super::workload::Workload;
+use super::{addresses, capacity, gpus, isolation, relay_pod};
+
+/// The driver.
+pub struct Kubernetes {
+    config: KubernetesConfig,
+    pub(super) cluster: Arc<Cluster>,
+    library: Arc<dyn Library>,
+    images: Option<Arc<Images>>,
+    /// The longest time that any pod gets to stop.
+    longest_grace: Duration,
+    workloads: Arc<Registry<Workload>>,
+    reports: Reports,
+    tasks: TaskTracker,
+    /// The contracts that have not ended, as the caller has listed them. Their namespaces stay, also without a workload.
+    contracts: Arc<Mutex<BTreeSet<String>>>,
+    /// Counts the workloads that have started or ended.
+    pub(super) changes: watch::Sender<u64>,
+    _watching: Vec<AbortOnDropHandle<()>>,
+}
+
+impl Kubernetes {
+    /// Connects to the cluster, and reports to `events`; see [`Driver`](driver::Driver) for a full queue.
+    ///
+    /// # Errors
+    /// If there is no cluster, or it doesn't respond.
+    pub fn connect(
+        config: KubernetesConfig,
+        events: mpsc::Sender<Event>,
+    ) -> BoxFuture<'static, Result<Self, ClusterError>> {
+        Box::pin(async move {
+            let access = ClusterAccess::open(config.kubeconfig.as_deref(), config.context.as_deref()).await;
+            Self::with_access(access.map_err(ClusterError)?, config, events).await
+        })
+    }
+
+    /// Does the same for a cluster that the caller has opened, instead of the one that `config` names.
+    ///
+    /// # Errors
+    /// If the cluster doesn't respond, or doesn't suit the settings.
+    pub fn with_access(
+        access: ClusterAccess,
+        config: KubernetesConfig,
+        events: mpsc::Sender<Event>,
+    ) -> BoxFuture<'static, Result<Self, ClusterError>> {
+        Box::pin(async move {
+            let cluster = Cluster::connect(access.clone(), &config).await.map_err(ClusterError)?;
+            let cluster = Arc::new(cluster);
+            let watching = {
+                let cluster = Arc::clone(&cluster);
+                async move { cluster.pods.run(cluster.client.clone(), cluster.selector()).await }
+            };
+            let (found, devices) = watch::channel(None);
+            let mut access = access;
+            access.client = cluster.client.clone();
+            let finding = gpus::dynamic::follow(access, found);
+            let measuring = capacity::follow(Arc::clone(&cluster), devices);
+            let mut watching = vec![tokio::spawn(watching), tokio::spawn(finding), tokio::spawn(measuring)];
+            if let (Some(relay), Some(settings)) = (cluster.relay.clone(), config.relay.clone()) {
+                watching.push(tokio::spawn(relay_pod::run(relay, Arc::clone(&cluster), settings)));
+            }
+            let reports = Reports { events, closing: CancellationToken::new() };
+            Ok(Self {
+                config,
+                cluster,
+                library: Arc::new(NoLibrary),
+                images: None,
+                longest_grace: Duration::MAX,
+                workloads: Arc::default(),
+                reports,
+                tasks: TaskTracker::new(),
+                contracts: Arc::default(),
+                changes: watch::Sender::new(0),
+                _watching: watching.into_iter().map(AbortOnDropHandle::new).collect(),
+            })
+        })
+    }
+
+    /// Gives no pod more time to stop, also when the cluster ends it for a limit or a probe.
+    #[must_use]
+    pub fn with_longest_grace(self, longest_grace: Duration) -> Self {
+        Self { longest_grace, ..self }
+    }
+
+    /// Lets pods mount files from the libraries of their customers.
+    #[must_use]
+    pub fn with_library(self, library: Arc<dyn Library>) -> Self {
+        Self { library, ..self }
+    }
+
+    /// Lets pods use images from these libraries: the machines of the cluster get them at this port of their loopback address.
+    /// Without a port, removes the pods of earlier runs that were for this.
+    #[must_use]
+    pub fn with_images(mut self, port: Option<u16>) -> Self {
+        let cluster = Arc::clone(&self.cluster);
+        let Some(port) = port else {
+            tokio::spawn(async move { images::remove(&cluster).await });
+            return self;
+        };
+        let images = Arc::new(Images::new(port));
+        let serving = tokio::spawn(Arc::clone(&images).run(cluster));
+        self._watching.push(AbortOnDropHandle::new(serving));
+        self.images = Some(images);
+        self
+    }
+
+    /// Returns whether the cluster has an image of this program, which pods need for these files.
+    pub fn receives_files(&self) -> bool {
+        self.cluster.relay.is_some() || self.cluster.endpoint.borrow().as_ref().is_some_and(|it| it.pod.is_some())
+    }
+
+    /// Returns an id of the cluster, which no other has.
+    pub fn cluster(&self) -> &str {
+        &self.cluster.id
+    }
+
+    /// Limits the number of Services that pods of customers may use, one for each name that a pod can open.
+    pub fn limit_services(&self, most: usize) {
+        self.cluster.services.set_limit(most);
+    }
+
+    /// Returns the machines of the cluster with all later changes; `None` until they are known.
+    pub fn machines(&self) -> watch::Receiver<Option<Vec<Machine>>> {
+        self.cluster.machines.subscribe()
+    }
+
+    /// Keeps copies of rows as objects of a kind for ever, if the cluster has its definition.
+    pub fn copy_rows<'a>(
+        &'a self,
+        kind: &'a str,
+        plural: &'a str,
+        label: (&'static str, String),
+        rows: watch::Receiver<CopiedRows>,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(copies::run(self.cluster.client.clone(), kind, plural, label, rows))
+    }
+
+    /// Returns a channel that changes when a workload starts or ends.
+    pub fn changes(&self) -> watch::Receiver<u64> {
+        self.changes.subscribe()
+    }
+
+    /// Tests whether the cluster's network enforces NetworkPolicies, with a pod of this program; `command` makes it call
+    /// [`serve_network_test`](crate::serve_network_test) with the address that follows.
+    ///
+    /// # Errors
+    /// If the test has no result, as always for a node outside of the cluster without a relay.
+    pub fn isolates_pods<'a>(&'a self, command: &'a str) -> BoxFuture<'a, Result<bool, ClusterError>> {
+        Box::pin(async move { isolation::test(&self.cluster, command).await.map_err(ClusterError) })
+    }
+
+    /// Returns the multiaddresses at which a Service of this program's namespace is reachable from outside, with all later
+    /// changes.
+    pub fn addresses(&self, service: String) -> watch::Receiver<Vec<String>> {
+        let (sender, addresses) = watch::channel(Vec::new());
+        // The task ends when the caller drops the receiver, so `shutdown` doesn't wait for it.
+        tokio::spawn(addresses::follow(Arc::clone(&self.cluster), service, sender));
+        addresses
+    }
+}

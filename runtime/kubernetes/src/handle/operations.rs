@@ -1,0 +1,236 @@
+//! The trait [`Driver`] for a cluster.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, Lifetimes, PodOptions};
+use driver::lifecycle::{Backoff, Lifecycle, stop_all};
+use driver::logs::{LogChunk, Logs};
+use driver::pod::PodSpec;
+use driver::pod_data::PodData;
+use driver::spec::Spec;
+use driver::{CallError, ConnectError, Driver, StartError, Status, Stream, Usage};
+use k8s_openapi::api::core::v1::{Pod, Secret};
+use rear_proto::pod::{Bundle, PodAnswer, PodCall, PodReport, Volume};
+use tokio::sync::watch;
+
+use super::Kubernetes;
+use crate::cluster::contract_of;
+use crate::errors::message;
+use crate::manifest;
+use crate::task::PodTask;
+use crate::workload::Workload;
+
+/// Time limit for connecting to a pod.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+fn failure(error: kube::Error) -> BackendError {
+    BackendError::new(message(&error))
+}
+
+#[async_trait]
+impl Driver for Kubernetes {
+    fn name(&self) -> &'static str {
+        "kubernetes"
+    }
+
+    async fn start(&self, _spec: Spec) -> Result<(), StartError> {
+        Err(StartError::Invalid("the Kubernetes runtime cannot run WebAssembly components".to_owned()))
+    }
+
+    async fn start_pod(&self, pod: PodSpec) -> Result<(), StartError> {
+        self.start_pod_with(pod, PodOptions::default()).await
+    }
+
+    async fn start_pod_with(&self, pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
+        if options.only_reconnects {
+            return Err(StartError::Invalid("a pod in a cluster can't be reconnected without starting it".to_owned()));
+        }
+        let id = pod.id.clone();
+        let workload = Arc::new(Workload {
+            lifecycle: Lifecycle::new(id.clone(), self.reports.clone()),
+            logs: Arc::new(Logs::new(self.config.log_bytes, self.config.clock.clone()).after(&options.earlier_log)),
+            data: PodData::new(options),
+            key: self.cluster.key(&id, &pod.name),
+            report: watch::Sender::default(),
+            cluster: Arc::clone(&self.cluster),
+            grace: pod.grace().min(self.longest_grace),
+            spec: Arc::new(pod),
+            left: OnceLock::new(),
+        });
+        self.workloads.insert(&id, &workload)?;
+        if workload.data.options().lifetimes == Lifetimes::Docker {
+            workload.logs.note(
+                "its provider is a Kubernetes cluster: files outside of declared volumes are lost at each restart, even \
+                 those in an image's VOLUME, and `disk` doesn't raise the size limit for such files",
+            );
+        }
+        let backoff =
+            Backoff { first: self.config.backoff, longest: self.config.backoff_longest, well_after: Duration::MAX };
+        let (workload_of_task, network) = (Arc::clone(&workload), Arc::clone(&self.config.network));
+        let (library, images, is_moved) = (Arc::clone(&self.library), self.images.clone(), AtomicBool::new(false));
+        let task = PodTask { workload: workload_of_task, network, library, images, backoff, is_moved };
+        let (workloads, contracts) = (Arc::clone(&self.workloads), Arc::clone(&self.contracts));
+        let changes = self.changes.clone();
+        changes.send_modify(|count| *count += 1);
+        self.tasks.spawn(async move {
+            // In a task of its own, so that a defect in one pod doesn't keep the driver waiting for ever.
+            if let Err(error) = tokio::spawn(task.run_until_stopped()).await {
+                tracing::error!(id, %error, "the internal task that manages a pod has failed");
+                workload.lifecycle.report(Status::Stopped).await;
+            }
+            workloads.remove(&id);
+            let (namespace, cluster) = (&workload.key.0, &workload.cluster);
+            let is_last = workloads.select(|_, other| other.key.0 == *namespace).is_empty();
+            let has_ended = !contracts.lock().contains(contract_of(&id));
+            changes.send_modify(|count| *count += 1);
+            if is_last
+                && has_ended
+                && !workload.lifecycle.is_closing()
+                && let Err(error) = cluster.remove_contract(namespace).await
+            {
+                tracing::warn!(namespace, error = message(&error), "cannot remove the namespace of an ended contract");
+            }
+            workload.lifecycle.gone.cancel();
+        });
+        Ok(())
+    }
+
+    async fn adjust(&self, id: &str, options: DataOptions) {
+        if let Some(workload) = self.workloads.get(id) {
+            workload.data.adjust(options);
+        }
+    }
+
+    fn data(&self, id: &str) -> Option<DataReport> {
+        self.workloads.get(id)?.data.report()
+    }
+
+    /// The API server doesn't know the bytes in a volume.
+    async fn halt(&self, id: &str, grace: Duration, _files: ContainerFiles) -> Result<Halted, BackendError> {
+        let workload = self.workloads.get(id);
+        stop_all(workload.iter().cloned().collect(), |workload| &workload.lifecycle, grace).await;
+        let mut report = DataReport::default();
+        report.volumes = match workload.as_ref().and_then(|workload| workload.left.get()) {
+            Some(claims) => claims.clone(),
+            None => {
+                let ended =
+                    self.reports.closing.run_until_cancelled(self.end_pod(id, grace.min(self.longest_grace))).await;
+                ended.ok_or_else(|| BackendError::new(StartError::ShuttingDown))?.map_err(failure)?
+            }
+        };
+        let data = Some(report).filter(|report| !report.volumes.is_empty());
+        Ok(Halted::new(data, workload.map(|workload| workload.logs.tail()).unwrap_or_default()))
+    }
+
+    async fn delete_data(&self, id: &str, reason: Deletion) -> Result<(), BackendError> {
+        self.cluster.delete_data(id, &self.cluster.key_of(id), reason).await.map_err(failure)
+    }
+
+    async fn with_data(&self) -> Result<BTreeSet<String>, BackendError> {
+        self.cluster.with_data().await.map_err(failure)
+    }
+
+    async fn stop(&self, id: &str, grace: Duration) {
+        driver::stops::stop(self, id, grace).await;
+    }
+
+    async fn stop_and_keep(&self, id: &str, grace: Duration) -> Option<u64> {
+        driver::stops::stop_and_keep(self, id, grace).await
+    }
+
+    async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
+        let workload = self.workloads.get(id).ok_or_else(|| ConnectError::UnknownWorkload(id.to_owned()))?;
+        if !workload.spec.accepts(port) {
+            return Err(ConnectError::UnknownPort { id: id.to_owned(), port });
+        }
+        let refused = || ConnectError::NotServing(id.to_owned());
+        // The consumer decides whether connections may arrive before the pod is ready.
+        if !matches!(workload.lifecycle.status(), Status::Starting | Status::Running) {
+            return Err(refused());
+        }
+        let (namespace, name) = &workload.key;
+        if !self.cluster.reaches_pods {
+            let mut forward = self.cluster.api::<Pod>(namespace).portforward(name, &[port]).await.map_err(|error| {
+                tracing::debug!(id, port, error = message(&error), "cannot forward a port of a pod");
+                refused()
+            })?;
+            return forward.take_stream(port).map(|stream| Box::new(stream) as _).ok_or_else(refused);
+        }
+        let pod = self.cluster.pods.follow(&workload.key).borrow().clone();
+        let address = pod.and_then(|pod| pod.status.as_ref()?.pod_ip.clone()).ok_or_else(refused)?;
+        let address = address.parse().map_err(|_| refused())?;
+        match tokio::time::timeout(CONNECT_TIMEOUT, self.cluster.connect_to(address, port)).await {
+            Ok(Ok(stream)) => Ok(stream),
+            _ => Err(refused()),
+        }
+    }
+
+    async fn logs(&self, id: &str, from: u64) -> LogChunk {
+        self.workloads.get(id).map(|workload| workload.logs.read(from)).unwrap_or_default()
+    }
+
+    fn follow(&self, id: &str) -> Option<watch::Receiver<u64>> {
+        Some(self.workloads.get(id)?.logs.follow())
+    }
+
+    fn containers(&self, id: &str) -> Option<watch::Receiver<PodReport>> {
+        Some(self.workloads.get(id)?.report.subscribe())
+    }
+
+    async fn call(&self, id: &str, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+        let workload = self.workloads.get(id).ok_or(CallError::Unavailable)?;
+        self.cluster.call(&workload.key, call).await
+    }
+
+    async fn refresh(&self, id: &str, volumes: Vec<Volume>, bundle: Option<Bundle>) -> Result<(), CallError> {
+        let workload = self.workloads.get(id).ok_or(CallError::Unavailable)?;
+        let Workload { cluster, key, spec, .. } = &*workload;
+        let secrets = manifest::changed_files(spec, &key.1, &volumes, bundle).map_err(|_| CallError::Invalid)?;
+        let replacing = async {
+            let owner = cluster.create_owner(key).await?;
+            for mut secret in secrets {
+                secret.metadata.owner_references = Some(vec![owner.clone()]);
+                cluster.replace::<Secret>(&key.0, secret).await?;
+            }
+            Ok::<_, kube::Error>(())
+        };
+        replacing.await.map_err(|error| {
+            tracing::warn!(id, error = message(&error), "cannot change the files of a pod");
+            CallError::Unavailable
+        })
+    }
+
+    async fn sweep(&self, keep: &BTreeSet<String>) {
+        let swept = self.workloads.select(|id, _| !keep.contains(id));
+        stop_all(swept, |workload| &workload.lifecycle, Duration::ZERO).await;
+    }
+
+    async fn remove_leftovers(&self, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {
+        if let Err(error) = self.remove_pods(|id| self.workloads.get(id).is_none() && is_gone(id)).await {
+            tracing::warn!(error = message(&error), "cannot remove the pods of an earlier run");
+        }
+    }
+
+    fn running(&self) -> Vec<String> {
+        self.workloads.running(|workload| &workload.lifecycle)
+    }
+
+    fn usage(&self, _id: &str) -> Option<Usage> {
+        None
+    }
+
+    /// Leaves the pods running: the node's next run continues them.
+    async fn shutdown(&self) {
+        let all = self.workloads.close();
+        self.reports.closing.cancel();
+        stop_all(all, |workload| &workload.lifecycle, Duration::ZERO).await;
+        self.tasks.close();
+        self.tasks.wait().await;
+        // They refer to the cluster.
+        self.cluster.name_services.lock().clear();
+    }
+}

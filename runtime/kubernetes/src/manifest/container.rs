@@ -1,0 +1,151 @@
+//! One container of a pod.
+
+use std::collections::BTreeMap;
+
+use driver::image::ImageConfig;
+use driver::pod::{PodSpec, Pull, capabilities, limits};
+use k8s_openapi::api::core::v1::{
+    Capabilities, Container as ContainerObject, EnvVar, EnvVarSource, ExecAction, GRPCAction, HTTPGetAction,
+    HTTPHeader, Lifecycle, LifecycleHandler, ObjectFieldSelector, Probe as ProbeObject, ResourceRequirements,
+    SecretKeySelector, SecurityContext, SleepAction, TCPSocketAction,
+};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use rear_proto::pod::{Check, Container, PreStop, Probe, Value};
+
+use super::volumes::mount;
+use super::{bundled, literal, quantity, worker};
+use crate::version::ClusterVersion;
+
+/// Returns a container; `values` collects those that only a Secret may hold.
+pub(super) fn container(
+    spec: &PodSpec,
+    (container, image): (&Container, Option<&ImageConfig>),
+    name: &str,
+    version: ClusterVersion,
+    values: &mut BTreeMap<String, Vec<u8>>,
+) -> Result<ContainerObject, String> {
+    let mut env = Vec::new();
+    for variable in &container.env {
+        let mut made = EnvVar { name: variable.name.clone(), ..EnvVar::default() };
+        match &variable.value {
+            Value::Text(text) => made.value = Some(text.clone()),
+            Value::PodName => made.value = Some(literal(&spec.name)),
+            Value::NodeName => made.value = Some(literal(&spec.node_name)),
+            Value::PodIp => {
+                let field = ObjectFieldSelector { field_path: "status.podIP".to_owned(), api_version: None };
+                made.value_from = Some(EnvVarSource { field_ref: Some(field), ..EnvVarSource::default() });
+            }
+            Value::Bundled(number) => {
+                let key = number.to_string();
+                values.insert(key.clone(), bundled(spec, *number)?);
+                let key = SecretKeySelector { name: format!("{name}-values"), key, optional: None };
+                made.value_from = Some(EnvVarSource { secret_key_ref: Some(key), ..EnvVarSource::default() });
+            }
+        }
+        env.push(made);
+    }
+    let limits = limits(spec, container);
+    let resources = BTreeMap::from([
+        ("cpu".to_owned(), Quantity(format!("{}m", limits.cpu_millis))),
+        ("memory".to_owned(), quantity(limits.memory_bytes)),
+    ]);
+    let always = container.always_pull || (spec.pull == Pull::Always && !spec.local_images.contains(&container.image));
+    let list = |texts: &[String]| Some(texts.to_vec()).filter(|texts| !texts.is_empty());
+    let of_image = || image.and_then(|image| image.check.as_ref()).filter(|_| container.image_check).map(literal_probe);
+    let mut made = ContainerObject {
+        name: container.name.clone(),
+        image: Some(container.image.clone()),
+        image_pull_policy: Some(if always { "Always" } else { "IfNotPresent" }.to_owned()),
+        command: list(&container.command),
+        args: list(&container.args),
+        env: Some(env),
+        working_dir: container.working_dir.clone(),
+        volume_mounts: Some(container.mounts.iter().map(|it| mount(spec, it)).collect()),
+        resources: Some(ResourceRequirements {
+            limits: Some(resources.clone()),
+            requests: Some(resources),
+            ..ResourceRequirements::default()
+        }),
+        startup_probe: container.startup_probe.as_ref().map(probe),
+        readiness_probe: container.readiness_probe.as_ref().map(probe).or_else(of_image),
+        liveness_probe: container.liveness_probe.as_ref().map(probe),
+        lifecycle: container
+            .pre_stop
+            .as_ref()
+            .map(|action| Lifecycle { pre_stop: Some(before_stop(action, version)), ..Lifecycle::default() }),
+        stdin: container.stdin.then_some(true),
+        restart_policy: container.sidecar.then(|| "Always".to_owned()),
+        security_context: Some(SecurityContext {
+            allow_privilege_escalation: Some(false),
+            capabilities: Some(Capabilities { add: Some(capabilities(container)), drop: Some(vec!["ALL".to_owned()]) }),
+            privileged: Some(false),
+            read_only_root_filesystem: Some(container.read_only),
+            run_as_user: container.user.map(i64::from),
+            run_as_group: container.group.map(i64::from),
+            run_as_non_root: container.non_root.then_some(true),
+            ..SecurityContext::default()
+        }),
+        ..ContainerObject::default()
+    };
+    if container.worker {
+        worker::start(&mut made, container, image)?;
+    }
+    Ok(made)
+}
+
+/// Returns a probe whose command refers to no variables of the pod.
+fn literal_probe(of_image: &Probe) -> ProbeObject {
+    let mut made = probe(of_image);
+    made.exec.iter_mut().flat_map(|it| it.command.iter_mut().flatten()).for_each(|word| *word = literal(word));
+    made
+}
+
+fn probe(probe: &Probe) -> ProbeObject {
+    let seconds = |value: u32| Some(i32::try_from(value).unwrap_or(i32::MAX));
+    let mut made = ProbeObject {
+        initial_delay_seconds: seconds(probe.delay),
+        period_seconds: seconds(probe.period),
+        timeout_seconds: seconds(probe.timeout),
+        failure_threshold: seconds(probe.failures),
+        success_threshold: seconds(probe.successes),
+        ..ProbeObject::default()
+    };
+    let number = |port: u16| IntOrString::Int(port.into());
+    match &probe.check {
+        Check::Http { port, path, tls, headers } => {
+            let header = |(name, value): &(String, String)| HTTPHeader { name: name.clone(), value: value.clone() };
+            made.http_get = Some(HTTPGetAction {
+                port: number(*port),
+                path: Some(path.clone()),
+                scheme: Some(if *tls { "HTTPS" } else { "HTTP" }.to_owned()),
+                http_headers: Some(headers.iter().map(header).collect()),
+                host: None,
+            });
+        }
+        Check::Tcp { port } => made.tcp_socket = Some(TCPSocketAction { port: number(*port), host: None }),
+        Check::Grpc { port, service } => {
+            let service = Some(service.clone()).filter(|service| !service.is_empty());
+            made.grpc = Some(GRPCAction { port: (*port).into(), service });
+        }
+        Check::Command(command) => made.exec = Some(exec(command)),
+    }
+    made
+}
+
+fn exec(command: &[String]) -> ExecAction {
+    ExecAction { command: Some(command.to_vec()) }
+}
+
+/// Returns the action before a stop. Older clusters can only run the program `sleep`, which some images don't have.
+fn before_stop(action: &PreStop, version: ClusterVersion) -> LifecycleHandler {
+    let command = |command: &[String]| LifecycleHandler { exec: Some(exec(command)), ..LifecycleHandler::default() };
+    match action {
+        PreStop::Command(words) => command(words),
+        PreStop::Sleep(seconds) if version >= ClusterVersion::SLEEP => LifecycleHandler {
+            sleep: Some(SleepAction { seconds: i64::from(*seconds) }),
+            ..LifecycleHandler::default()
+        },
+        PreStop::Sleep(seconds) => command(&["sleep".to_owned(), seconds.to_string()]),
+    }
+}
