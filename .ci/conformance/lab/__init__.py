@@ -1,0 +1,1 @@
+"""Real lenders, borrowers and images for the conformance tests."""

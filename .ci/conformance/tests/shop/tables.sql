@@ -1,0 +1,1 @@
+CREATE TABLE orders (number int PRIMARY KEY, item text NOT NULL);

@@ -1,0 +1,30 @@
+"""A borrower gets no more than its loan and its contracts allow."""
+
+import pytest
+from lab.commands import eventually
+
+
+@pytest.mark.parametrize(("option", "small", "large"), [("--cpu", "500m", "1"), ("--storage", "1Gi", "3Gi")])
+def test_a_service_waits_until_the_loan_is_large_enough(borrow, lender, option, small, large):
+    mira = borrow(lender, terms=(option, small))
+    mira.submit("{services: {main: {image: @tools, cpus: 1, volumes: [data:/data]}}, volumes: {data: }}", wait=False)
+    eventually(lambda: "in the queue" in mira("intents", "show", "app"))
+    assert not lender.guests()
+    lender("lend", "--to", mira.name, option, large)
+    eventually(lambda: mira.sh("main", "echo running"))
+
+
+def test_a_service_that_exceeds_its_disk_limit_is_stopped(mira):
+    mira.submit("services: {main: {image: @tools, x-tombolo: {disk: 300Mi}}}")
+    mira.attempt("exec", "app", "--", "dd", "if=/dev/zero", "of=/srv/large", "bs=1M", "count=400")
+    eventually(lambda: any(it in mira("intents", "show", "app") for it in ("disk", "storage")))
+
+
+def test_a_job_that_exceeds_its_disk_limit_fails(mira):
+    result = mira.job("--disk", "64Mi", "--out", "results", "--", "dd if=/dev/zero of=large bs=1M count=400 && idle")
+    assert result.returncode and ("disk" in result.stderr or "No space left" in result.stderr), result.stderr
+
+
+def test_a_job_that_exceeds_its_memory_fails(mira):
+    result = mira.job("--out", "results", "--", "python3", "-c", "b'!' * 2**30")
+    assert result.returncode == 137 and "memory" in result.stderr, result.stderr

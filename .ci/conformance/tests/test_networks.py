@@ -1,0 +1,138 @@
+"""How the services of an application find each other, and whom they can't reach."""
+
+import socket
+import threading
+from http.server import HTTPServer, SimpleHTTPRequestHandler
+
+from lab.commands import eventually, run
+from lab.nodes import HOST
+
+ECHO = """
+    import socket
+    server = socket.socket(type=socket.SOCK_DGRAM)
+    server.bind(("", 5353))
+    while True:
+        text, sender = server.recvfrom(100)
+        server.sendto(text.upper(), sender)
+"""
+ASK = """
+    import socket
+    client = socket.socket(type=socket.SOCK_DGRAM)
+    client.settimeout(2)
+    client.sendto(b"hello", ("echo", 5353))
+    print(client.recv(100).decode())
+"""
+DATAGRAMS = """
+    services:
+      echo: {image: @tools, command: python3 /echo.py, init: true, ports: [5353/udp], volumes: [./echo.py:/echo.py:ro]}
+      client: {image: @tools, volumes: [./ask.py:/ask.py:ro]}
+"""
+
+
+def page(borrower, address):
+    """Returns the page that the service `client` gets from an address, or nothing."""
+    return borrower.sh("client", f"timeout 5 wget -qO- http://{address}/ || true")
+
+
+def test_services_reach_each_other_by_name(mira):
+    mira.submit("services: {web: {image: @nginx, expose: [80]}, client: {image: @tools}}")
+    assert eventually(lambda: page(mira, "web")) == "welcome"
+
+
+def test_a_port_needs_no_declaration(mira):
+    mira.submit("services: {web: {image: @tools}, client: {image: @tools}}")
+    mira.sh("web", "httpd -p 43210 -h /srv")
+    assert eventually(lambda: page(mira, "web:43210")) == "welcome"
+
+
+def test_an_alias_may_have_underscores(mira):
+    mira.submit("services: {web: {image: @nginx, networks: {default: {aliases: [my_web]}}}, client: {image: @tools}}")
+    assert eventually(lambda: page(mira, "my_web")) == "welcome"
+
+
+def test_a_name_follows_its_service_through_a_restart(mira):
+    mira.submit("services: {web: {image: @nginx}, client: {image: @tools}}")
+    eventually(lambda: page(mira, "web"))
+    mira.restart("web")
+    assert eventually(lambda: page(mira, "web")) == "welcome"
+
+
+def test_services_exchange_datagrams(mira):
+    mira.write("echo.py", ECHO)
+    mira.write("ask.py", ASK)
+    mira.submit(DATAGRAMS)
+    assert eventually(lambda: mira.sh("client", "python3 /ask.py")) == "HELLO"
+
+
+def test_a_local_port_carries_datagrams(mira):
+    mira.write("echo.py", ECHO)
+    mira.write("ask.py", ASK)
+    mira.submit(DATAGRAMS)
+    host, port = mira.address().split(":")
+    with socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.settimeout(2)
+        assert eventually(lambda: client.sendto(b"hello", (host, int(port))) and client.recv(100)) == b"HELLO"
+
+
+def test_depends_on_waits_for_the_healthcheck_of_the_image(mira):
+    mira.write("slow.sql", "CREATE TABLE first AS SELECT 'ready' FROM pg_sleep(10)")
+    mira.submit("""
+        services:
+          db:
+            image: @postgres
+            cpus: 1
+            environment: {PGDATA: /tmp/data}
+            entrypoint: [sh, -c, "mkdir /tmp/data; exec start-postgres"]
+            volumes: [./slow.sql:/first-scripts/slow.sql:ro]
+          client:
+            image: @tools
+            command: [sh, -c, "psql -h db -U postgres -Atc 'TABLE first' 2>&1; exec idle"]
+            depends_on: {db: {condition: service_healthy}}
+    """)
+    assert eventually(lambda: mira("logs", "app", "client")) == "ready"
+
+
+def test_depends_on_waits_for_a_service_to_complete(mira):
+    mira.submit("""
+        services:
+          cache: {image: @redis, healthcheck: {test: redis-cli ping, interval: 1s}}
+          prepare:
+            image: @tools
+            command: [sh, -c, "redis-cli -h cache blpop nothing 5 && redis-cli -h cache set state prepared"]
+            depends_on: {cache: {condition: service_healthy}}
+          client:
+            image: @tools
+            command: [sh, -c, "redis-cli -h cache --no-raw get state; exec idle"]
+            depends_on: {prepare: {condition: service_completed_successfully}}
+    """)
+    assert eventually(lambda: mira("logs", "app", "client")) == '"prepared"'
+
+
+def test_another_customer_reaches_no_service(mira, borrow, lender):
+    mira.submit("services: {web: {image: @nginx}, client: {image: @tools}}")
+    eventually(lambda: page(mira, "web"))
+    stranger = borrow(lender)
+    stranger.submit("services: {client: {image: @tools}, other: {image: @tools}}")
+    for address in ["web", *mira.addresses_of("web", seen_by="client")]:
+        assert not page(stranger, address), address
+
+
+def test_a_guest_reaches_no_server_of_the_lender(mira):
+    class Handler(SimpleHTTPRequestHandler):
+        def do_GET(self):
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\nprivate")
+
+    mira.submit("services: {client: {image: @tools}}")
+    with HTTPServer((HOST, 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        address = f"{HOST}:{server.server_port}"
+        assert run("curl", "-sS", address) == "private"
+        seen = page(mira, address)
+        server.shutdown()
+    assert not seen
+
+
+def test_a_guest_gets_no_rights_of_the_lender(mira):
+    mira.submit("services: {main: {image: @tools}}")
+    assert not mira.sh("main", "find /run/secrets /var/run/secrets -type f 2>/dev/null; true")
+    assert mira.sh("main", "mount -t tmpfs none /srv 2>/dev/null || echo refused") == "refused"

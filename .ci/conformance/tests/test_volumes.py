@@ -1,0 +1,172 @@
+"""What a volume starts with, and what its data survives."""
+
+import tarfile
+
+from lab.commands import eventually
+from lab.nodes import WAIT
+
+NOTES = """
+    services: {main: {image: @tools, volumes: [data:/data]}}
+    volumes: {data: {x-tombolo: {size: 64Mi}}}
+"""
+DATABASE = """
+    services: {db: {image: @postgres, cpus: 1, volumes: [data:/var/lib/postgresql/data]}}
+    volumes: {data: }
+"""
+CLAIM = """
+    apiVersion: v1
+    kind: PersistentVolumeClaim
+    metadata: {name: data}
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 64Mi}}}
+    ---
+    apiVersion: %s
+    kind: %s
+    metadata: {name: main}
+    spec:
+      selector: {matchLabels: {app: main}}
+      template:
+        metadata: {labels: {app: main}}
+        spec:
+          restartPolicy: %s
+          containers: [{name: main, image: @tools, command: %s, volumeMounts: [{name: data, mountPath: /data}]}]
+          volumes: [{name: data, persistentVolumeClaim: {claimName: data}}]
+"""
+DEPLOYMENT = CLAIM % ("apps/v1", "Deployment", "Always", "[idle]")
+JOB = CLAIM % ("batch/v1", "Job", "Never", "[sh, -c, 'echo result >/data/note']")
+
+
+def with_note(mira, text):
+    mira.submit(text)
+    mira.sh("main", "echo kept >/data/note")
+
+
+def note(mira):
+    return eventually(lambda: mira.sh("main", "cat /data/note 2>&1; true"))
+
+
+def sql(mira, query):
+    eventually(lambda: mira.sh("db", "pg_isready -h 127.0.0.1"))
+    return mira("exec", "app", "db", "--", "psql", "-Atc", query)
+
+
+def test_a_claim_survives_delete_and_restore(mira):
+    with_note(mira, DEPLOYMENT)
+    mira("delete", "app", *WAIT)
+    mira("intents", "restore", "app")
+    assert note(mira) == "kept"
+
+
+def test_a_claim_survives_the_loss_of_its_container(mira, lender):
+    with_note(mira, DEPLOYMENT)
+    before = mira.process("main")
+    lender.kill_guests()
+    eventually(lambda: mira.process("main") != before)
+    assert note(mira) == "kept"
+
+
+def test_the_claim_of_a_job_stays_when_it_has_succeeded(mira):
+    mira.submit(JOB, wait=False)
+    mira("wait", "app")
+    mira("volume", "export", "app/data", "data.tar")
+    with tarfile.open(mira.folder / "data.tar") as archive:
+        assert [archive.extractfile(it).read() for it in archive if it.name.endswith("note")] == [b"result\n"]
+
+
+def test_a_database_survives_stop_and_start(mira):
+    mira.submit(DATABASE)
+    # PostgreSQL empties an unlogged table unless it has shut down cleanly.
+    sql(mira, "CREATE UNLOGGED TABLE orders AS SELECT 7")
+    mira("stop", "app")
+    assert mira.attempt("exec", "app", "--", "true").returncode == 125
+    mira("start", "app", *WAIT)
+    assert sql(mira, "TABLE orders") == "7"
+
+
+def test_a_volume_survives_an_update(mira):
+    with_note(mira, NOTES)
+    mira.submit(NOTES.replace("[data:/data]", "[added:/added, data:/data]").replace("{data:", "{added: {}, data:"))
+    eventually(lambda: mira.sh("main", "ls -d /added"))
+    assert note(mira) == "kept"
+
+
+def test_the_volume_of_an_image_survives_a_restart(mira):
+    mira.submit("services: {cache: {image: @redis}}")
+    eventually(lambda: mira.sh("cache", "redis-cli set fruit pear && redis-cli save"))
+    mira.restart("cache")
+    assert eventually(lambda: mira.sh("cache", "redis-cli --no-raw get fruit")) == '"pear"'
+
+
+def test_a_new_volume_has_the_files_and_the_owner_of_the_image(mira):
+    mira.submit("{services: {main: {image: @dev, volumes: [home:/home/dev]}}, volumes: {home: }}")
+    assert mira.sh("main", "cat notes; stat -c %U . notes; ls") == "from the image\ndev\ndev\nnotes"
+
+
+def test_a_deleted_file_of_the_image_does_not_return(mira):
+    mira.submit("{services: {main: {image: @dev, volumes: [home:/home/dev]}}, volumes: {home: }}")
+    mira.sh("main", "mv notes renamed")
+    mira.restart("main")
+    assert mira.sh("main", "ls") == "renamed"
+
+
+def test_a_submitted_folder_is_a_writable_copy(mira):
+    mira.write("site/pages/first", "mine\n")
+    mira.submit("services: {main: {image: @tools, volumes: [./site:/site]}}")
+    mira.sh("main", "echo added >>/site/pages/first")
+    mira.restart("main")
+    assert mira.sh("main", "cat /site/pages/first") == "mine\nadded"
+
+
+def test_a_submitted_file_is_a_writable_copy(mira):
+    mira.write("settings", "mine\n")
+    mira.submit("services: {main: {image: @tools, volumes: [./settings:/etc/settings]}}")
+    mira.sh("main", "echo added >>/etc/settings")
+    mira.restart("main")
+    assert mira.sh("main", "cat /etc/settings") == "mine\nadded"
+
+
+def test_services_share_a_volume(mira):
+    with_note(mira, NOTES.replace("{main:", "{other: {image: @tools, volumes: [data:/shared]}, main:"))
+    assert mira.sh("other", "cat /shared/note") == "kept"
+
+
+def test_a_resized_volume_holds_more(mira):
+    with_note(mira, NOTES)
+    before = mira.process("main")
+    mira("volume", "resize", "app/data", "256Mi")
+    eventually(lambda: mira.process("main") != before)
+    eventually(lambda: mira.sh("main", "dd if=/dev/zero of=/data/large bs=1M count=100 && echo written"))
+    assert mira.json("volume", "list")[0]["sizeBytes"] == 256 << 20
+    assert note(mira) == "kept"
+
+
+def test_the_list_shows_how_full_a_volume_is(mira):
+    mira.submit(NOTES)
+    mira.sh("main", "dd if=/dev/zero of=/data/large bs=1M count=20")
+    used = eventually(lambda: (it := mira.json("volume", "list")[0].get("usedBytes") or 0) >= 20 << 20 and it)
+    assert used < 30 << 20
+
+
+def test_an_export_of_a_running_database_can_be_imported(mira):
+    mira.submit(DATABASE)
+    sql(mira, "CREATE TABLE orders AS SELECT generate_series(1, 1000)")
+    mira("volume", "export", "app/data", "data.tar")
+    sql(mira, "DROP TABLE orders")
+    mira("stop", "app")
+    mira("volume", "import", "app/data", "data.tar", "--replace")
+    mira("start", "app", *WAIT)
+    assert sql(mira, "SELECT count(*) FROM orders") == "1000"
+
+
+def test_cp_reads_the_volume_of_a_stopped_service(mira):
+    with_note(mira, NOTES)
+    mira("stop", "app")
+    mira("cp", "app:/data/note", "note")
+    assert mira.read("note") == "kept"
+
+
+def test_a_deleted_volume_starts_empty(mira):
+    with_note(mira, NOTES)
+    mira("stop", "app")
+    mira("volume", "delete", "app/data")
+    mira("start", "app", *WAIT)
+    assert mira.sh("main", "ls /data") == ""
