@@ -1,12 +1,18 @@
 //! Opens the sockets of QUIC, with the settings of their connections.
 
-use std::{fs, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    fs, io,
+    net::{SocketAddr, UdpSocket},
+    sync::Arc,
+    time::Duration,
+};
 
 use libp2p::{identity::Keypair, tls};
 use quinn::{
     ClientConfig, Endpoint, EndpointConfig, ServerConfig, TokioRuntime, TransportConfig,
     crypto::rustls::{QuicClientConfig, QuicServerConfig},
 };
+use quinn_proto::HashedConnectionIdGenerator;
 use ring::hmac;
 use socket2::{Domain, Socket, Type};
 
@@ -27,10 +33,13 @@ const LONGEST_KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const BUFFER: usize = 4 << 20;
 /// Names the key with which a restarted node ends the connections of its last run. libp2p's transport uses the same.
 const RESET_KEY: &[u8] = b"libp2p quic stateless reset key";
+/// Names the key from which the signatures in connection ids are derived.
+const ID_KEY: &[u8] = b"tombolo quic connection id key";
 
 /// The settings of all sockets of one node.
 pub(crate) struct Endpoints {
     endpoint: EndpointConfig,
+    id_key: Option<hmac::Key>,
     client: ClientConfig,
     server: ServerConfig,
 }
@@ -51,7 +60,8 @@ impl Endpoints {
             endpoint.reset_key(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, &secret)));
         }
         endpoint.supported_versions(vec![1]);
-        Ok(Self { endpoint, client, server })
+        let id_key = key.derive_secret(ID_KEY).map(|secret| hmac::Key::new(hmac::HMAC_SHA256, &secret));
+        Ok(Self { endpoint, id_key, client, server })
     }
 
     /// Opens a socket that accepts connections, and can dial.
@@ -71,9 +81,22 @@ impl Endpoints {
         }
         socket.bind(&at.into())?;
         enlarge(&socket);
-        let mut endpoint = Endpoint::new(self.endpoint.clone(), server, socket.into(), Arc::new(TokioRuntime))?;
+        let socket = UdpSocket::from(socket);
+        let settings = self.settings_at(socket.local_addr()?);
+        let mut endpoint = Endpoint::new(settings, server, socket, Arc::new(TokioRuntime))?;
         endpoint.set_default_client_config(self.client.clone());
         Ok(endpoint)
+    }
+
+    /// quinn only resets a connection whose id it recognises, so a socket signs its ids with the same key in every run. Each socket has
+    /// its own key: otherwise an observer could get the reset for one socket's connection by sending its packet to another.
+    fn settings_at(&self, at: SocketAddr) -> EndpointConfig {
+        let mut settings = self.endpoint.clone();
+        let tag = self.id_key.as_ref().map(|key| hmac::sign(key, at.to_string().as_bytes()));
+        if let Some(key) = tag.and_then(|tag| tag.as_ref().first_chunk().copied()).map(u64::from_le_bytes) {
+            settings.cid_generator(move || Box::new(HashedConnectionIdGenerator::from_key(key)));
+        }
+        settings
     }
 }
 
@@ -118,9 +141,33 @@ fn enlarge(socket: &Socket) {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
+
     use kernel::Span;
+    use quinn::ConnectionError;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_restarted_node_resets_the_connections_of_its_killed_run() {
+        let start = |key: &Keypair| Endpoints::new(&Config::new([1; 32]), key).unwrap();
+        let (key, loopback) = (Keypair::generate_ed25519(), "127.0.0.1:0".parse().unwrap());
+        let run = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let entered = run.handle().enter();
+        let listener = start(&key).listener(loopback).unwrap();
+        drop(entered);
+        let at = listener.local_addr().unwrap();
+        let accepted = run.spawn(async move { listener.accept().await.unwrap().await.unwrap() });
+        let dialler = start(&Keypair::generate_ed25519()).dialler(loopback).unwrap();
+        let near = dialler.connect(at, "l").unwrap().await.unwrap();
+        let far = accepted.await.unwrap();
+        // Without its tasks, the listener can't close the connection.
+        tokio::task::spawn_blocking(move || drop((run, far))).await.unwrap();
+
+        let _restarted = start(&key).listener(at).unwrap();
+        near.open_bi().await.unwrap().0.write_all(b"hello").await.unwrap();
+        assert_eq!(near.closed().await, ConnectionError::Reset);
+    }
 
     #[test]
     fn quic_waits_as_long_for_a_silent_peer_as_the_pings_say() {
