@@ -71,7 +71,7 @@ class Machine(Lender):
         self.environment = site.environment | {"DOCKER_HOST": socket, "CONTAINERS_CONF": f"{folder}/podman.conf"}
         command = self.docker(folder, socket) if name == "docker" else self.podman(folder, socket)
         with (folder / "log").open("w") as log:
-            engine = subprocess.Popen(command, env=self.environment, stdout=log, stderr=log)
+            engine = subprocess.Popen(command, cwd=folder, env=self.environment, stdout=log, stderr=log)
         site.cleanup.callback(self.stop_engine, engine, folder)
         eventually(lambda: self.engine("version"))
         self.node = Node(site.program, site.folder / name, self.environment, "--runtime", "wasm,docker")

@@ -2,6 +2,7 @@
 
 import tarfile
 
+import pytest
 from lab.commands import eventually
 from lab.nodes import WAIT
 
@@ -9,6 +10,7 @@ NOTES = """
     services: {main: {image: @tools, volumes: [data:/data]}}
     volumes: {data: {x-tombolo: {size: 64Mi}}}
 """
+HOME = "{services: {main: {image: @dev, volumes: [home:/home/dev]}}, volumes: {home: }}"
 DATABASE = """
     services: {db: {image: @postgres, cpus: 1, volumes: [data:/var/lib/postgresql/data]}}
     volumes: {data: }
@@ -96,13 +98,24 @@ def test_the_volume_of_an_image_survives_a_restart(mira):
     assert eventually(lambda: mira.sh("cache", "redis-cli --no-raw get fruit")) == '"pear"'
 
 
-def test_a_new_volume_has_the_files_and_the_owner_of_the_image(mira):
-    mira.submit("{services: {main: {image: @dev, volumes: [home:/home/dev]}}, volumes: {home: }}")
-    assert mira.sh("main", "cat notes; stat -c %U . notes; ls") == "from the image\ndev\ndev\nnotes"
+def test_a_new_volume_has_the_files_of_the_image(mira):
+    mira.submit(HOME)
+    assert mira.sh("main", "cat notes; stat -c %U notes; ls") == "from the image\ndev\nnotes"
+
+
+@pytest.mark.differs(
+    "podman",
+    "The folder belongs to root. The files in it keep their owners.",
+    "Podman only sets the owner for the first container that mounts a volume, which is Tombolo's own.",
+)
+def test_a_new_volume_has_the_owner_of_the_image_s_folder(mira):
+    """A new volume belongs to the owner of that folder in the image."""
+    mira.submit(HOME)
+    assert mira.sh("main", "stat -c %U /home/dev") == "dev"
 
 
 def test_a_deleted_file_of_the_image_does_not_return(mira):
-    mira.submit("{services: {main: {image: @dev, volumes: [home:/home/dev]}}, volumes: {home: }}")
+    mira.submit(HOME)
     mira.sh("main", "mv notes renamed")
     mira.restart("main")
     assert mira.sh("main", "ls") == "renamed"
