@@ -34,6 +34,7 @@ pub struct Volumes {
     _backend: Box<dyn Send + Sync>,
     pub(crate) below: PathBuf,
     pub(crate) owner: Option<(u32, u32)>,
+    pub(crate) sizes: Vec<(String, u64)>,
 }
 
 impl Volumes {
@@ -41,13 +42,19 @@ impl Volumes {
     pub fn connect(stream: impl AsyncRead + AsyncWrite + Send + 'static) -> Self {
         let (calls, queue) = mpsc::channel(MAX_QUEUED);
         let task = AbortOnDropHandle::new(tokio::spawn(exchange(stream, queue)));
-        Self { calls, _backend: Box::new(task), below: PathBuf::new(), owner: None }
+        Self { calls, _backend: Box::new(task), below: PathBuf::new(), owner: None, sizes: Vec::new() }
     }
 
     /// Reads a folder of this machine, as [`VolumeId::ONLY`].
     pub fn folder(path: &Path) -> Self {
         let roots = [(VolumeId::ONLY, path.to_owned())].into();
         Self::local(Folders { roots, write_limit: None, settled_before: None }.server())
+    }
+
+    /// Writes a folder of this machine, as [`VolumeId::ONLY`].
+    pub fn writable_folder(path: &Path) -> Self {
+        let roots = [(VolumeId::ONLY, path.to_owned())].into();
+        Self::local(Folders { roots, write_limit: Some(u64::MAX), settled_before: None }.server())
     }
 
     pub(crate) fn local(server: Server) -> Self {
@@ -62,7 +69,7 @@ impl Volumes {
                 let _ = caller.send(response);
             }
         });
-        Self { calls, _backend: Box::new(server), below: PathBuf::new(), owner: None }
+        Self { calls, _backend: Box::new(server), below: PathBuf::new(), owner: None, sizes: Vec::new() }
     }
 
     /// Limits a provider or a folder to one relative path, with its contents and the folders above it.
@@ -77,9 +84,23 @@ impl Volumes {
         Self { owner: Some((user, group)), ..self }
     }
 
+    /// Names the keys and sizes of the volumes that are copied here, for a provider that creates volumes with a fixed size.
+    #[must_use]
+    pub fn with_sizes(self, sizes: impl IntoIterator<Item = (String, u64)>) -> Self {
+        Self { sizes: sizes.into_iter().take(frames::MAX_ITEMS).collect(), ..self }
+    }
+
     pub async fn list(&self) -> Result<Listing, Error> {
-        let Reply::Listing(listing) = self.call(Request::List).await? else { return Err(Error::Protocol) };
-        Ok(listing)
+        self.survey().await.map(|(listing, _)| listing)
+    }
+
+    /// Returns the listing, and whether the volumes can be held still for a copy.
+    pub(crate) async fn survey(&self) -> Result<(Listing, bool), Error> {
+        match self.call(Request::List).await? {
+            Reply::Listing(listing) => Ok((listing, true)),
+            Reply::Unpausable(listing) => Ok((listing, false)),
+            Reply::Done | Reply::Pieces(_) | Reply::Missing(_) | Reply::Blocks(_) => Err(Error::Protocol),
+        }
     }
 
     /// Deletes a provider's volume. A missing one is no error.

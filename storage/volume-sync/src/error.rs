@@ -46,8 +46,10 @@ pub enum Error {
     Failed(String),
     #[error("the provider isn't accepting data right now: its storage is full, or the loan is paused or has ended")]
     NoStorage,
-    #[error("the provider's container engine has failed: try again, or ask the provider to check its log")]
+    #[error("the provider's container engine or cluster has failed: try again, or ask the provider to check its log")]
     Engine,
+    #[error("the provider needs the size of a new volume: check that both nodes run the same version")]
+    Undeclared,
 }
 
 impl Error {

@@ -64,6 +64,8 @@ pub enum Request {
     EndPass,
     /// Declares all prepared volumes complete.
     Commit,
+    /// Gives the keys of the volumes, each with the size to create it with, or 0. Only sent after [`Error::Undeclared`].
+    Declare(#[serde(deserialize_with = "bounded")] Vec<(String, u64)>),
 }
 
 pub type Response = Result<Reply, Error>;
@@ -76,6 +78,8 @@ pub enum Reply {
     Missing(#[serde(deserialize_with = "bounded")] Vec<Mask>),
     /// `None` for a file that is gone.
     Blocks(#[serde(deserialize_with = "bounded")] Vec<Option<Blocks>>),
+    /// The listing of a workload that is running, and that its provider can't pause.
+    Unpausable(Listing),
 }
 
 impl VolumeId {

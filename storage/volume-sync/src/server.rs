@@ -35,8 +35,8 @@ impl Server {
         let source = &mut self.source;
         let sink = self.sink.as_mut().ok_or(Error::ReadOnly);
         match request {
-            // Only a provider's driver can pause or delete anything.
-            Request::KeepAlive | Request::Pause | Request::Resume => {}
+            // Only a provider's driver can pause, create or delete anything.
+            Request::KeepAlive | Request::Pause | Request::Resume | Request::Declare(_) => {}
             Request::Delete(_) => return Err(Error::ReadOnly),
             Request::List => return Ok(Reply::Listing(Listing { volumes: source.list()?, is_running: false })),
             Request::StartScan(volume, below) => source.start_scan(volume, below)?,

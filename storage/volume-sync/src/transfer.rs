@@ -7,9 +7,11 @@ use futures::{
     future::{BoxFuture, ready},
     stream,
 };
+use rear_proto::wire::codec;
+use sha2::{Digest as _, Sha256};
 
 use crate::{
-    Error, Summary, VolumeId, Volumes,
+    Error, Listing, Summary, VolumeId, Volumes,
     blocks::{BLOCK, Blocks, Mask},
     outline::Outline,
     piece::{Piece, RelativePath},
@@ -20,6 +22,8 @@ use crate::{
 const WINDOW: usize = 8;
 /// The most passes while the source runs. Later ones gain little.
 const MAX_LIVE_PASSES: usize = 5;
+/// The most passes if the source runs and can't be paused. A workload that writes during all of them probably never rests.
+const MAX_UNPAUSED_PASSES: usize = 8;
 /// Sending this many bytes takes too little time for another pass to be worthwhile.
 const FEW_BYTES: u64 = 8 << 20;
 
@@ -47,6 +51,8 @@ struct Pass {
     summary: Summary,
     /// Whether a file has changed between its scan and the reading of its blocks.
     is_torn: bool,
+    /// The digest of all pieces.
+    scanned: Sha256,
 }
 
 type Wanted = Vec<(Piece, Mask)>;
@@ -55,40 +61,61 @@ impl Transfer<'_> {
     /// Copies while the source runs, so that [`run`](Self::run) has little left to send. The sink stays incomplete.
     pub fn precopy(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
-            self.prepare().await?;
+            self.prepare(&self.source.list().await?).await?;
             self.converge().await
         })
     }
 
-    /// Copies all volumes as they are at one moment, and commits them. A running source is paused for the last pass.
+    /// Copies all volumes as they are at one moment, and commits them. A running source is paused for the last pass, or must rest by itself.
     pub fn run(&self) -> BoxFuture<'_, Result<Summary, Error>> {
         Box::pin(async move {
-            if self.prepare().await?.is_running {
-                self.converge().await?;
-            }
-            self.source.call(Request::Pause).await?;
-            let pass = self.pass().await;
-            let resumed = self.source.call(Request::Resume).await;
-            let pass = pass?;
-            resumed?;
-            if pass.is_torn {
-                return Err(Error::Changed);
-            }
+            let (listing, can_pause) = self.source.survey().await?;
+            self.prepare(&listing).await?;
+            let pass = if can_pause { self.pass_in_pause(&listing).await? } else { self.quiet_pass().await? };
             self.sink.call(Request::Commit).await?;
             Ok(pass.summary)
         })
     }
 
+    async fn pass_in_pause(&self, listing: &Listing) -> Result<Pass, Error> {
+        if listing.is_running {
+            self.converge().await?;
+        }
+        self.source.call(Request::Pause).await?;
+        let pass = self.pass().await;
+        let resumed = self.source.call(Request::Resume).await;
+        let pass = pass?;
+        resumed?;
+        if pass.is_torn { Err(Error::Changed) } else { Ok(pass) }
+    }
+
+    /// Repeats passes until two in a row find the same contents and times. All files were like that at the moment between them.
+    async fn quiet_pass(&self) -> Result<Pass, Error> {
+        let mut previous = None;
+        for _ in 0..MAX_UNPAUSED_PASSES {
+            let pass = self.pass().await?;
+            let found = pass.scanned.clone().finalize();
+            if previous.replace(found) == Some(found) && !pass.is_torn {
+                return Ok(pass);
+            }
+        }
+        Err(Error::CannotPause)
+    }
+
     /// Checks the source before the sink is touched.
-    async fn prepare(&self) -> Result<crate::Listing, Error> {
-        let listing = self.source.list().await?;
+    async fn prepare(&self, listing: &Listing) -> Result<(), Error> {
         let mut sizes = Vec::new();
         for (from, to) in self.volumes {
             sizes.push((*to, listing.readable(*from)?.bytes));
         }
         self.progress.total.store(sizes.iter().map(|(_, bytes)| *bytes).fold(0, u64::saturating_add), Relaxed);
-        self.sink.call(Request::Prepare(sizes)).await?;
-        Ok(listing)
+        match self.sink.call(Request::Prepare(sizes.clone())).await {
+            Err(Error::Undeclared) => {
+                self.sink.call(Request::Declare(self.sink.sizes.clone())).await?;
+                self.sink.call(Request::Prepare(sizes)).await.map(drop)
+            }
+            response => response.map(drop),
+        }
     }
 
     /// Repeats passes for as long as they get clearly shorter.
@@ -123,6 +150,7 @@ impl Transfer<'_> {
         stream::repeat_with(|| self.source.call(Request::Scan))
             .buffered(WINDOW)
             .map(|response| self.check(response?, &mut outline))
+            .inspect_ok(|pieces| pass.scanned.update(codec::encode(pieces)))
             .try_take_while(|pieces| ready(Ok(!pieces.is_empty())))
             .boxed()
             .map_ok(|pieces| self.offer(pieces))

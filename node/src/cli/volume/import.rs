@@ -210,7 +210,8 @@ impl Writer {
     ) -> anyhow::Result<T> {
         let volumes = &[(VolumeId::ONLY, VolumeId::of(&volume.key))];
         let attempt = async |client: &Client, progress: &Progress| {
-            let sink = &remote::connect(client, volume, true).await?;
+            let size = (volume.key.clone(), volume.size_bytes.unwrap_or_default());
+            let sink = &remote::connect(client, volume, true).await?.with_sizes([size]);
             // The service may have run since the first check.
             if !self.replace {
                 Self::check_empty(sink, volume).await?;

@@ -151,3 +151,32 @@ async fn silent_provider_times_out() {
     let (near, _far) = tokio::io::duplex(1);
     assert_eq!(Volumes::connect(near).list().await, Err(Error::Disconnected));
 }
+
+/// Serves a folder as a cluster does for a running pod, which writes before each of its first scans.
+fn unpausable(folder: &TempDir, writes: u8) -> Volumes {
+    use crate::protocol::{Reply, Request};
+
+    let (mut server, file, mut scans) = (writable(folder).server(), folder.path().join("log"), 0);
+    let serve = move |mut stream: &UnixStream| {
+        while let Ok(request) = frames::read(&mut stream) {
+            if matches!(request, Request::StartScan(..)) && scans < writes {
+                scans += 1;
+                fs::write(&file, [scans]).unwrap();
+            }
+            let response = match server.respond(request) {
+                Ok(Reply::Listing(listing)) => Ok(Reply::Unpausable(listing)),
+                other => other,
+            };
+            frames::write(&mut stream, &response).unwrap();
+        }
+    };
+    remote(serve).0
+}
+
+#[tokio::test]
+async fn source_that_cannot_pause_is_only_copied_if_it_rests() {
+    let [source, target] = folders();
+    assert_eq!(copy(&unpausable(&source, u8::MAX), &local(&target)).await, Err(Error::CannotPause));
+    copy(&unpausable(&source, 3), &local(&target)).await.unwrap();
+    assert_eq!(describe(&target), describe(&source));
+}
