@@ -5,6 +5,7 @@ use std::path::Path;
 use bollard::models::ContainerInspectResponse;
 use driver::library::Folders;
 use driver::pod::{PodSpec, limits, memory_of};
+use pod_files::keys::written_files;
 use rear_proto::pod::{Container, VolumeSource};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
@@ -12,7 +13,6 @@ use sha2::{Digest as _, Sha256};
 use super::engine::label;
 use super::labels::{DEFINITION, SETTINGS, SPEC};
 use super::variables::Variables;
-use super::volumes::written_files;
 
 /// Digests of the settings that an engine fixes when it creates a container, except for the id of its image.
 #[derive(Debug)]

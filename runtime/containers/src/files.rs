@@ -5,14 +5,11 @@
 //! Other archives wait in a temporary file: Docker locks a container during these calls, so a slow customer could otherwise prevent the
 //! measurement and the removal of its pod. Each pod has one such file at a time, within its limit on the disk; pods that share
 //! the storage of their contract have one together. No file takes a disk below its floor.
-//!
-//! The provider's stream begins with one line: [`COPIED`], or the reason of a failure. The archive of a read follows that line, and
-//! the customer sends the archive of a write before it.
 
 mod volumes;
 
 use std::io::{self, Seek as _};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +21,9 @@ use bytes::Bytes;
 use driver::{Stream, text_answer};
 use futures::TryStreamExt as _;
 use kernel::Quantity;
+use pod_files::Owner;
+use pod_files::copies::{Blocking, COPIED, NOT_RUNNING, Refused, container_path, known_reason};
+use pod_files::uploads::{self, Destination};
 use rear_proto::pod::PodAnswer;
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _, AsyncWriteExt as _, BufReader, DuplexStream, duplex};
@@ -31,11 +31,7 @@ use tokio_util::io::{ReaderStream, StreamReader};
 
 use super::engine::Engine;
 use super::errors::{is_missing, message, public_message};
-use super::uploads::{self, Destination, Owner};
 use super::workload::Workload;
-
-/// The line with which a provider confirms a copy.
-pub const COPIED: &str = "copied";
 
 /// The reason for a copy that would take a disk below its floor.
 const NO_ROOM: &str = "the provider's disk has too little free space for the files";
@@ -49,9 +45,6 @@ const FOLDER: u32 = 1 << 31;
 const MAX_USERS: u64 = 256 << 10;
 
 type Answer = (PodAnswer, Box<dyn Stream>);
-
-/// A refusal, with its HTTP status.
-type Refused = (u16, String);
 
 impl Workload {
     /// Returns a file or a folder of a container, which has this `name` in the engine.
@@ -181,7 +174,7 @@ impl Workload {
         }
         // Podman enters the mounts of a container only while that runs.
         if !self.engine.runs(name).await {
-            return Err("the container isn't running".to_owned());
+            return Err(NOT_RUNNING.to_owned());
         }
         let options = UploadToContainerOptionsBuilder::default().path(&mount).no_overwrite_dir_non_dir("true").build();
         let archive = bollard::body_try_stream(ReaderStream::with_capacity(File::from_std(file), PIECE));
@@ -193,12 +186,9 @@ impl Workload {
 impl Engine {
     /// Returns a path of a container, or the target if it is a link, and whether that is a folder.
     async fn find_path(&self, name: &str, text: &str) -> Result<(PathBuf, bool), Refused> {
-        let path: PathBuf = Path::new(text).components().collect();
-        if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
-            return Err((400, "a path in a container must be absolute, and must not contain '..'".to_owned()));
-        }
+        let path = container_path(text)?;
         if self.started_at(name).await.is_err() {
-            return Err((503, "the container isn't running".to_owned()));
+            return Err((503, NOT_RUNNING.to_owned()));
         }
         let look = async |path: &Path| {
             let options = ContainerArchiveInfoOptionsBuilder::default().path(&path.to_string_lossy()).build();
@@ -232,15 +222,6 @@ impl Engine {
     }
 }
 
-/// Reads a stream in a thread that may block.
-struct Blocking(DuplexStream, tokio::runtime::Handle);
-
-impl io::Read for Blocking {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.1.block_on(self.0.read(buffer))
-    }
-}
-
 fn not_stored(error: &io::Error) -> String {
     tracing::warn!(%error, "cannot store the archive of a copy");
     "the provider cannot store the files".to_owned()
@@ -248,13 +229,6 @@ fn not_stored(error: &io::Error) -> String {
 
 /// Returns the customer's part of an error of the engine.
 fn refusal(error: &Error) -> String {
-    const KNOWN: [(&str, &str); 3] = [
-        ("read-only", "the destination is read-only"),
-        ("no space left", "the destination is full"),
-        ("cannot overwrite", "a file can't replace a folder, nor a folder a file"),
-    ];
     tracing::debug!(%error, "cannot copy files of a container");
-    let text = message(error);
-    let known = KNOWN.iter().find(|(words, _)| text.contains(words));
-    known.map_or_else(|| public_message(error), |(_, reason)| (*reason).to_owned())
+    known_reason(&message(error)).map_or_else(|| public_message(error), str::to_owned)
 }

@@ -9,7 +9,7 @@
 //! | `task.rs`, `supervisor.rs`, `stopping.rs` | the task of one pod, and of one of its containers; their shutdown |
 //! | `planning.rs`, `digests.rs`, `reuse.rs` | the containers that a pod needs; those of its last run that can start again |
 //! | `saved_files.rs`, `numbering.rs` | keeps the files of a container that is replaced or absent; the numbers of containers |
-//! | `seeds.rs`, `merge.rs` | the submitted files of writable volumes; merges their changes with those of containers |
+//! | `seeds.rs` | the submitted files of writable volumes |
 //! | `single_files.rs` | notices when a single mounted file becomes data |
 //! | `interruptions.rs`, `output.rs` | stops by somebody else; the output of a container |
 //! | `parts.rs`, `labels.rs`, `removal.rs` | the containers and volumes of pods in the engine; their labels; their removal |
@@ -34,7 +34,7 @@
 //! | `pod_folder.rs` | the folder that the node shares with that program |
 //! | `calls.rs` | commands, connections and logs for the pod's owner |
 //! | `requests.rs`, `one_off.rs`, `current.rs` | commands with options, and restarts; one-off containers; the runs that these use |
-//! | `files.rs`, `uploads.rs` | copies files from and into containers; checks the owner's archives |
+//! | `files.rs` | copies files from and into containers |
 //! | `access.rs`, `access_locks.rs`, `volume_notes.rs` | streams to whole volumes; their locks; what is stored about volumes |
 //! | `disk.rs`, `disk/` | the engine's disk, and the limits of pods on it |
 //! | `usage.rs`, `cgroups.rs`, `memory_kills.rs` | the processor time and memory that a pod uses; kills for lack of memory |
@@ -67,7 +67,6 @@ mod leftovers;
 mod library_images;
 mod member;
 mod memory_kills;
-mod merge;
 mod more_ports;
 mod names;
 mod namespace;
@@ -107,7 +106,6 @@ mod task;
 mod throttling;
 mod totals;
 mod trial;
-mod uploads;
 mod usage;
 mod variables;
 mod volume_notes;
@@ -127,6 +125,7 @@ use driver::lifecycle::{Registry, Reports};
 use driver::logs::Clock;
 use driver::network::Network;
 use futures::future::BoxFuture;
+pub use pod_files::copies::COPIED;
 use rear_proto::gpu::Device;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -143,7 +142,6 @@ pub use pod_streams::client as command_client;
 
 pub use self::disk::{DiskFloor, DiskSpace, EngineFacts, describe_engine};
 pub use self::engine_watch::Verdict;
-pub use self::files::COPIED;
 pub use self::finding::{EngineProblem, check_engine, find_engine, judge_engine, open_engine, start_remedy};
 pub use self::footprint::Footprint;
 pub use self::gpu_watch::find_gpus;

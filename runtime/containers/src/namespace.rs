@@ -19,14 +19,15 @@ use std::{fs, thread};
 use driver::dns::{self, MAX_QUERY};
 use driver::pod::POD_ADDRESS;
 use parking_lot::Mutex;
+use pod_files::merge;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Resource, Rlimit, WaitOptions, setrlimit};
 
+use super::packet_queue;
 use super::rules::{self, Protocol, REFUSED_MARK, Redirect};
 use super::sockets::{
     self, ALL_PORTS, Command, Listed, MISSED_NAMES, MorePublished, Preparation, Published, Reply, SOCKET,
 };
-use super::{merge, packet_queue};
 
 /// The address of the name server.
 pub(super) const NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);

@@ -9,6 +9,7 @@ use driver::lifecycle::Ended;
 use driver::pod::{Pull, content, limits};
 use driver::{Cause, Reason};
 use jiff::Timestamp;
+use pod_files::keys::{file_key, written_files};
 use rear_proto::library::Reference;
 use rear_proto::pod::{Container, Value};
 use tokio::sync::watch;
@@ -23,7 +24,7 @@ use super::labels::SPEC;
 use super::member::Member;
 use super::parts::Parts;
 use super::pod_folder::{self, DIGEST, STARTED_AT};
-use super::volumes::{Volumes, file_key, written_files};
+use super::volumes::Volumes;
 use super::workload::Workload;
 use super::{digests, platforms};
 

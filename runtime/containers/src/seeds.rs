@@ -7,19 +7,17 @@ use bollard::models::{ContainerCreateBody, HostConfig};
 use bollard::query_parameters::CreateContainerOptionsBuilder;
 use driver::lifecycle::Ended;
 use driver::{Cause, Reason};
+use pod_files::Owner;
+use pod_files::merge::{Seed, describe, record_of};
 
 use super::engine::Engine;
 use super::errors::lost;
-use super::merge::{Seed, record_of};
 use super::sockets;
-use super::uploads::Owner;
 use super::volumes::{PlannedSeed, PlannedVolume};
 use super::workload::Workload;
 
 /// The file in the pod's folder that keeps the warnings about conflicts across restarts of the node, one in each line.
 const CONFLICTS: &str = "conflicts";
-/// The most files that a warning names. The log names all of them.
-const MAX_NAMED: usize = 5;
 
 impl Workload {
     /// Updates the files in all volumes, and reports the conflicts.
@@ -39,7 +37,8 @@ impl Workload {
                 Ended::Failure(Reason::new(Cause::NotStarted, text))
             })?;
             let _ = tokio::fs::remove_file(self.earlier_record(volume)).await;
-            let texts: Vec<_> = conflicts.chunks(MAX_NAMED).filter_map(|files| describe(volume, files)).collect();
+            let Some((container, path)) = volume.paths.first() else { continue };
+            let texts = describe((container, path), volume.is_single_file(), &conflicts);
             texts.iter().for_each(|text| self.logs.note(text));
             let more = if texts.len() > 1 { " (the log names more files)" } else { "" };
             warnings.extend(texts.first().map(|text| format!("{text}{more}")));
@@ -63,21 +62,6 @@ impl Workload {
     fn earlier_record(&self, volume: &PlannedVolume) -> PathBuf {
         self.folder.join(format!("{}.submitted", self.engine.volume(&self.spec.id, volume)))
     }
-}
-
-fn describe(volume: &PlannedVolume, files: &[String]) -> Option<String> {
-    let (container, path) = volume.paths.first()?;
-    let (files, remedy) = if volume.is_single_file() {
-        (
-            path.clone(),
-            "mount the file with ':ro', or discard the container's version: run `tombolo stop`, `tombolo volume \
-            delete` and `tombolo start`",
-        )
-    } else {
-        let paths: Vec<_> = files.iter().map(|file| format!("{path}/{}", file.escape_debug())).collect();
-        (paths.join(", "), "make the same change with `tombolo cp` or `tombolo exec`, and run `tombolo restart`")
-    };
-    Some(format!("conflict: '{container}' keeps its own version of {files}; to use yours, {remedy}"))
 }
 
 impl Engine {

@@ -14,6 +14,7 @@ use driver::pod::{PodSpec, capabilities};
 use driver::program::{self, WORKER_ARGS};
 use driver::spec::Limits;
 use futures::TryStreamExt as _;
+use pod_files::user;
 use rear_proto::pod::Container;
 use rear_proto::tasks::SKIPPED_ENTRYPOINT_VARIABLE;
 
@@ -26,7 +27,7 @@ use super::names::NAME_FILES;
 use super::namespace::{NAME_SERVER, VOLUMES};
 use super::processors::billionths;
 use super::program::Program;
-use super::volumes::{PlannedMount, Source, user};
+use super::volumes::{PlannedMount, Source};
 
 /// The image of the containers that hold a namespace: an empty file system. No registry can have this name, so that no
 /// workload's image can take its place.

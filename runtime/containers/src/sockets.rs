@@ -15,14 +15,13 @@ use std::time::Duration;
 
 use driver::clock::now;
 use driver::fair::{FairPermit, FairSemaphore};
+use pod_files::merge::Seed;
 use rear_proto::wire::codec;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
     recvmsg, sendmsg,
 };
 use serde::{Deserialize, Serialize};
-
-use super::merge::Seed;
 
 /// Buffer for data that a pod has not read. Linux would let it grow to 4 MiB, so that one pod which doesn't read could use up the
 /// machine's memory for TCP. Loopback needs no more.

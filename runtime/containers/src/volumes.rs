@@ -10,6 +10,9 @@ use bollard::models::{SystemInfo, VolumeCreateRequest};
 use driver::library::Folders;
 use driver::pod::{PodSpec, content, memory_of};
 use kernel::Quantity;
+use pod_files::keys::{file_key, image_key};
+use pod_files::merge::Files;
+use pod_files::user;
 use rear_proto::pod::{Container, File, Pod, SeedSource, Volume, VolumeSource};
 use rustix::param::page_size;
 use volume_sync::VolumeId;
@@ -17,7 +20,6 @@ use volume_sync::VolumeId;
 use super::engine::Engine;
 use super::images::Image;
 use super::labels::KEPT;
-use super::merge::Files;
 use super::parts::Parts;
 use super::sockets::Preparation;
 
@@ -25,9 +27,6 @@ use super::sockets::Preparation;
 const FILES_BYTES: u64 = 16 << 20;
 /// Permissions that memory volumes start with.
 const MEMORY_MODE: &str = "1777";
-
-/// The name that a single mounted file of a compose project has in its volume.
-const SINGLE_FILE: &str = "file";
 
 /// The volumes of a pod; their numbers are their places in the list.
 #[derive(Debug, Default)]
@@ -176,7 +175,7 @@ impl Volumes {
         for path in &image.volumes {
             let covers = |mount: &PlannedMount| mount.path.trim_end_matches('/') == path.trim_end_matches('/');
             if !mounts.iter().any(covers) {
-                let key = format!("{}:{path}", container.name);
+                let key = image_key(&container.name, path);
                 self.0.push(PlannedVolume {
                     key,
                     place: Storage::Disk,
@@ -272,22 +271,6 @@ impl Volumes {
     }
 }
 
-/// Returns the names of the volumes that consist of one file, which containers mount on its own and want to write.
-pub(super) fn written_files(pod: &Pod) -> BTreeSet<&str> {
-    let is_written = |volume: &&Volume| {
-        let mounts = || pod.all_containers().flat_map(|it| &it.mounts).filter(|mount| mount.volume == volume.name);
-        matches!(&volume.source, VolumeSource::Files { files } if files.iter().map(|it| &it.path).eq([SINGLE_FILE]))
-            && mounts().all(|mount| mount.sub_path.as_deref() == Some(SINGLE_FILE))
-            && mounts().any(|mount| !mount.read_only)
-    };
-    pod.volumes.iter().filter(is_written).map(|volume| &*volume.name).collect()
-}
-
-/// Returns the key of such a volume, which no folder can have.
-pub(super) fn file_key(volume: &str) -> String {
-    format!("{volume}.file")
-}
-
 /// Returns the number of a volume's folders that containers mount, of which each becomes a volume of the engine.
 fn folders(pod: &Pod, volume: &str) -> u64 {
     let mounts = pod.all_containers().flat_map(|container| &container.mounts).filter(|mount| mount.volume == volume);
@@ -347,18 +330,11 @@ impl Engine {
     }
 }
 
-/// Returns the user that a container has instead of its image's, as `USER[:GROUP]`.
-pub(super) fn user(container: &Container) -> Option<String> {
-    let ids = container.user.map(|user| match container.group {
-        Some(group) => format!("{user}:{group}"),
-        None => user.to_string(),
-    });
-    ids.or_else(|| container.user_name.clone())
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+
+    use pod_files::keys::written_files;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! Rewrites the archives that customers copy into their containers.
 //!
-//! The engine unpacks as root: it would create devices, set any owner and attribute, and expand compressed data without a limit. So it
+//! An engine unpacks as root: it would create devices, set any owner and attribute, and expand compressed data without a limit. So it
 //! gets a new archive with only folders, files and symbolic links, which belong to the container's user.
 
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use archive::{Kind, Unreadable};
 use kernel::Quantity;
 use tar::{Builder, EntryType, Header};
+
+use crate::Owner;
 
 /// The latest time that fits a plain tar header. Engines refuse some times outside of that range.
 const MAX_TIME: i64 = (1 << 33) - 1;
@@ -21,7 +23,7 @@ const OF_SYSTEM: [&str; 3] = ["/dev", "/proc", "/sys"];
 
 /// Why an upload is refused, for the customer.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Refused {
+pub enum Refused {
     #[error("{0:?} leads out of the folder")]
     Outside(PathBuf),
     #[error("{0:?} is read-only")]
@@ -45,25 +47,8 @@ impl From<io::Error> for Refused {
     }
 }
 
-/// The user and the group of new files.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
-pub(super) struct Owner(pub(super) u32, pub(super) u32);
-
-impl Owner {
-    /// Returns the ids for `USER[:GROUP]`, with the text of `/etc/passwd`. A group with a name counts as the user's own.
-    pub(super) fn of(user: &str, users: &str) -> Self {
-        let (user, group) = user.split_once(':').unwrap_or((user, ""));
-        let known = users.lines().find_map(|line| match line.split(':').collect::<Vec<_>>()[..] {
-            [name, _, id, group, ..] if name == user || id == user => Some(Self(id.parse().ok()?, group.parse().ok()?)),
-            _ => None,
-        });
-        let known = known.unwrap_or_default();
-        Self(user.parse().unwrap_or(known.0), group.parse().unwrap_or(known.1))
-    }
-}
-
 /// A folder of a container that gets an archive.
-pub(super) struct Destination {
+pub struct Destination {
     folder: PathBuf,
     /// The container's mounts, each with whether it is writable.
     mounts: Vec<(PathBuf, bool)>,
@@ -72,7 +57,7 @@ pub(super) struct Destination {
 
 impl Destination {
     /// `is_writable` is about the container's own layer.
-    pub(super) fn new(
+    pub fn new(
         folder: PathBuf,
         is_writable: bool,
         mounts: impl Iterator<Item = (PathBuf, bool)>,
@@ -83,7 +68,7 @@ impl Destination {
     }
 
     /// Returns the folder into which the engine must unpack. The container can replace no mount with a link.
-    pub(super) fn mount(&self) -> &Path {
+    pub fn mount(&self) -> &Path {
         self.mount_of(&self.folder).filter(|(_, is_writable)| *is_writable).map_or(Path::new("/"), |(path, _)| path)
     }
 
@@ -103,7 +88,7 @@ impl Destination {
 }
 
 /// Writes the archive for the engine, and returns the number of its entries, which take at most `room` bytes.
-pub(super) fn rewrite(from: impl Read, to: impl Write, destination: &Destination, room: u64) -> Result<u64, Refused> {
+pub fn rewrite(from: impl Read, to: impl Write, destination: &Destination, room: u64) -> Result<u64, Refused> {
     let mut rewritten = Builder::new(BufWriter::with_capacity(BUFFER, to));
     let mut entries = 0;
     let mut used = 0_u64;
@@ -215,12 +200,5 @@ mod tests {
         };
         assert!(deep(|number| format!("{}{number}", "a/".repeat(40))).is_ok());
         assert!(deep(|number| format!("{number}{}", "/a".repeat(40))).unwrap_err().contains("free storage"));
-    }
-
-    #[test]
-    fn users_are_found_by_name_or_number() {
-        let users = "root:x:0:0::/:/bin/sh\nweb:x:101:102::/:/bin/sh\n";
-        let owners = ["", "web", "101", "5", "web:9"].map(|user| Owner::of(user, users));
-        assert_eq!(owners, [Owner(0, 0), Owner(101, 102), Owner(101, 102), Owner(5, 0), Owner(101, 9)]);
     }
 }

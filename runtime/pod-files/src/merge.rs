@@ -15,7 +15,7 @@ use rustix::fs::{AtFlags, Mode, OFlags, mkdirat, openat, renameat, unlinkat};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
-use super::uploads::Owner;
+use crate::Owner;
 
 /// Any user can add files to the folders: many images start as root, and then change their user.
 const FOLDER_MODE: u32 = 0o777;
@@ -24,21 +24,23 @@ const RECORD: &str = ".tombolo-files";
 const MAX_RECORD: usize = 4 * MAX_POD;
 /// The name of a file until it is complete.
 const STAGED: &str = ".tombolo-staged";
+/// The most files that a warning names.
+const MAX_NAMED: usize = 5;
 
 /// Paths, contents and permissions.
-pub(super) type Files = Vec<(String, Vec<u8>, u32)>;
+pub type Files = Vec<(String, Vec<u8>, u32)>;
 /// The digests and permissions of submitted files, by their paths.
-pub(super) type Record = BTreeMap<String, (Digest, u32)>;
+pub type Record = BTreeMap<String, (Digest, u32)>;
 
-/// The submitted files of a volume, for the program in the namespace.
+/// The submitted files of a volume, for the program that mounts it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Seed {
-    pub(super) volume: usize,
+pub struct Seed {
+    pub volume: usize,
     /// The owner of new files.
-    pub(super) owner: Owner,
-    pub(super) files: Files,
+    pub owner: Owner,
+    pub files: Files,
     /// Stands in for the record of a volume that has none.
-    pub(super) earlier: Record,
+    pub earlier: Record,
 }
 
 /// What a volume has at a path.
@@ -56,12 +58,12 @@ enum Found {
 /// The root folder of a volume.
 struct Root(File);
 
-pub(super) fn record_of(files: &Files) -> Record {
+pub fn record_of(files: &Files) -> Record {
     files.iter().map(|(path, content, mode)| (path.clone(), (Digest::of(content), *mode))).collect()
 }
 
 /// Returns whether a volume differs from its submitted files.
-pub(super) fn is_changed(folder: &Path) -> io::Result<bool> {
+pub fn is_changed(folder: &Path) -> io::Result<bool> {
     let root = Root(File::open(folder)?);
     let Some(record) = root.record()? else { return Ok(false) };
     for (path, (digest, _)) in &record {
@@ -73,9 +75,27 @@ pub(super) fn is_changed(folder: &Path) -> io::Result<bool> {
     Ok(record.is_empty())
 }
 
+/// Returns the warnings about the conflicts in a volume that a container mounts at a path.
+pub fn describe((container, path): (&str, &str), is_single_file: bool, conflicts: &[String]) -> Vec<String> {
+    let warning = |files: &[String]| {
+        let (files, remedy) = if is_single_file {
+            (
+                path.to_owned(),
+                "mount the file with ':ro', or discard the container's version: run `tombolo stop`, `tombolo volume \
+                delete` and `tombolo start`",
+            )
+        } else {
+            let paths: Vec<_> = files.iter().map(|file| format!("{path}/{}", file.escape_debug())).collect();
+            (paths.join(", "), "make the same change with `tombolo cp` or `tombolo exec`, and run `tombolo restart`")
+        };
+        format!("conflict: '{container}' keeps its own version of {files}; to use yours, {remedy}")
+    };
+    conflicts.chunks(MAX_NAMED).map(warning).collect()
+}
+
 impl Seed {
     /// Applies the changes since the last submission, and returns the paths at which a container's version has stayed instead.
-    pub(super) fn merge(mut self, folder: &Path) -> io::Result<Vec<String>> {
+    pub fn merge(mut self, folder: &Path) -> io::Result<Vec<String>> {
         let root = Root(File::open(folder)?);
         // A folder that was downloaded from a volume contains its record.
         self.files.retain(|(path, ..)| ![RECORD, STAGED].iter().any(|own| Path::new(path).starts_with(own)));
