@@ -10,6 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use driver::links::{MAX_CONNECTIONS, serve};
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, Probe, TCPSocketAction};
 use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicySpec};
@@ -17,6 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use super::cluster::Cluster;
@@ -138,12 +140,44 @@ fn pod(own: &OwnPod, command: &str, target: SocketAddr) -> Pod {
 pub fn serve_network_test(target: SocketAddr) -> BoxFuture<'static, io::Result<()>> {
     Box::pin(async move {
         let listener = on_all_addresses(PORT, TcpListener::bind).await?;
-        loop {
-            let (mut client, _) = listener.accept().await?;
-            let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(target)).await;
-            let answer = if matches!(connected, Ok(Ok(_))) { OPEN } else { CLOSED };
-            // The client may be gone.
-            let _ = client.write_u8(answer).await;
-        }
+        answer_clients(listener, move || async move { TcpStream::connect(target).await.is_ok() }).await;
+        Ok(())
     })
+}
+
+/// Answers all clients at once. Most networks drop forbidden packets, so an answer takes longer than the pause between the
+/// kubelet's probes.
+async fn answer_clients<F: Future<Output = bool> + Send + 'static>(listener: TcpListener, connects: impl Fn() -> F) {
+    serve(listener, Arc::new(Semaphore::new(MAX_CONNECTIONS)), |mut client| {
+        let connecting = timeout(CONNECT_TIMEOUT, connects());
+        async move { client.write_u8(if connecting.await == Ok(true) { OPEN } else { CLOSED }).await }
+    })
+    .await;
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use tokio::sync::Barrier;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_slow_answer_does_not_delay_the_next_client() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let mut clients = [TcpStream::connect(address).await.unwrap(), TcpStream::connect(address).await.unwrap()];
+        let both = Arc::new(Barrier::new(2));
+        tokio::spawn(answer_clients(listener, move || {
+            let both = Arc::clone(&both);
+            async move {
+                both.wait().await;
+                true
+            }
+        }));
+        for client in &mut clients {
+            assert_eq!(client.read_u8().await.unwrap(), OPEN);
+        }
+    }
 }
