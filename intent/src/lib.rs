@@ -77,7 +77,7 @@ pub use order::Condition;
 pub use out::{Out, OutKind};
 pub use parse::{ParseError, Parsed, parse, parse_many};
 pub use policy::Policy;
-pub use ports::{ALL_PORTS, Port, PortSource, Protocol, UDP};
+pub use ports::{ALL_PORTS, CLUSTER_PORTS, Port, PortSource, Protocol, UDP};
 pub use resubmission::{NO_HOSTS, PERMITTED_HOSTS};
 pub use schedule::{Overlap, Run, Schedule};
 pub use service_names::{ServicePlace, current_name, label};

@@ -10,6 +10,8 @@ use super::{
 
 /// The word among the runtimes of offers for nodes whose containers reach all TCP ports of each other.
 pub const ALL_PORTS: &str = "all-ports";
+/// The word for clusters, whose containers do so only if they all run there.
+pub const CLUSTER_PORTS: &str = "all-ports-in-cluster";
 /// The word for nodes whose containers serve and reach UDP ports.
 pub const UDP: &str = "udp";
 
@@ -62,11 +64,15 @@ impl Port {
 impl Intent {
     /// Returns the words that the offers for its containers need among their runtimes. The providers of clients need them, too.
     pub fn port_words(&self) -> Vec<&'static str> {
-        let workloads = || self.workloads.iter().map(|component| &component.workload);
-        let has_all = self.has_names() && workloads().any(|workload| workload.all_ports);
-        let mut ports = workloads().flat_map(|workload| &workload.ports);
+        let has_all = self.needs_all_ports();
+        let mut ports = self.workloads.iter().flat_map(|component| &component.workload.ports);
         let has_udp = ports.any(|port| port.protocol == Protocol::Udp && !port.optional);
         has_all.then_some(ALL_PORTS).into_iter().chain(has_udp.then_some(UDP)).chain(self.worker_word()).collect()
+    }
+
+    /// Returns whether its containers may connect to ports of each other that they haven't listed.
+    pub fn needs_all_ports(&self) -> bool {
+        self.has_names() && self.workloads.iter().any(|component| component.workload.all_ports)
     }
 
     /// Returns the protocol of a workload's port.

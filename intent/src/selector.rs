@@ -9,7 +9,7 @@ use rear_proto::{
     workload::{Image, Workload},
 };
 
-use crate::{Constraints, Intent};
+use crate::{ALL_PORTS, CLUSTER_PORTS, Constraints, Intent, NO_ROOT, NO_VOLUMES};
 
 impl Intent {
     /// Returns the selector for a replica of the named workload.
@@ -40,7 +40,19 @@ pub fn selector(workload: &Workload, place: &Constraints, port_words: &[&str]) -
     library_words.extend(workload.image.has_worker().then_some(WORKERS));
     library_words.extend(workload.image.needs_compose().then_some(COMPOSE));
     let words = library_words.into_iter().chain(port_words.iter().copied().filter(|_| is_container));
-    filters.extend(words.map(|word| Filter::Word(Field::Runtime, WordTest::Is(word.to_owned()))));
+    let test = |word: &str| match word {
+        // The orchestrator narrows this to one of them as soon as a replica has a place.
+        ALL_PORTS => WordTest::In([ALL_PORTS, CLUSTER_PORTS].map(str::to_owned).into()),
+        word => WordTest::Is(word.to_owned()),
+    };
+    filters.extend(words.map(|word| Filter::Word(Field::Runtime, test(word))));
+    if let Image::Pod(text) = &workload.image
+        && let Ok(pod) = rear_proto::pod::Pod::from_json(text)
+    {
+        let lacks = [pod.keeps_data().then_some(NO_VOLUMES), (!pod.seeds.is_empty()).then_some(NO_ROOT)];
+        let not = |word: &str| Filter::Word(Field::Runtime, WordTest::NotIn(vec![word.to_owned()]));
+        filters.extend(lacks.into_iter().flatten().map(not));
+    }
     let mut need = workload.resources;
     need.pods = need.pods.max(Quantity::units(1));
     for resource in Resource::ALL {

@@ -41,6 +41,7 @@ mod batch;
 pub mod config;
 mod context;
 mod endpoints;
+mod home;
 mod intent_state;
 pub mod local_images;
 mod manager;

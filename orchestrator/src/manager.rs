@@ -253,6 +253,9 @@ impl Manager {
                     state.ready(cx, index, request, assignment, (place, data));
                 });
             }
+            ToOrchestrator::InCluster { request, cluster } => {
+                self.with_replica(cx, request, |state, _, index| state.set[index].note_cluster(request, cluster));
+            }
             ToOrchestrator::Outlook { request, outlook } => {
                 self.with_replica(cx, request, |state, _, index| state.set[index].note_outlook(outlook));
             }

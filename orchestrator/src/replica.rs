@@ -12,6 +12,7 @@ mod events;
 mod eviction;
 pub(crate) mod exit;
 pub(crate) mod finished;
+mod home;
 mod identity;
 mod idle;
 mod idle_data;

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use kernel::{DomainKey, FlavourId, NodeId, Resources, Time};
+use manager_messages::ClusterId;
 use rear_proto::{Epoch, flavour::Party, lending::LendingTerms, local::Candidate, price::Rate};
 
 use crate::{packing::PackingCost, setbacks::Source};
@@ -16,6 +17,7 @@ pub(crate) struct Attempt {
     /// The owner according to the seller, and the origin that all paths to the capacity share.
     pub(crate) capacity: (NodeId, FlavourId),
     pub(crate) source: Source,
+    pub(crate) cluster: Option<ClusterId>,
     /// Whether the seller is the owner, and not a relay.
     pub(crate) direct: bool,
     /// Other sellers of the same offer, for an order that doesn't reach the owner.
@@ -48,6 +50,7 @@ impl Attempt {
             packing: PackingCost::default(),
             seen,
             source,
+            cluster: ClusterId::read(&flavour.properties),
             seller: flavour.provider,
             flavour: flavour.id,
             domain: flavour.domain.key,

@@ -76,7 +76,7 @@ pub use eviction::{EVICTION_PREFIX, Eviction};
 pub use hours::{BadHours, Hours};
 pub use lending::{FIRM_PROPERTY, LENDING_KEY, Lending, LendingChange, MAX_NOTICE, Pause};
 pub use manager::Manager;
-pub use manager_messages::{EngineState, Notice, OutsideUse};
+pub use manager_messages::{ClusterId, EngineState, Notice, OutsideUse};
 pub use messages::{Effect, EvictionCommand, EvictionOrder, Input};
 pub use rank::{Ranked, Why};
 pub use rating::Rating;

@@ -28,7 +28,7 @@ use kernel::{
     Wake,
     planted::{self, Bug},
 };
-use manager_messages::{PeerOutcome, RemoteData, Share, Site, ToRear};
+use manager_messages::{ClusterId, PeerOutcome, RemoteData, Share, Site, ToOrchestrator, ToRear};
 use rear_proto::{
     Flavour, RecordError, Selector, Table,
     flavour::Domain,
@@ -294,7 +294,8 @@ impl Manager {
     fn handle_message(&mut self, cx: &mut Context<'_>, message: ToRear) {
         match message {
             ToRear::LookUp { request, selector, data, options, origin, trace } => {
-                let found = if options.avoids(Site::Local) {
+                let was_too_small = options.together.is_some_and(|it| it.after == Some(ClusterId::of_node(self.me)));
+                let found = if options.avoids(Site::Local) || was_too_small {
                     Ok(None)
                 } else {
                     self.look_up(cx, request, &selector, data, origin, trace)
@@ -302,6 +303,9 @@ impl Manager {
                 if let Ok(Some(allocation)) = found {
                     self.report_local_use(cx, allocation, options.user);
                     self.capacity.note_local_holder(cx, allocation, options);
+                    if let Some(cluster) = self.cluster_of(allocation) {
+                        cx.emit(Effect::Orchestrator(ToOrchestrator::InCluster { request, cluster }));
+                    }
                 }
                 let preempts = options.stands_by && !matches!(found, Ok(Some(_)));
                 match preempts.then(|| self.preempt_here(cx, &selector, data, options, origin)).flatten() {

@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, Quantity, Resource, Resources, Span, Time};
-use manager_messages::{DataPlace, OfferQuery, RemoteData, SearchOptions};
+use manager_messages::{ClusterId, DataPlace, OfferQuery, RemoteData, SearchOptions};
 use rear_proto::{Code, Mode, Refusal, Selector, Trace, price::Rate, selector::Filter, story::Action, stub::Stub};
 
 use crate::{
@@ -42,6 +42,8 @@ pub(crate) struct Request {
     pub(crate) bought: Option<(NodeId, FlavourId)>,
     /// The party that answers for that offer.
     pub(crate) source: Option<Source>,
+    /// The cluster behind that offer.
+    pub(crate) cluster: Option<ClusterId>,
     /// The result of its search, once it has ordered something.
     pub(crate) choice: Option<Choice>,
     /// Where its data is, once it has a contract.
@@ -162,6 +164,7 @@ impl Request {
             search: None,
             bought: None,
             source: None,
+            cluster: None,
             choice: None,
             place: None,
             ending: BTreeSet::new(),

@@ -13,10 +13,10 @@ use daemon_host::{host::AgentHandle, stored::StoredMap};
 use futures::{FutureExt as _, future::BoxFuture};
 use kernel::{ContractId, Key};
 use network::networks::Replica;
-use orchestrator::intent::Protocol;
+use orchestrator::{intent::Protocol, services::Backend};
 use parking_lot::Mutex;
 use rear_proto::{Refusal, local::Placement};
-use runtime::{Driver, MorePorts, Name, NamedPort, Names, Network, Stream};
+use runtime::{Driver, MorePorts, Name, NamedPort, Names, Network, Replicas, Stream};
 use tokio::sync::watch;
 use vfabric::messages::Instance;
 
@@ -291,6 +291,14 @@ impl Network for WorkloadNetwork {
         self.open_with(Protocol::Udp, id, name, port).await
     }
 
+    async fn replicas(&self, id: &str, name: &str) -> Replicas {
+        let found = self.find_replicas(id, name).await.unwrap_or_default();
+        let mut replicas = Replicas::default();
+        replicas.has_others = found.contains(&None);
+        replicas.here = found.into_iter().flatten().collect();
+        replicas
+    }
+
     fn more_ports(&self, id: &str, name: &str) -> MorePorts {
         let known = self.0.known(id);
         let more = known.as_ref().and_then(|known| known.more.0.get(name));
@@ -302,6 +310,33 @@ impl Network for WorkloadNetwork {
 }
 
 impl WorkloadNetwork {
+    /// Returns each replica behind a name with all ports: its id if it runs on this node.
+    async fn find_replicas(&self, id: &str, name: &str) -> Option<Vec<Option<String>>> {
+        let parts = self.0.parts.get()?;
+        let contract = match parts.user_of(id).await? {
+            User::Customer(contract, _) => contract,
+            User::Own(Instance { allocation, workload }) => {
+                let services = parts.tunnels.services_of(Placement::Local(allocation), &workload, None).await?;
+                let all = services.services.iter().find(|it| it.name == name)?.all_ports.as_ref()?;
+                let here = |it: &Backend| match it.on {
+                    Placement::Local(allocation) => {
+                        Some(Instance { allocation, workload: it.workload.clone() }.to_string())
+                    }
+                    Placement::Remote(_) => None,
+                };
+                return Some(all.backends.iter().map(here).collect());
+            }
+        };
+        let known = self.0.known(id)?;
+        let backends = &known.more.0.get(name)?.all.as_ref()?.backends;
+        let mut here = known.here.clone();
+        // The list may have arrived before the replica itself.
+        if backends.iter().any(|it| !here.contains_key(&it.token)) {
+            here.extend(parts.find_here(contract, &known.list, &known.more).await);
+        }
+        Some(backends.iter().map(|it| here.remove(&it.token)).collect())
+    }
+
     async fn open_with(&self, protocol: Protocol, id: &str, name: &str, port: u16) -> io::Result<Box<dyn Stream>> {
         let refused = |refusal: Refusal| io::Error::new(io::ErrorKind::ConnectionRefused, refusal.to_string());
         let parts = self.0.parts.get().ok_or(io::ErrorKind::NotConnected)?;

@@ -7,7 +7,8 @@ use agent::Command;
 use daemon_files::{config::RUNTIME, measure};
 use daemon_host::host::AgentHandle;
 use kernel::{FlavourId, Quantity, Resources};
-use rear::offer::Offer;
+use orchestrator::intent::{NO_ROOT, NO_VOLUMES};
+use rear::{ClusterId, offer::Offer};
 use rear_proto::{
     Kind, Refusal,
     flavour::{DOMAIN_ONLY, FROM_CLUSTER, Location},
@@ -42,7 +43,10 @@ pub(crate) fn default_template() -> Offer {
 impl Seller {
     /// Keeps the offers up to date until the driver ends.
     pub(super) async fn offer_machines(&self) {
-        let Provider { cluster, template, limits, sources, is_isolated, .. } = &self.provider;
+        let Provider { cluster, template, limits, sources, is_isolated, status, .. } = &self.provider;
+        let mut template = template.clone();
+        ClusterId::of_node(self.node).write(&mut template.properties);
+        let mut volume_limits = cluster.volume_limits();
         let (mut machines, mut offered) = (cluster.machines(), BTreeMap::new());
         let (mut is_isolated, mut changes) = (is_isolated.subscribe(), self.agent.watch());
         let names = Names { template: &template.name, node: self.node };

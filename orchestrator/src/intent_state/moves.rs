@@ -65,12 +65,12 @@ impl IntentState {
         if !self.set.is_live() {
             return Err(Refusal::new(Code::Closed, "the application has ended"));
         }
-        for part in parts.iter_mut() {
+        for part in parts.iter() {
             if !part.sources.iter().all(|it| self.set.holding(it.place.into()).is_ok_and(|it| !it.data.is_gone)) {
                 return Err(Refusal::new(Code::NotFound, "the old provider no longer has the data"));
             }
-            part.tend(cx, &mut self.set, intent);
         }
+        Part::tend_all(parts, cx, &mut self.set, intent);
         cx.set_timer(TimerKind::Move, cx.now + ORDER_RETRY_PAUSE);
         if let Some(blocked) = parts.iter().find(|it| it.is_blocked(&self.set)) {
             let timeout = if blocked.target.is_some() || blocked.stands_by { OUTAGE_TIMEOUT } else { SEARCH_TIMEOUT };

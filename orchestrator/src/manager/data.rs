@@ -86,6 +86,7 @@ impl Manager {
         message: &ToOrchestrator,
     ) -> Option<()> {
         let (ToOrchestrator::LookedUp { request, .. }
+        | ToOrchestrator::InCluster { request, .. }
         | ToOrchestrator::Ready { request, .. }
         | ToOrchestrator::Failed { request, .. }
         | ToOrchestrator::Ended { request, .. }
@@ -100,6 +101,7 @@ impl Manager {
         }
         let is_local = matches!(self.intents.get(&id)?.set.custody.ordered_data(request)?, DataPlace::Local(_));
         let news = match message {
+            ToOrchestrator::InCluster { .. } => return Some(()),
             ToOrchestrator::LookedUp { local: Some(allocation), .. } => {
                 OrderNews::Found(Placement::Local(*allocation), None)
             }

@@ -8,6 +8,7 @@ mod capacity_intents;
 mod data;
 mod deletion;
 mod failover;
+mod homes;
 mod idle_data;
 mod image_needs;
 mod image_volumes;

@@ -244,6 +244,8 @@ impl ReplicaSet {
             let is_in_engine = self.contract.is_none() && replica.workload.image.needs_compose();
             replica.data = Some(ReplicaData { is_in_engine, ..ReplicaData::new(place, node, Span::ZERO) });
         }
+        let cluster = replica.found_cluster();
+        replica.data.iter_mut().for_each(|data| data.cluster = cluster.or(data.cluster));
         self.replicas[index].note_terms(cx, terms);
     }
 

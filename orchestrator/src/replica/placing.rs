@@ -113,6 +113,7 @@ impl ReplicaSet {
             Some(DataPlace::Remote(data)) => Some(data),
             Some(DataPlace::Local(_)) | None => None,
         };
+        let selector = self.selector(index);
         let replica = &mut self.replicas[index];
         replica.state = State::Acquiring { request, stage: Stage::Discovering };
         cx.requests.mark_remote(request);
@@ -120,7 +121,7 @@ impl ReplicaSet {
         cx.record_step(request, Action::PassedToRear);
         cx.emit(Effect::Rear(ToRear::Acquire {
             request,
-            selector: self.intent.selector(&replica.component, &replica.workload),
+            selector,
             mode,
             term: self.intent.term,
             away,
@@ -147,7 +148,7 @@ impl ReplicaSet {
     pub(crate) fn needs(&self) -> impl Iterator<Item = Need> {
         self.shown().map(|(index, replica)| Need {
             replica: replica.workload.name.clone(),
-            selector: self.intent.selector(&replica.component, &replica.workload),
+            selector: self.selector(index),
             ceiling: self.ceiling(index),
             local_build: self.local_build(index),
             tie: replica.tie(),
@@ -357,17 +358,17 @@ impl Placer {
             cx.emit(Effect::Rear(ToRear::Use { request, contract, trace: trace(request) }));
         } else {
             replica.state = State::LookingUp { request };
-            let selector = set.intent.selector(&replica.component, &replica.workload);
+            let origin = replica.origin;
             cx.emit(Effect::Rear(ToRear::LookUp {
                 request,
-                selector,
+                selector: set.selector(index),
                 data: match data {
                     Some(DataPlace::Local(allocation)) => Some(allocation),
                     Some(DataPlace::Remote(_)) | None => None,
                 },
                 // Any other replica first looks for free capacity elsewhere.
                 options: SearchOptions { stands_by: options.stands_by && (is_pinned || data.is_some()), ..options },
-                origin: replica.origin,
+                origin,
                 trace: trace(request),
             }));
         }
@@ -419,6 +420,7 @@ impl Placer {
         if differs || set[index].data.is_some_and(|data| data.is_claimed) {
             set.redeploy(cx, index);
         }
+        self.keep_together(cx, set);
         self.advance(cx, set);
         self.begin_next_portion(cx, set);
     }

@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{Key, RequestId, Span, Time};
-use manager_messages::{DataPlace, DataTerms, RemoteData, SearchOptions, ToOrchestrator, ToRear, ToVfabric};
+use manager_messages::{
+    ClusterId, DataPlace, DataTerms, RemoteData, SearchOptions, ToOrchestrator, ToRear, ToVfabric, Together,
+};
 use rear_proto::{Code, Mode, Refusal, Trace, local::Placement};
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +20,7 @@ use super::{
 };
 use crate::{
     context::Context,
+    home::Home,
     intent::Intent,
     messages::Effect,
     volumes::{CopySource, DataAccess, DataCopy, PlaceId},
@@ -60,6 +63,12 @@ pub(crate) struct Part {
     /// The order for the target, with its contract once it has one.
     #[serde(skip)]
     order: Option<(RequestId, Option<Placement>)>,
+    /// The cluster in which that order has found a place.
+    #[serde(skip)]
+    cluster: Option<ClusterId>,
+    /// The home that the order must keep to, because another part has chosen it.
+    #[serde(skip)]
+    within: Option<Home>,
     #[serde(skip)]
     next_order: Time,
     /// Whether a provider has agreed to make room for the target.
@@ -149,6 +158,8 @@ impl Part {
             number,
             target: None,
             order: None,
+            cluster: None,
+            within: None,
             next_order: Time::default(),
             stands_by: false,
             obstacle: None,
@@ -174,8 +185,22 @@ impl Part {
         self.order.is_some_and(|(own, _)| own == request)
     }
 
-    /// Keeps its source open and its target ordered.
-    pub(crate) fn tend(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, next: &Intent) {
+    /// Returns where its volumes will be, once it has found a place.
+    fn home(&self) -> Option<Home> {
+        let is_staying = self.progress() == Copied::Needless;
+        self.target.map(|it| it.cluster).or(is_staying.then_some(self.cluster)).map(Home::of)
+    }
+
+    /// Keeps the sources of all parts open, and their targets ordered. If they need one home, the first part chooses it.
+    pub(crate) fn tend_all(parts: &mut [Self], cx: &mut Context<'_>, set: &mut ReplicaSet, next: &Intent) {
+        let home = parts.iter().find_map(Self::home).filter(|_| next.needs_all_ports());
+        for (number, part) in parts.iter_mut().enumerate() {
+            part.within = home;
+            part.tend(cx, set, next, number == 0 || home.is_some() || !next.needs_all_ports());
+        }
+    }
+
+    fn tend(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, next: &Intent, may_order: bool) {
         if self.progress() == Copied::Needless {
             return self.sources.iter().for_each(|it| set.close_data(cx, it.access()));
         }
@@ -184,7 +209,7 @@ impl Part {
                 self.obstacle = Some(refusal.text());
             }
         }
-        if self.order.is_none() && self.next_order <= cx.now {
+        if may_order && self.order.is_none() && self.next_order <= cx.now {
             let request = cx.open(usize::MAX, 0);
             self.order = Some((request, None));
             self.request_target(cx, next, request, true);
@@ -250,6 +275,7 @@ impl Part {
     ) {
         let Some((request, _)) = self.order else { return };
         let (on, node, place, terms) = match *message {
+            ToOrchestrator::InCluster { cluster, .. } => return self.cluster = Some(cluster),
             ToOrchestrator::LookedUp { local: None, .. } => {
                 return match next.local_build(&self.heir) {
                     Some(build) => {
@@ -305,6 +331,7 @@ impl Part {
         self.obstacle = None;
         self.target = Some(ReplicaData {
             becomes_overdue: terms.becomes_overdue,
+            cluster: self.cluster,
             ..ReplicaData::new(place, node, terms.kept_for)
         });
     }
@@ -386,7 +413,8 @@ impl Part {
     /// Orders what the replica will need, so that it finds room after the copy.
     fn request_target(&self, cx: &mut Context<'_>, next: &Intent, request: RequestId, may_be_here: bool) {
         let Some(workload) = next.component(&self.heir).map(|it| it.replica(1)) else { return };
-        let selector = next.selector(&self.heir, &workload);
+        let mut selector = next.selector(&self.heir, &workload);
+        self.within.into_iter().for_each(|home| home.narrow(&mut selector));
         let origin = self.origin(cx);
         let trace = Trace::None;
         let (local, remote) = match self.target.map(|it| it.place) {
@@ -400,6 +428,7 @@ impl Part {
             workload: Some(workload_key(next, &self.heir)),
             data_label: data_label(next, &self.name, false),
             stands_by: true,
+            together: (next.needs_all_ports() && self.within.is_none()).then(Together::default),
             ..SearchOptions::default()
         };
         cx.emit(Effect::Rear(if may_be_here && remote.is_none() {

@@ -6,6 +6,7 @@ use std::{
 };
 
 use kernel::{ClockCorrection, ContractId, IntentId, Key, Rebase, RequestId, Time};
+use manager_messages::ClusterId;
 use rear_proto::{Action, Step, local::Placement, story::StepNode};
 use serde::{Deserialize, Serialize};
 
@@ -89,6 +90,8 @@ pub(crate) struct ReplicaSet {
     pub(super) interrupted: Option<Time>,
     /// Whether all replicas have had a place at the same time; from then on each is replaced individually.
     pub(super) was_placed: bool,
+    /// The cluster that had no room for all replicas in the latest search.
+    pub(super) tried_cluster: Option<ClusterId>,
     /// When each phase ended; set once the intent has run.
     pub(super) times: Times,
     pub(super) replicas: Vec<Replica>,
@@ -162,6 +165,7 @@ impl ReplicaSet {
             has_run: false,
             interrupted: None,
             was_placed: false,
+            tried_cluster: None,
             times: Times::default(),
             replicas,
             releases: Vec::new(),

@@ -61,6 +61,7 @@ impl Placer {
                 .filter(|_| !set[index].is_slot() && !set[index].is_service()),
             stands_by: can_wait && !set.buys_capacity() && !set[index].is_service() && self.queue.may_stand_by(cx.now),
             siblings: siblings.fold(Resources::default(), |sum, it| sum.saturating_add(&it.workload.resources)),
+            together: set.together(index),
             reservation: self.queue.reservation(cx, set, index),
         }
     }

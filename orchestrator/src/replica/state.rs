@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::{ClockCorrection, ContractId, FlavourId, Key, NodeId, Rebase, RequestId, Span, Time};
-use manager_messages::{DataPlace, Outlook, RemoteData};
+use manager_messages::{ClusterId, DataPlace, Outlook, RemoteData};
 use rear_proto::{
     Action, Refusal,
     data::StopOrder,
@@ -145,6 +145,9 @@ pub(crate) struct ReplicaData {
     /// Whether its lender has taken the machine back, or has given notice of that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_preempted: bool,
+    /// The cluster in which it is; `None` for a machine, and for a cluster of an earlier version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster: Option<ClusterId>,
 }
 
 kernel::rebase!(ReplicaData: until);
@@ -254,6 +257,8 @@ pub(crate) struct Course {
     pub(super) loan_price: Option<Rate>,
     /// Its latest search, if that has found something to wait for.
     pub(super) outlook: Option<(RequestId, Outlook)>,
+    /// Its latest search that has found a place in a cluster.
+    pub(super) cluster: Option<(RequestId, ClusterId)>,
     /// Whether an update has ended its contract, and it has yet to get the next one.
     pub(super) is_returning: bool,
     /// The bytes in the volumes that it no longer mounts. They count towards its limit at the provider.
@@ -295,6 +300,7 @@ impl ReplicaData {
             may_be_absent: false,
             has_writable_files: false,
             is_preempted: false,
+            cluster: None,
         }
     }
 

@@ -26,6 +26,12 @@ impl ReplicaSet {
         !passes && self.contract.is_some()
     }
 
+    /// Returns the replicas that need a place and aren't slots or accounts.
+    pub(crate) fn unplaced(&self) -> impl Iterator<Item = usize> {
+        let is_unplaced = |it: &Replica| it.needs_place() && !it.is_slot() && !it.is_service();
+        (0..self.replicas.len()).filter(move |index| is_unplaced(&self.replicas[*index]))
+    }
+
     /// Takes back the new deadline that an update has set.
     pub(crate) fn backdate(&mut self, arrived: Time) {
         self.arrived = arrived;
@@ -90,6 +96,7 @@ impl Placer {
             set.wait(cx, index, pause);
             return self.advance(cx, set);
         }
+        set.note_tried_home();
         // The row must not name released places.
         cx.is_dirty |= set.replicas.iter().any(|replica| replica.on().is_some());
         (0..set.replicas.len()).for_each(|index| set.stop_and_release(cx, index));
@@ -134,10 +141,11 @@ impl Placer {
     pub(super) fn fail_wait(&self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
         let mut why =
             set.reason.take().unwrap_or_else(|| "the node stopped before it found capacity".to_owned().into());
-        if let Some((_, slot)) = set.shown().find(|(_, replica)| replica.is_slot())
-            && let Some(trouble @ Trouble::Refused(_)) = &slot.course.trouble
+        let is_surveyed = |it: &Replica| it.is_slot() || self.unsuitable(set, it).is_some();
+        if let Some((_, replica)) = set.shown().find(|(_, replica)| is_surveyed(replica))
+            && let Some(trouble @ Trouble::Refused(_)) = &replica.course.trouble
         {
-            why.text = self.sentence(set, slot, trouble);
+            why.text = self.sentence(set, replica, trouble);
         }
         let limit = self.queue.wait_limit(set);
         let limit = if limit == set.intent.wait_limit() { limit } else { limit.rounded() };

@@ -27,6 +27,8 @@ pub struct SearchOptions {
     pub data_label: Option<crate::DataLabel>,
     /// The need of the other replicas that must start together with this one.
     pub siblings: Resources,
+    /// Set if the other containers of the intent will have to follow its choice.
+    pub together: Option<crate::cluster::Together>,
     /// A machine that is being cleared for an intent ahead of this one.
     pub reservation: Option<Reservation>,
 }

@@ -16,6 +16,7 @@
 //! Types that the host of an agent also sees are in [`rear_proto::local`].
 
 mod buying;
+mod cluster;
 mod contract;
 mod data;
 mod discovery;
@@ -32,6 +33,7 @@ mod users;
 mod vfabric;
 
 pub use buying::{BoughtContract, FoundContract, OrderPlan, Outlook, Reservation, SearchOptions, Site};
+pub use cluster::{CLUSTER_PROPERTY, ClusterId, Together};
 pub use contract::ToContract;
 pub use data::{DataLabel, DataPlace, DataTerms, DiskUse, Keep, LeftData, RemoteData};
 pub use discovery::ToDiscovery;

@@ -15,6 +15,7 @@ use rear_proto::{
 
 use crate::{
     buying::Outlook,
+    cluster::ClusterId,
     data::{DataPlace, DataTerms},
 };
 
@@ -61,6 +62,13 @@ pub enum ToOrchestrator {
         place: Option<DataPlace>,
         /// How it treats data; `None` if it is an earlier version.
         data: Option<DataTerms>,
+    },
+    /// Sent just before `LookedUp` or `Ready`, if the place is in a cluster.
+    InCluster {
+        /// The request.
+        request: RequestId,
+        /// The cluster.
+        cluster: ClusterId,
     },
     /// Sent just before `Failed`, if there will be room later.
     Outlook {

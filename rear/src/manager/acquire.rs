@@ -6,7 +6,7 @@ use kernel::{
     AllocationId, FlavourId, Key, NodeId, Quantity, RequestId, Resources, Span, Time,
     planted::{self, Bug},
 };
-use manager_messages::{OfferQuery, OrderPlan, Site, ToContract, ToDiscovery, ToOrchestrator};
+use manager_messages::{ClusterId, OfferQuery, OrderPlan, Site, ToContract, ToDiscovery, ToOrchestrator};
 use rear_proto::{
     Code, Refusal, Selector, Trace,
     flavour::{Flavour, Partitionable, Party},
@@ -69,6 +69,12 @@ impl Manager {
             self.end_standby(cx, origin);
         }
         Ok(local)
+    }
+
+    /// Returns the cluster behind an allocation of this node.
+    pub(super) fn cluster_of(&self, allocation: AllocationId) -> Option<ClusterId> {
+        let flavour = self.capacity.allocation(&allocation)?.role.flavour()?;
+        ClusterId::read(&self.capacity.flavours().find(|it| it.id == flavour)?.properties)
     }
 
     /// Has the Contract Manager count the hours of a local allocation.
@@ -247,6 +253,9 @@ impl Manager {
             if self.knows_own_offers && search.rounds == 0 && self.config.rounds > 0 {
                 attempts.retain(|it| it.is_free_at_home() && !it.packing.matters());
             }
+        }
+        if let Some(together) = search.options.together {
+            attempts.sort_by_key(|it| together.rank(it.cluster));
         }
         let Some(search) = self.requests.get_mut(&id).and_then(|request| request.search.as_mut()) else { return };
         search.standby.spared.clear();

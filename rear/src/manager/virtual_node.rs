@@ -40,6 +40,7 @@ impl Manager {
         let chosen = request.search.as_ref().and_then(|search| search.current.as_ref());
         request.bought = chosen.map(|attempt| (attempt.seller.node, attempt.flavour));
         request.source = chosen.map(|attempt| attempt.source);
+        request.cluster = chosen.and_then(|attempt| attempt.cluster);
         request.source.into_iter().for_each(|source| self.setbacks.note_sale(source));
         let wanted = request.search.as_ref().and_then(|search| search.data);
         let origin_of = |attempt: &Attempt| RemoteData { origin: attempt.capacity.1, channel: key };
@@ -163,6 +164,9 @@ impl Manager {
         request.search = None;
         request.report_once(cx, Action::ConsumerActivated);
         request.report_once(cx, Action::PhasesOver);
+        if let Some(cluster) = request.cluster {
+            cx.emit(Effect::Orchestrator(ToOrchestrator::InCluster { request: id, cluster }));
+        }
         cx.emit(Effect::Orchestrator(ToOrchestrator::Ready {
             request: id,
             contract: *contract,

@@ -533,3 +533,23 @@ fn among_sellers_with_setbacks_the_worst_is_last_however_cheap_it_is() {
     n.handle(discovered());
     assert_eq!(placed_order(&n.handle(cheap_and_usual(&n))).seller.node, node(3));
 }
+
+#[test]
+fn a_search_that_others_will_follow_prefers_machines_and_names_its_cluster() {
+    let cluster = crate::ClusterId::of_node(node(2));
+    let mut cheap = candidate(2);
+    cheap.flavour.price.amount = "0.01".parse().unwrap();
+    cluster.write(&mut cheap.flavour.properties);
+    let mut n = Node::new(Config::default());
+    let mut search = acquire(SELECTOR, Mode::Direct);
+    if let Input::Manager(ToRear::Acquire { options, .. }) = &mut search {
+        options.together = Some(Default::default());
+    }
+    n.handle(search);
+    let first = placed_order(&n.handle(found(vec![cheap, candidate(3)])));
+    assert_eq!(first.seller.node, node(3));
+    let key = placed_order(&n.handle(refused(first.key, Code::Unavailable, "full"))).key;
+    n.handle(signed(key, 1));
+    let is_named = |it: &Effect| matches!(it, Effect::Orchestrator(ToOrchestrator::InCluster { cluster: named, .. }) if *named == cluster);
+    assert!(n.handle(peered(1)).iter().any(is_named));
+}

@@ -40,7 +40,7 @@ fn client_gets_a_new_place_when_its_intent_gets_all_ports() {
     harness.submit_intent(intent.clone());
     intent.workloads[0].workload.all_ports = true;
     let out = harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent });
-    let needs: Vec<_> = selectors(&out).iter().map(|selector| selector.contains("runtime=all-ports")).collect();
+    let needs: Vec<_> = selectors(&out).iter().map(|selector| selector.contains("runtime in (all-ports,")).collect();
     assert_eq!(needs, [true; 2]);
 }
 

@@ -1,0 +1,40 @@
+//! Where an intent that needs all ports runs: on machines, or within one cluster. Only a container engine can pass every port on
+//! to another node.
+
+use manager_messages::{CLUSTER_PROPERTY, ClusterId};
+use rear_proto::{
+    Selector,
+    selector::{Field, Filter, WordTest},
+};
+
+use crate::intent::ALL_PORTS;
+
+/// Where the containers of an intent run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Home {
+    Machines,
+    Cluster(ClusterId),
+}
+
+impl Home {
+    pub(crate) fn of(cluster: Option<ClusterId>) -> Self {
+        cluster.map_or(Self::Machines, Self::Cluster)
+    }
+
+    /// Leaves out all other offers.
+    pub(crate) fn narrow(self, selector: &mut Selector) {
+        selector.filters.push(match self {
+            Self::Machines => Filter::Word(Field::Runtime, WordTest::Is(ALL_PORTS.to_owned())),
+            Self::Cluster(cluster) => cluster.filter(),
+        });
+    }
+
+    /// Returns whether a filter is one that [`narrow`](Self::narrow) adds.
+    pub(crate) fn is_filter(filter: &Filter) -> bool {
+        match filter {
+            Filter::Word(Field::Runtime, WordTest::Is(word)) => word == ALL_PORTS,
+            Filter::Word(Field::Property(name), _) => name == CLUSTER_PROPERTY,
+            _ => false,
+        }
+    }
+}
