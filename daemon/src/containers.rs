@@ -8,7 +8,7 @@ use daemon_files::{
     data_dir::DataDir,
 };
 use daemon_host::{clock::Clock, host::AgentHandle};
-use orchestrator::intent::{ALL_PORTS, UDP};
+use orchestrator::intent::{ALL_PORTS, CLUSTER_PORTS, UDP};
 use rear_proto::{
     Signer,
     gpu::Device,
@@ -48,11 +48,19 @@ pub(crate) struct Environment {
 /// whether it starts workers.
 pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernetes>) {
     let has_containers = config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME);
-    let words: &[&str] = match cluster {
-        None if !has_containers => &[library::FILES],
-        None => &[library::IMAGES, library::FILES, ALL_PORTS, UDP, WORKERS, WORKERS_2, COMPOSE],
-        Some(cluster) if cluster.receives_files() && config.runtime.kube_image_port > 0 => {
-            &[library::IMAGES, library::FILES]
+    let words = &match cluster {
+        None if !has_containers => vec![library::FILES],
+        None => vec![library::IMAGES, library::FILES, ALL_PORTS, UDP, WORKERS, WORKERS_2, COMPOSE],
+        Some(cluster) => {
+            let has_program = cluster.receives_files();
+            let images = (has_program && config.runtime.kube_image_port > 0).then_some(library::IMAGES);
+            let with_program = [library::FILES, WORKERS, WORKERS_2, COMPOSE].into_iter().filter(|_| has_program);
+            images
+                .into_iter()
+                .chain(with_program)
+                .chain([CLUSTER_PORTS])
+                .chain(cluster.carries_udp().then_some(UDP))
+                .collect()
         }
         Some(cluster) if cluster.receives_files() => &[library::FILES],
         Some(_) => &[],

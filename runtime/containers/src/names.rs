@@ -11,7 +11,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use driver::dns::{MAX_QUERY, MissedHosts};
-use driver::links::{MAX_CONNECTIONS, PortLimit, Target, carry, reachable, serve};
+use driver::links::{MAX_CONNECTIONS, MAX_UDP_PORTS, PortLimit, Target, carry, reachable, serve};
 use driver::logs::Logs;
 use driver::network::{MorePorts, Name, NamedPort, Names, Network};
 use driver::patterns::is_pattern;
@@ -26,9 +26,6 @@ use super::sockets::{self, Command, Listed, MISSED_NAMES, MorePublished, Publish
 
 /// Pause before the program in the namespace is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-
-/// UDP ports of all names of one pod. Each costs this node a socket and a buffer; further ones refuse datagrams.
-const MAX_UDP_PORTS: usize = 256;
 
 /// Files of the pod's folder that its containers have in `/etc`.
 pub(super) const NAME_FILES: [&str; 3] = ["hosts", "resolv.conf", "hostname"];

@@ -32,7 +32,7 @@ const BUFFER: usize = 16 << 10;
 /// The senders of a UDP socket, each as a stream. Dropping it closes the socket and ends the streams.
 pub struct Senders {
     address: SocketAddr,
-    new: mpsc::Receiver<DuplexStream>,
+    new: mpsc::Receiver<(SocketAddr, DuplexStream)>,
     _receiving: AbortOnDropHandle<()>,
 }
 
@@ -59,7 +59,16 @@ impl Senders {
     /// # Errors
     /// If the runtime is shutting down.
     pub async fn accept(&mut self) -> io::Result<Box<dyn Stream>> {
-        Ok(Box::new(self.new.recv().await.ok_or(io::ErrorKind::BrokenPipe)?))
+        Ok(self.accept_from().await?.1)
+    }
+
+    /// Does the same, and also returns the address of the sender.
+    ///
+    /// # Errors
+    /// If the runtime is shutting down.
+    pub async fn accept_from(&mut self) -> io::Result<(SocketAddr, Box<dyn Stream>)> {
+        let (from, stream) = self.new.recv().await.ok_or(io::ErrorKind::BrokenPipe)?;
+        Ok((from, Box::new(stream)))
     }
 }
 
@@ -145,7 +154,7 @@ impl Sender {
 }
 
 /// Passes each datagram to the stream of its sender, and new streams to `streams`; waits for none of them.
-async fn receive(socket: Arc<UdpSocket>, streams: mpsc::Sender<DuplexStream>) {
+async fn receive(socket: Arc<UdpSocket>, streams: mpsc::Sender<(SocketAddr, DuplexStream)>) {
     let mut senders = BTreeMap::<SocketAddr, Sender>::new();
     let mut buffer = vec![0; MAX_DATAGRAM];
     for number in 0..u64::MAX {
@@ -160,7 +169,7 @@ async fn receive(socket: Arc<UdpSocket>, streams: mpsc::Sender<DuplexStream>) {
             }
             let (near, far) = tokio::io::duplex(BUFFER);
             senders.insert(from, Sender::new(Arc::clone(&socket), from, near));
-            place.send(far);
+            place.send((from, far));
         }
         if let Some(sender) = senders.get_mut(&from) {
             sender.latest = number;

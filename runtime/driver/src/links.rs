@@ -22,6 +22,8 @@ use crate::patterns::{covering, is_pattern, read_host};
 pub const MAX_CONNECTIONS: usize = 512;
 /// Listed TCP ports of all names of one pod. Each costs this node a socket, and customers and other domains choose them.
 const MAX_PORTS: usize = 512;
+/// The same for UDP ports.
+pub const MAX_UDP_PORTS: usize = 256;
 /// Buffer for each direction of a connection.
 const BUFFER: usize = 64 * 1024;
 /// How long a client may be silent after the server has closed its side.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use driver::Stream;
 use k8s_openapi::api::networking::v1::{IPBlock, NetworkPolicyPeer};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UdpSocket};
 
 use super::cluster::Cluster;
 use super::endpoint::{Endpoint, PROGRAM};
@@ -49,6 +49,18 @@ impl Cluster {
             Some(relay) => Ok(Box::new(relay.connect(address, port).await?)),
             None => Ok(Box::new(TcpStream::connect((address, port)).await?)),
         }
+    }
+
+    /// Returns whether this node exchanges datagrams with pods. Neither the API server nor the relay forwards them.
+    pub(super) const fn carries_udp(&self) -> bool {
+        self.reaches_pods && self.relay.is_none()
+    }
+
+    /// Opens a stream for the datagrams to an address in the cluster's network.
+    pub(super) async fn send_to(&self, address: IpAddr, port: u16) -> io::Result<Box<dyn Stream>> {
+        let socket = UdpSocket::bind((self.listen_address().await, 0)).await?;
+        socket.connect((address, port)).await?;
+        Ok(driver::datagrams::stream_of(socket))
     }
 
     /// Returns this node as the peer of NetworkPolicies: by its address, and by its pod's labels, since some networks match pods

@@ -137,7 +137,12 @@ impl Kubernetes {
 
     /// Returns whether the cluster has an image of this program, which pods need for these files.
     pub fn receives_files(&self) -> bool {
-        self.cluster.relay.is_some() || self.cluster.endpoint.borrow().as_ref().is_some_and(|it| it.pod.is_some())
+        self.cluster.has_own_image()
+    }
+
+    /// Returns whether pods can serve and reach UDP ports.
+    pub fn carries_udp(&self) -> bool {
+        self.cluster.carries_udp()
     }
 
     /// Returns an id of the cluster, which no other has.

@@ -25,6 +25,8 @@ use super::names::Resolution;
 use super::program;
 use super::version::ClusterVersion;
 
+/// Resolvers wait for a minute with these options. The C library permits no more attempts.
+const PATIENT_RESOLVER: [(&str, &str); 2] = [("attempts", "5"), ("timeout", "12")];
 /// Most bytes of all values in one Secret, as API servers accept them.
 const MAX_SECRET: usize = 1 << 20;
 
@@ -89,9 +91,7 @@ impl Objects {
                 dns_config: Some(PodDNSConfig {
                     nameservers: Some(vec![resolution.name_server]),
                     // The name server doesn't answer while the pod behind a name is starting.
-                    options: spec.pod.all_ports.then(|| {
-                        vec![PodDNSConfigOption { name: Some("attempts".to_owned()), value: Some("5".to_owned()) }]
-                    }),
+                    options: spec.pod.all_ports.then(|| PATIENT_RESOLVER.map(option).into()),
                     searches: None,
                 }),
                 automount_service_account_token: Some(false),
@@ -159,6 +159,10 @@ const fn restart_policy(restart: Restart) -> &'static str {
 /// Returns a text in which nothing is a reference to a variable.
 fn literal(text: &str) -> String {
     text.replace('$', "$$")
+}
+
+fn option((name, value): (&str, &str)) -> PodDNSConfigOption {
+    PodDNSConfigOption { name: Some(name.to_owned()), value: Some(value.to_owned()) }
 }
 
 fn bundled(spec: &PodSpec, number: u32) -> Result<Vec<u8>, String> {

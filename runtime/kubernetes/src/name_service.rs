@@ -7,14 +7,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::network::NamedPort;
 use k8s_openapi::api::core::v1::Pod;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::relay::Listening;
+use super::relay::{Listening, Protocol};
 use super::service_slots::PodServices;
 
 /// How long a pod may run before the API server reports its address.
@@ -24,6 +23,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The Services of all contracts, by their namespaces and names.
 pub(super) type NameServices = Mutex<BTreeMap<String, BTreeMap<String, Arc<NameService>>>>;
+
+pub(super) type Port = (Protocol, u16);
+/// The ports of a name, each with whether a workload serves it now.
+pub(super) type Ports = BTreeMap<Port, bool>;
 
 /// The Service behind a name.
 pub(super) struct NameService {
@@ -37,11 +40,11 @@ pub(super) struct NameService {
 #[derive(Default)]
 struct State {
     /// The last published ports, with the address of this node.
-    published: Option<(Vec<NamedPort>, IpAddr)>,
+    published: Option<(Ports, IpAddr)>,
     /// The address of the Service.
     address: String,
     /// This node's port for each port of the name.
-    listeners: BTreeMap<u16, OwnPort>,
+    listeners: BTreeMap<Port, OwnPort>,
 }
 
 /// A port on which this node listens for pods.
@@ -56,7 +59,7 @@ pub(super) struct Published {
     /// Its address.
     pub(super) address: String,
     /// The ports of this node to which it leads.
-    pub(super) own_ports: Vec<u16>,
+    pub(super) own_ports: Vec<Port>,
 }
 
 /// The pods that can open a name, by the ids of their workloads.

@@ -12,7 +12,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::links::{MAX_CONNECTIONS, Target, reachable};
+use driver::links::{MAX_CONNECTIONS, MAX_UDP_PORTS, PortLimit, Target, reachable};
 use driver::logs::Logs;
 use driver::network::{Name, Names, Network};
 use driver::patterns::is_pattern;
@@ -34,7 +34,7 @@ use super::connections::{address_peer, pod_peer};
 use super::endpoint::Endpoint;
 use super::errors::message;
 use super::name_server::{Addresses, NameServer};
-use super::name_service::{Client, Membership, NameService, OwnPort, Published};
+use super::name_service::{Client, Membership, NameService, OwnPort, Port, Ports, Published};
 use super::neighbours::Neighbours;
 use super::relay::Protocol;
 use super::service_slots::{NO_SERVICES, PodServices};
@@ -117,13 +117,10 @@ impl PodNames {
         let mut links = self.neighbours.changes();
         links.mark_changed();
         loop {
-            let changed = tokio::select! {
-                changed = links.changed() => if self.neighbours.peers() == self.peers { continue } else { changed },
-                changed = self.names.changed() => changed,
-                changed = self.endpoint.changed() => changed,
-            };
-            if changed.is_err() {
-                return std::future::pending().await;
+            tokio::select! {
+                Ok(()) = links.changed() => if self.neighbours.peers() == self.peers { continue },
+                Ok(()) = self.names.changed() => {}
+                Ok(()) = self.endpoint.changed() => {}
             }
             while let Err(error) = self.publish().await {
                 tracing::warn!(
@@ -147,21 +144,31 @@ impl PodNames {
             reachable(&names, &self.spec.reach, &self.logs).into_iter().partition(is_direct);
         self.neighbours.update(&Vec::from_iter(direct.iter().map(|(name, _)| &*name.forms))).await;
         let (mut hosts, mut addresses, mut permissions) = (Vec::new(), BTreeMap::new(), Vec::new());
+        let logs = Arc::clone(&self.logs);
+        let mut udp_limit = PortLimit::new("UDP", MAX_UDP_PORTS, &logs);
         let (mut own_ports, mut used) = (Vec::new(), BTreeSet::new());
         for (name, is_outside) in &all {
-            let Some(first) = name.forms.first().filter(|_| !name.ports.is_empty()) else { continue };
+            let Some(first) = name.forms.first() else { continue };
+            let mut ports: Ports = name.ports.iter().map(|it| ((Protocol::Tcp, it.port), it.is_ready)).collect();
+            if !*is_outside && self.cluster.carries_udp() {
+                let udp = self.network.more_ports(&self.spec.id, first).udp.into_iter();
+                ports.extend(udp.filter(|port| udp_limit.admits(first, *port)).map(|it| ((Protocol::Udp, it), true)));
+            }
+            if ports.is_empty() {
+                continue;
+            }
             let target = if *is_outside { Target::Outside(first.clone()) } else { Target::Workload(first.clone()) };
             let is_in_network = self.shares_services && !*is_outside && is_in_network(&names, first);
             let service = self.join(self.service_name(name, first, *is_outside || is_in_network)).await?;
-            let Published { address, own_ports: ports } =
-                service.publish(&self.cluster, &self.network, &name.ports, &target).await?;
+            let Published { address, own_ports: own } =
+                service.publish(&self.cluster, &self.network, &ports, &target).await?;
             used.insert(service.name().to_owned());
-            own_ports.extend(ports);
+            own_ports.extend(own);
             let forms: Vec<_> = name.forms.iter().map(|form| form.to_ascii_lowercase()).collect();
             if let Ok(address) = address.parse() {
                 addresses.extend(forms.iter().map(|form| (form.clone(), address)));
             }
-            permissions.push(permitted(&address, name.ports.iter().map(|port| (port.port, "TCP"))));
+            permissions.push(permitted(&address, ports.into_keys()));
             // Other ports lead to another Service, which the hosts file of a running pod can't follow.
             if !is_in_network && !is_pattern(first) {
                 hosts.push(HostAlias { ip: address, hostnames: Some(forms) });
@@ -170,7 +177,7 @@ impl PodNames {
         self.services.extract_if(.., |name, _| !used.contains(name)).for_each(|(_, unlisted)| unlisted.leave());
         *self.addresses.lock() = addresses;
         let name_server = self.publish_name_server().await?;
-        permissions.push(permitted(&name_server, [(DNS_PORT, "UDP")]));
+        permissions.push(permitted(&name_server, [(Protocol::Udp, DNS_PORT)]));
         self.publish_policy(own_ports, permissions).await?;
         Ok(Resolution { hosts, name_server })
     }
@@ -243,15 +250,15 @@ impl PodNames {
     /// All connections with its neighbours are permitted, too.
     async fn publish_policy(
         &mut self,
-        own_ports: Vec<u16>,
+        own_ports: Vec<Port>,
         services: Vec<NetworkPolicyEgressRule>,
     ) -> Result<(), Error> {
         let node = self.cluster.own_peers().await;
         let peers = self.neighbours.peers();
         let neighbours: Vec<_> =
             peers.iter().map(|(namespace, name)| pod_peer(namespace.clone(), POD, name.clone())).collect();
-        let names = own_ports.into_iter().map(|port| policy_port(port, "TCP"));
-        let ports = names.chain(self.name_server.iter().map(|(port, _)| policy_port(port.number, "UDP"))).collect();
+        let name_server = self.name_server.iter().map(|(port, _)| (Protocol::Udp, port.number));
+        let ports = own_ports.into_iter().chain(name_server).map(policy_port).collect();
         let own = NetworkPolicyEgressRule { ports: Some(ports), to: Some(node.clone()) };
         // A rule without peers would permit everything.
         let direct =
@@ -302,13 +309,13 @@ fn is_in_network(names: &Names, name: &str) -> bool {
 }
 
 /// Returns a rule that permits connections to ports of a Service.
-fn permitted<'a>(address: &str, ports: impl IntoIterator<Item = (u16, &'a str)>) -> NetworkPolicyEgressRule {
-    let ports = ports.into_iter().map(|(port, protocol)| policy_port(port, protocol)).collect();
+fn permitted(address: &str, ports: impl IntoIterator<Item = Port>) -> NetworkPolicyEgressRule {
+    let ports = ports.into_iter().map(policy_port).collect();
     NetworkPolicyEgressRule { ports: Some(ports), to: Some(vec![address_peer(address)]) }
 }
 
-fn policy_port(port: u16, protocol: &str) -> NetworkPolicyPort {
-    NetworkPolicyPort { port: Some(IntOrString::Int(port.into())), protocol: Some(protocol.to_owned()), end_port: None }
+fn policy_port((protocol, port): Port) -> NetworkPolicyPort {
+    NetworkPolicyPort { port: Some(IntOrString::Int(port.into())), protocol: Some(protocol.name()), end_port: None }
 }
 
 #[cfg(test)]

@@ -14,11 +14,10 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::cluster::Cluster;
-use super::status;
 use super::watching::Key;
 
-/// How long a question waits for the pod behind a name. Resolvers ask again after five seconds.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long a question waits for the pod behind a name. The resolver asks again after 12 seconds.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(11);
 /// Pause between two looks for that pod.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -90,7 +89,8 @@ impl Neighbours {
         let mut deadline = std::pin::pin!(deadline);
         loop {
             let replicas = self.network.replicas(&self.id, &name).await;
-            let mut addresses: Vec<_> = replicas.here.iter().filter_map(|id| self.address_of(id)).collect();
+            let mut addresses: Vec<_> =
+                replicas.here.iter().filter_map(|id| self.cluster.pods.address(&self.cluster.key_of(id))).collect();
             if !addresses.is_empty() || replicas.here.is_empty() && !replicas.has_others {
                 // Most programs use the first address.
                 let first = self.turn.fetch_add(1, Ordering::Relaxed).checked_rem(addresses.len());
@@ -102,12 +102,6 @@ impl Neighbours {
                 () = sleep(CHECK_INTERVAL) => {}
             }
         }
-    }
-
-    fn address_of(&self, id: &str) -> Option<IpAddr> {
-        // Another pod may already have the address of one that has ended.
-        let pod = self.cluster.pods.find(&self.cluster.key_of(id)).filter(|pod| !status::has_terminated(pod))?;
-        pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok()
     }
 
     /// Forgets the links of a pod that is gone.

@@ -1,7 +1,7 @@
 //! Runs this program in a container of any image: an init container of the node's image copies it to a volume first.
 
 use std::fs::{self, File, Permissions};
-use std::io;
+use std::io::{self, Seek as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::sync::LazyLock;
@@ -95,6 +95,8 @@ pub fn install_program() -> io::Result<()> {
 fn copy_to(folder: &Path) -> io::Result<()> {
     for (name, mut original) in program::files()? {
         let path = folder.join(if program::is_loader(&name) { LOADER } else { &name });
+        // Its name was read from it.
+        original.rewind()?;
         io::copy(&mut original, &mut File::create(&path)?)?;
         fs::set_permissions(path, Permissions::from_mode(0o755))?;
     }

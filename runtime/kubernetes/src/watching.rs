@@ -1,6 +1,7 @@
 //! This node's pods in the cluster, as the API server reports them.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
@@ -29,6 +30,12 @@ impl Pods {
     /// Returns the states of a pod, from now on; `None` while it doesn't exist, or isn't known yet.
     pub(super) fn follow(&self, key: &Key) -> watch::Receiver<Option<Arc<Pod>>> {
         self.0.lock().entry(key.clone()).or_default().subscribe()
+    }
+
+    /// Returns the address of a pod. Another pod may already have the address of one that has ended.
+    pub(super) fn address(&self, key: &Key) -> Option<IpAddr> {
+        let status = self.find(key)?.status.clone()?;
+        status.pod_ip.filter(|_| !matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")))?.parse().ok()
     }
 
     /// Returns the latest state of a pod that exists.

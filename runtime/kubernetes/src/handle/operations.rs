@@ -31,6 +31,22 @@ fn failure(error: kube::Error) -> BackendError {
     BackendError::new(message(&error))
 }
 
+impl Kubernetes {
+    /// Returns a workload that takes connections to a port now. Its customer decides whether they may arrive before it is ready.
+    fn serving(&self, id: &str, port: u16, has_port: impl Fn(&PodSpec) -> bool) -> Result<Arc<Workload>, ConnectError> {
+        let workload = self.workloads.get(id).ok_or_else(|| ConnectError::UnknownWorkload(id.to_owned()))?;
+        if !has_port(&workload.spec) {
+            return Err(ConnectError::UnknownPort { id: id.to_owned(), port });
+        }
+        match workload.lifecycle.status() {
+            Status::Starting | Status::Running => Ok(workload),
+            // Its other containers still run.
+            Status::BackingOff { .. } if workload.spec.pod.open_unready => Ok(workload),
+            _ => Err(ConnectError::NotServing(id.to_owned())),
+        }
+    }
+}
+
 #[async_trait]
 impl Driver for Kubernetes {
     fn name(&self) -> &'static str {
@@ -134,6 +150,12 @@ impl Driver for Kubernetes {
         self.cluster.with_data().await.map_err(failure)
     }
 
+    async fn volumes(&self, id: &str, access: VolumeAccess) -> Result<Box<dyn Stream>, CallError> {
+        let (stream, serving) = Session::open(&self.cluster, id, access)?;
+        self.tasks.spawn(self.reports.closing.clone().run_until_cancelled_owned(serving));
+        Ok(stream)
+    }
+
     async fn stop(&self, id: &str, grace: Duration) {
         driver::stops::stop(self, id, grace).await;
     }
@@ -143,10 +165,7 @@ impl Driver for Kubernetes {
     }
 
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
-        let workload = self.workloads.get(id).ok_or_else(|| ConnectError::UnknownWorkload(id.to_owned()))?;
-        if !workload.spec.accepts(port) {
-            return Err(ConnectError::UnknownPort { id: id.to_owned(), port });
-        }
+        let workload = self.serving(id, port, |spec| spec.accepts(port))?;
         let refused = || ConnectError::NotServing(id.to_owned());
         // The consumer decides whether connections may arrive before the pod is ready.
         if !matches!(workload.lifecycle.status(), Status::Starting | Status::Running) {
@@ -160,13 +179,18 @@ impl Driver for Kubernetes {
             })?;
             return forward.take_stream(port).map(|stream| Box::new(stream) as _).ok_or_else(refused);
         }
-        let pod = self.cluster.pods.follow(&workload.key).borrow().clone();
-        let address = pod.and_then(|pod| pod.status.as_ref()?.pod_ip.clone()).ok_or_else(refused)?;
-        let address = address.parse().map_err(|_| refused())?;
+        let address = self.cluster.pods.address(&workload.key).ok_or_else(refused)?;
         match tokio::time::timeout(CONNECT_TIMEOUT, self.cluster.connect_to(address, port)).await {
             Ok(Ok(stream)) => Ok(stream),
             _ => Err(refused()),
         }
+    }
+
+    async fn connect_udp(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
+        let workload = self.serving(id, port, |spec| self.cluster.carries_udp() && spec.ports.contains(&port))?;
+        let refused = || ConnectError::NotServing(id.to_owned());
+        let address = self.cluster.pods.address(&workload.key).ok_or_else(refused)?;
+        self.cluster.send_to(address, port).await.map_err(|_| refused())
     }
 
     async fn logs(&self, id: &str, from: u64) -> LogChunk {

@@ -15,10 +15,17 @@ pub(super) const DONE: u8 = 1;
 pub(super) const FAILED: u8 = 0;
 
 /// A transport protocol.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Protocol {
     Tcp,
     Udp,
+}
+
+impl Protocol {
+    /// Returns its name in Kubernetes.
+    pub(crate) fn name(self) -> String {
+        if self == Self::Tcp { "TCP" } else { "UDP" }.to_owned()
+    }
 }
 
 /// The purpose of a stream.

@@ -17,6 +17,7 @@ mod liqo;
 mod logs;
 mod names;
 mod namespaces;
+mod neighbours;
 mod placeholders;
 mod placement;
 mod provider;

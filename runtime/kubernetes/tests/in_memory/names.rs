@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use driver::network::{Name, NamedPort, Names, Network};
+use driver::network::{MorePorts, Name, NamedPort, Names, Network};
 use driver::{Status, Stream, text_answer};
 use memory_cluster::{Fault, without_time};
 use serde_json::{Value, json};
@@ -29,6 +29,17 @@ impl Network for Peers {
 
     async fn open(&self, id: &str, name: &str, port: u16) -> io::Result<Box<dyn Stream>> {
         Ok(text_answer(200, format!("{id} to {name}:{port}")).1)
+    }
+
+    fn more_ports(&self, _id: &str, name: &str) -> MorePorts {
+        MorePorts { address: None, udp: if name == "echo" { vec![7] } else { Vec::new() } }
+    }
+
+    async fn open_udp(&self, _id: &str, _name: &str, _port: u16) -> io::Result<Box<dyn Stream>> {
+        let (near, far) = tokio::io::duplex(64);
+        let (mut from, mut to) = tokio::io::split(near);
+        tokio::spawn(async move { tokio::io::copy(&mut from, &mut to).await });
+        Ok(Box::new(far))
     }
 }
 
@@ -67,14 +78,14 @@ fn slice(provider: &Provider, service: &str) -> Value {
 }
 
 /// Returns the socket of the node to which a Service leads.
-fn target(provider: &Provider, service: &str) -> SocketAddr {
+pub(crate) fn target(provider: &Provider, service: &str) -> SocketAddr {
     let slice = slice(provider, service);
     assert_eq!(slice["endpoints"][0]["addresses"], json!(["127.0.0.1"]));
     (Ipv4Addr::LOCALHOST, slice["ports"][0]["port"].as_u64().unwrap().try_into().unwrap()).into()
 }
 
 /// Runs a workload whose pod has the address 127.0.0.`host`.
-async fn run_at(provider: &Provider, id: &str, host: u8) -> String {
+pub(crate) async fn run_at(provider: &Provider, id: &str, host: u8) -> String {
     let pod = provider.schedule(workload(id)).await;
     provider.api.edit(&pod, |pod| pod["status"]["podIP"] = json!(format!("127.0.0.{host}")));
     provider.kubelet.run(&pod, true);
@@ -91,7 +102,7 @@ async fn read(host: u8, target: SocketAddr) -> String {
 }
 
 /// Sends a question for the IPv4 address of a name from 127.0.0.`host`.
-async fn ask(host: u8, server: SocketAddr, name: &str) -> UdpSocket {
+pub(crate) async fn ask(host: u8, server: SocketAddr, name: &str) -> UdpSocket {
     let labels =
         name.split('.').flat_map(|label| [u8::try_from(label.len()).unwrap()].into_iter().chain(label.bytes()));
     let query: Vec<u8> =
@@ -102,7 +113,7 @@ async fn ask(host: u8, server: SocketAddr, name: &str) -> UdpSocket {
 }
 
 /// Returns the address in the answer to a question, or `null`.
-async fn answer(socket: UdpSocket) -> Value {
+pub(crate) async fn answer(socket: UdpSocket) -> Value {
     let mut bytes = [0; 512];
     let length = soon(socket.recv(&mut bytes)).await.unwrap();
     let address = Ipv4Addr::from(*bytes[..length].last_chunk::<4>().unwrap());
@@ -332,4 +343,19 @@ async fn old_cluster_gets_slices_in_its_own_version() {
     provider.run(web()).await;
     let count = |version: &str| provider.api.paths(&format!("/apis/discovery.k8s.io/{version}/endpointslices")).len();
     assert_eq!((count("v1beta1"), count("v1")), (1, 0));
+}
+
+#[tokio::test]
+async fn datagrams_pass_through_the_service_of_a_name() {
+    let mut setup = Setup::inside();
+    Peers::of(&mut setup).set(&["echo"], true);
+    let provider = setup.start().await;
+    let pod = run_at(&provider, WEB, 2).await;
+    let service = service(&provider, &pod);
+    assert_eq!(provider.object(&service)["spec"]["ports"][1], json!({"name": "udp-7", "port": 7, "protocol": "UDP"}));
+    let port: u16 = slice(&provider, &service)["ports"][1]["port"].as_u64().unwrap().try_into().unwrap();
+    let (socket, mut answer) = (UdpSocket::bind("127.0.0.2:0").await.unwrap(), [0; 4]);
+    socket.send_to(b"ping", (Ipv4Addr::LOCALHOST, port)).await.unwrap();
+    soon(socket.recv(&mut answer)).await.unwrap();
+    assert_eq!(&answer, b"ping");
 }
