@@ -167,6 +167,12 @@ enum Command {
     /// Copy this program to a volume; the daemon starts this in a pod
     #[command(name = "install-program", hide = true)]
     InstallProgram,
+    /// Report the ids of a user of this container's image; the daemon starts this in a pod
+    #[command(name = "find-user", hide = true)]
+    FindUser {
+        /// USER or USER:GROUP
+        name: String,
+    },
     /// Receive the files of a library; the daemon starts this in a pod
     #[command(name = "receive-files", hide = true)]
     ReceiveFiles {
@@ -505,6 +511,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::ReadTables { .. } | Command::ServeSockets { .. } | Command::RunTasks { .. } => Ok(()),
         Command::ServeRelay => Ok(runtime::serve_relay().await?),
         Command::InstallProgram => Ok(runtime::install_program()?),
+        Command::FindUser { name } => Ok(runtime::find_user(&name)?),
         Command::ReceiveFiles { folder } => Ok(runtime::receive_files(std::io::stdin().lock(), &folder)?),
         Command::ServeImages { target } => Ok(runtime::serve_images(target).await?),
         Command::ServeNetworkTest { target } => Ok(runtime::serve_network_test(target).await?),

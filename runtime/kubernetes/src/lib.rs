@@ -23,7 +23,7 @@
 //! | `endpoint.rs`, `connections.rs` | the address at which pods reach this node; connections with them |
 //! | `relay.rs`, `relay_pod.rs` | connections through a pod of this program, for a node outside the cluster; that pod |
 //! | `files.rs`, `images.rs`, `images/` | files and images from the libraries of customers |
-//! | `program.rs`, `image_config.rs` | this program in a container of any image; what an image says about its containers |
+//! | `program.rs`, `image_config.rs`, `users.rs` | this program in a container of any image; the configuration of an image; its users |
 //! | `endpoint_slices.rs`, `version.rs` | the endpoints of Services; the version of the cluster |
 //! | `addresses.rs` | the addresses of this node's Service |
 //! | `rights.rs` | the rights of this program's account, and autoscalers beside it, for `tombolo doctor` |
@@ -67,6 +67,7 @@ mod service_slots;
 mod status;
 mod task;
 mod usage;
+mod users;
 mod version;
 mod watched;
 mod watching;
@@ -90,5 +91,6 @@ pub use self::placeholders::Placeholder;
 pub use self::program::install_program;
 pub use self::relay::serve_relay;
 pub use self::rights::Right;
+pub use self::users::find_user;
 pub use self::version::ClusterVersion;
 pub use self::watched::Watched;

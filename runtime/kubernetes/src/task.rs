@@ -2,6 +2,10 @@
 
 mod follow;
 mod removal;
+mod room;
+mod users;
+mod volume_use;
+mod volumes;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,6 +34,7 @@ use super::neighbours::Neighbours;
 use super::placement::Placement;
 use super::service_slots::NO_SERVICES;
 use super::status::{self, Meaning};
+use super::users::Ids;
 use super::workload::Workload;
 
 /// Time after the grace period in which a machine reports the end of a pod, if the machine still runs.
@@ -44,8 +49,9 @@ pub(super) struct PodTask {
     pub(super) library: Arc<dyn Library>,
     pub(super) images: Option<Arc<Images>>,
     pub(super) backoff: Backoff,
-    /// Whether the pod may run elsewhere than on the machine whose capacity was sold, which is full.
-    pub(super) is_moved: AtomicBool,
+    pub(super) search: Mutex<Search>,
+    /// The ids behind the user names, by the names of their containers.
+    pub(super) users: Mutex<BTreeMap<String, Ids>>,
 }
 
 impl PodTask {
@@ -192,6 +198,7 @@ impl PodTask {
             cluster.apply(&key.0, claim).await.map_err(refusal)?;
         }
         pod.metadata.owner_references = owners;
+        self.set_users(&mut pod).await?;
         pod.metadata.annotations = Some(Cluster::annotations(&spec.id, &digest, &spec.place));
         if shares_services {
             Cluster::mark_shared(&mut pod);

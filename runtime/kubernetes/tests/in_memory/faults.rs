@@ -158,11 +158,3 @@ async fn pod_that_is_newer_than_a_list_does_not_count_as_lost() {
     provider.until_status(WEB, &Status::Running).await;
     assert_eq!(provider.statuses(WEB), [Status::Starting, Status::Running]);
 }
-
-#[tokio::test(start_paused = true)]
-async fn pod_that_needs_compose_is_refused() {
-    let mut spec = web();
-    spec.pod.containers[0].user_name = Some("www".to_owned());
-    let error = driver::Driver::start_pod(&Provider::new().await.driver, spec).await.unwrap_err();
-    assert!(error.to_string().contains("doesn't support the 'compose' runtime"), "{error}");
-}

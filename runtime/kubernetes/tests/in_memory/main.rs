@@ -20,6 +20,8 @@ mod namespaces;
 mod neighbours;
 mod placeholders;
 mod placement;
+mod preemption;
+mod programs;
 mod provider;
 mod relay;
 mod resource_slices;

@@ -1,0 +1,73 @@
+//! Pods that run the node's own program: the workers of jobs, and those that look up user names.
+
+use driver::Status;
+use driver::pod::PodSpec;
+use kernel::{Quantity, Resources};
+use serde_json::{Value, json};
+
+use crate::provider::{PROGRAM, Setup, WEB, beside, web_with};
+
+#[tokio::test(start_paused = true)]
+async fn worker_runs_the_command_of_its_container_and_has_time_to_hand_over_its_result() {
+    let provider = Setup::inside().start().await;
+    let worker = web_with(|spec| {
+        let container = &mut spec.pod.containers[0];
+        (container.worker, container.image) = (true, "127.0.0.1:1/web".to_owned());
+        (container.command, container.args) = (vec!["python3".to_owned()], vec!["fit.py".to_owned()]);
+        spec.pod.grace_seconds = Some(0);
+    });
+    let pod =
+        provider.schedule(PodSpec { within: Resources { pods: Quantity::units(1), ..worker.within }, ..worker }).await;
+    let spec = &provider.object(&pod)["spec"];
+    let bytes = |amount: &Value| amount.as_str().unwrap().parse::<u64>().unwrap();
+    let quota = provider.object(&beside(&pod, "resourcequotas/tombolo.contract"));
+    let limit = bytes(&spec["containers"][0]["resources"]["limits"]["ephemeral-storage"]);
+    assert!(limit > 1 << 30 && limit <= bytes(&quota["spec"]["hard"]["limits.ephemeral-storage"]));
+    let (installer, main) = (&spec["initContainers"][0], &spec["containers"][0]);
+    assert_eq!([&installer["image"], &installer["args"][0]], [PROGRAM, "install-program"]);
+    assert!(main["command"].as_array().unwrap().ends_with(&[
+        json!("/.tombolo/bin/program"),
+        json!("run-tasks"),
+        json!("--")
+    ]));
+    assert_eq!(main["args"], json!(["python3", "fit.py"]));
+    assert_eq!(
+        main["volumeMounts"],
+        json!([{"name": "tombolo-program", "mountPath": "/.tombolo/bin", "readOnly": true}])
+    );
+    assert_eq!(spec["terminationGracePeriodSeconds"], 60);
+}
+
+#[tokio::test]
+async fn worker_does_not_guess_an_entrypoint() {
+    let provider = Setup::inside().start().await;
+    let worker = web_with(|spec| {
+        let container = &mut spec.pod.containers[0];
+        (container.worker, container.image, container.args) =
+            (true, "127.0.0.1:1/web".to_owned(), vec!["-i".to_owned()]);
+    });
+    provider.start(worker).await;
+    let Status::Failed { reason } = provider.end(WEB).await else { panic!() };
+    assert!(reason.text().contains("without --use-entrypoint"), "{reason}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn user_name_becomes_the_ids_that_the_image_reports() {
+    for report in ["33:34", ""] {
+        let provider = Setup::inside().start().await;
+        provider.start(web_with(|spec| spec.pod.containers[0].user_name = Some("www".to_owned()))).await;
+        let is_finder =
+            |path: &String| path.ends_with("/web.user") && provider.object(path)["spec"]["nodeName"].is_string();
+        let finder =
+            provider.wait("a pod looks", || provider.api.paths(memory_cluster::PODS).into_iter().find(is_finder)).await;
+        provider.kubelet.end(&finder, json!({"exitCode": 0, "message": report}));
+        if report.is_empty() {
+            let Status::Failed { reason } = provider.end(WEB).await else { panic!() };
+            assert!(reason.text().contains("has no user or group 'www'"), "{reason}");
+        } else {
+            let security = &provider.object(&provider.scheduled(WEB).await)["spec"]["containers"][0]["securityContext"];
+            assert_eq!([&security["runAsUser"], &security["runAsGroup"]], [33, 34]);
+        }
+        provider.until_gone(&beside(&finder, "pods/web.user")).await;
+    }
+}
