@@ -58,7 +58,7 @@ impl Build {
             (None, []) => {}
             (None, [only]) => build.add("platform", only),
             (None, _) => field.note(
-                "images are only built for your engine's platform: set the service's 'platform' to build for \
+                "images are only built for the platform of your own Docker or Podman: set the service's 'platform' to build for \
              another one",
             ),
         }

@@ -90,8 +90,8 @@ impl Placer {
         let copied = component.volume_names.iter().filter(|(key, _)| !declared.values().any(|it| it.name == *key));
         for (_, name) in copied.filter(|(_, name)| set.has_declared_volume(name)) {
             notes.push(format!(
-                "it only sees the submitted files in '{name}', not those that containers wrote earlier: to see those, let one \
-                 service mount the folder without ':ro'"
+                "'{name}' is now mounted read-only, so it only shows the submitted files: to get back the files that \
+                 containers wrote there, remove ':ro' from one service's mount"
             ));
         }
         if replica.is_unprotected() {

@@ -40,8 +40,8 @@ pub(super) async fn joined(
     }
     if !pool.is_member && !node.status.issuer {
         terminal::eprint_line(
-            "note: this node can't sign for its domain, so confirm the admission on the domain's first node: see \
-             `tombolo federation show` there",
+            "note: only the node that created your domain can confirm that it joins the pool: run \
+             `tombolo federation show` there to see the pending vote",
         );
     }
     let borrows = match &lenders[..] {

@@ -38,7 +38,7 @@ pub(super) async fn is_new(client: &Client, name: &str, is_confirmed: bool) -> a
     {
         ensure!(
             other.is_pool,
-            "{name} is a federation, but not a pool: share a zone with it by `tombolo zone share --federation`"
+            "{name} is a federation, but not a pool: to share capacity with it, run `tombolo zone share --federation`"
         );
         bail!(
             "this domain is no longer a member of pool {name}: ask its founder for a new invitation, or choose another name"
@@ -47,9 +47,12 @@ pub(super) async fn is_new(client: &Client, name: &str, is_confirmed: bool) -> a
     if !pools.is_empty() && !is_confirmed {
         let names = pools.iter().map(|pool| pool.name.cell()).collect::<Vec<_>>().join(", ");
         let text = format!("this domain is not in a pool '{name}', only in {names}");
-        ensure!(io::stdin().is_terminal() && io::stderr().is_terminal(), "{text}: to found another one, add --yes");
+        ensure!(
+            io::stdin().is_terminal() && io::stderr().is_terminal(),
+            "{text}: to create a new pool with that name, add --yes"
+        );
         terminal::eprint_line(&format!("note: {text}"));
-        ensure!(terminal::confirm("Found another pool?")?, "no pool was founded");
+        ensure!(terminal::confirm("Create a new pool?")?, "no pool was created");
     }
     Ok(true)
 }
@@ -72,7 +75,9 @@ pub(in crate::cli) fn describe(pool: &Pool, is_new: bool) -> String {
     let mut lines = vec![match &pool.members[..] {
         _ if is_new => format!("{name}, founded; you invite its members"),
         _ if !pool.is_member => {
-            format!("{name}, once half of its members have been online; until then you only trade with {founder}")
+            format!(
+                "{name}, which admits you once half of its members have been online; until then, you can only share machines with {founder}"
+            )
         }
         [] => format!("{name}, which has no other members yet"),
         members if pool.is_founder || pool.founder.is_none() => format!("{name}, with {}", list(members)),

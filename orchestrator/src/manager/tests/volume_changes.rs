@@ -214,7 +214,7 @@ fn readers_are_told_when_they_lose_sight_of_written_files() {
     }
     update(&mut harness, readers);
     let notes = harness.view().workloads.into_iter().flat_map(|it| it.notes);
-    assert_eq!(notes.filter(|it| it.contains("only sees the submitted files in './site'")).count(), 2);
+    assert_eq!(notes.filter(|it| it.contains("'./site' is now mounted read-only")).count(), 2);
 }
 
 #[test]
