@@ -1,6 +1,7 @@
 //! Settings of the Discovery Manager.
 
 use kernel::Span;
+use manager_messages::{LoanPhase, Partner};
 use rear_proto::{Code, Refusal, Selector, price::Margin};
 use serde::{Deserialize, Serialize};
 
@@ -169,8 +170,9 @@ kernel::settings! {
         pub subscribe: Vec<Subscribe>,
         /// The offers that a supernode shows to partners; none by default. Write one `[[discovery.expose]]` table for
         /// each rule, after the other settings of `[discovery]`. `partners` lists your names for the partners, or "*"
-        /// for all except the members of your pools. `what` filters the offers as in `tombolo discover`, and matches all
-        /// of them by default. `resale` says whether the rule also applies to offers from other partners.
+        /// for all except former borrowers and the members of your pools. No rule applies to a partner that has a loan.
+        /// `what` filters the offers as in `tombolo discover`, and matches all of them by default. `resale` says whether
+        /// the rule also applies to offers from other partners.
         pub expose: Vec<Expose>,
     }
 }
@@ -196,9 +198,13 @@ impl Expose {
         self.partners.iter().any(|name| name == "*" || name == partner)
     }
 
-    /// Returns whether this rule applies to a partner. A member of a pool must be named.
-    pub(crate) fn applies_to(&self, partner: &manager_messages::Partner) -> bool {
-        if partner.is_of_pool { self.partners.contains(&partner.name) } else { self.is_for(&partner.name) }
+    /// Returns whether this rule applies to a partner. A member of a pool or a former borrower must be named.
+    pub(crate) fn applies_to(&self, partner: &Partner) -> bool {
+        match partner.loan {
+            Some(LoanPhase::Active) => false,
+            None if !partner.is_of_pool => self.is_for(&partner.name),
+            None | Some(LoanPhase::Ended) => self.partners.contains(&partner.name),
+        }
     }
 }
 

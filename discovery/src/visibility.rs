@@ -202,8 +202,8 @@ impl VisibilityState {
     }
 
     /// Returns the attributes of partners that determine their visible offers.
-    pub(crate) fn viewers(&self) -> Vec<(DomainKey, String, bool)> {
-        self.partners.iter().map(|partner| (partner.domain.key, partner.name.clone(), partner.on)).collect()
+    pub(crate) fn viewers(&self) -> Vec<Partner> {
+        self.partners.iter().map(|partner| Partner { supernodes: Vec::new(), ..partner.clone() }).collect()
     }
 
     /// Returns the partners whose partnership is active.

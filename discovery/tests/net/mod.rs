@@ -231,6 +231,7 @@ impl Net {
                     name: name_of(&key),
                     on: !self.off.contains(&(own_domain, key)),
                     is_of_pool: false,
+                    loan: None,
                     supernodes: Vec::new(),
                 });
                 partner.supernodes.push(node.id);

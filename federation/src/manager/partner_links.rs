@@ -149,6 +149,7 @@ impl Manager {
             link.answer_requests(decide, is_used);
             cx.emit(Effect::Keep(record::partner_link(&partner, Some(link))));
         }
+        self.announce_loan(cx, &partner);
         self.update_visible_zones(cx);
         self.send_statement(cx, partner);
         self.plan_notification(cx.now, partner);

@@ -223,6 +223,14 @@ impl Manager {
         }
     }
 
+    /// Sends the partners to the other managers, if the loans of one have begun or ended.
+    pub(super) fn announce_loan(&mut self, cx: &mut Context<'_>, domain: &DomainKey) {
+        let known = self.announced.iter().flat_map(|all| all.iter()).find(|partner| partner.domain.key == *domain);
+        if known.is_some_and(|known| known.loan != self.loan_phase(domain)) {
+            self.announce(cx);
+        }
+    }
+
     /// Sends the partners to the other managers, if anything has changed.
     pub(super) fn announce(&mut self, cx: &mut Context<'_>) {
         let partners = self
@@ -233,6 +241,7 @@ impl Manager {
                 name: partner.name.clone(),
                 on: partner.is_on() && self.business_ban(domain).is_none(),
                 is_of_pool: self.is_of_pool(domain),
+                loan: self.loan_phase(domain),
                 supernodes: self.supernodes_of(domain, partner).into_iter().map(|party| party.node).collect(),
             })
             .collect();

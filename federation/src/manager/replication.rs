@@ -212,6 +212,7 @@ impl Manager {
         }
         cx.emit(Effect::Keep(record::replica(&from, Some(&ReplicaRecord { state: replica.state.clone() }))));
         self.replication.replicas.insert(from, replica);
+        self.announce(cx);
         self.update_visible_zones(cx);
         Ok(Response::Noted)
     }

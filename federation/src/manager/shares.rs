@@ -1,8 +1,8 @@
 //! The terms of partners that a provider needs for their data: the limit of storage, and whether a zone is a loan.
 
 use kernel::{ContractId, Digest, DomainKey, NodeId};
-use manager_messages::{Customer, Share, ToContract, ToRear};
-use rear_proto::operator::{Nodes, ZoneId};
+use manager_messages::{Customer, LoanPhase, Share, ToContract, ToRear};
+use rear_proto::operator::{Nodes, Zone, ZoneId};
 
 use super::Manager;
 use crate::messages::{Context, Effect};
@@ -12,7 +12,31 @@ pub fn loan_zone(node: &NodeId) -> String {
     format!("machine-{}", &Digest::of(node.as_bytes()).to_string()[..8])
 }
 
+fn is_machine(zone: &Zone) -> bool {
+    matches!(&zone.nodes, Nodes::Listed(nodes) if nodes.first().is_some_and(|node| loan_zone(node) == zone.info.id.as_str()))
+}
+
 impl Manager {
+    /// Returns the phase of a partner's loans, whichever supernode manages them. The quota of an ended loan stays.
+    pub(super) fn loan_phase(&self, partner: &DomainKey) -> Option<LoanPhase> {
+        let phase = |zone: &Zone, is_shared: bool, has_quota: bool| {
+            let phase = if is_shared { Some(LoanPhase::Active) } else { has_quota.then_some(LoanPhase::Ended) };
+            phase.filter(|_| is_machine(zone))
+        };
+        let here = self.interconnect().link(partner).into_iter().flat_map(|link| {
+            let zones = self.interconnect().zones();
+            zones.map(move |(id, zone)| phase(zone, link.shared().any(|it| it == id), link.quotas().contains_key(id)))
+        });
+        // A removed supernode's loans count until another one takes its place.
+        let links = self.replication.replicas.values().filter_map(|it| Some((&it.state.zones, it.links.get(partner)?)));
+        let elsewhere = links.flat_map(|(zones, link)| {
+            zones.iter().map(move |zone| {
+                phase(zone, link.ours.shares.contains_key(&zone.info.id), link.quotas.contains_key(&zone.info.id))
+            })
+        });
+        here.chain(elsewhere).max().flatten()
+    }
+
     /// Returns the partner behind a sale of this node that was stored without it; `None` if the buyer is no partner's supernode.
     pub fn customer_behind(&self, buyer: &NodeId, contract: Option<ContractId>) -> Option<Customer> {
         let (partner, _) = self.partners.live().find(|(_, partner)| partner.lists(buyer))?;
@@ -27,8 +51,8 @@ impl Manager {
     pub(super) fn share_of(&self, partner: DomainKey, zone: &ZoneId) -> Option<Share> {
         let link = self.interconnect().link(&partner)?;
         let (_, known) = self.interconnect().zones().find(|(id, _)| *id == zone)?;
-        let is_machine = matches!(&known.nodes, Nodes::Listed(nodes) if nodes.first().is_some_and(|node| loan_zone(node) == zone.as_str()));
-        let is_loan = is_machine && (!link.has_only_as_member(zone) || self.pool_behind(&partner, zone).is_some());
+        let is_loan =
+            is_machine(known) && (!link.has_only_as_member(zone) || self.pool_behind(&partner, zone).is_some());
         Some(Share { partner, zone: zone.clone(), storage: link.quota(zone).limit.storage.to_units(), is_loan })
     }
 

@@ -20,8 +20,19 @@ pub struct Partner {
     pub on: bool,
     /// Whether it is or was in a pool with this domain. Pools admit partners without asking, so rules for all partners skip them.
     pub is_of_pool: bool,
+    /// Whether it borrows a machine of this domain, or once did.
+    pub loan: Option<LoanPhase>,
     /// Its supernodes, from its own description.
     pub supernodes: Vec<NodeId>,
+}
+
+/// The phase of a partner's loans, which decides what the rules that expose offers show it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LoanPhase {
+    /// All have ended. Rules for all partners skip it, since the end of a loan must not lift its limit.
+    Ended,
+    /// It has one. All rules skip it, since exposed offers have no limit.
+    Active,
 }
 
 /// A zone whose flavours partners may see, because it is shared with them and they have registered it.

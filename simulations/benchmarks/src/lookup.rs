@@ -129,7 +129,14 @@ fn supernode(candidates: u64) -> Manager {
             .expect("the sample is valid");
     }
     let domain = Domain { key: PARTNER, name: "somewhere".to_owned() };
-    let partner = Partner { domain, name: "somewhere".to_owned(), on: true, is_of_pool: false, supernodes: Vec::new() };
+    let partner = Partner {
+        domain,
+        name: "somewhere".to_owned(),
+        on: true,
+        is_of_pool: false,
+        loan: None,
+        supernodes: Vec::new(),
+    };
     manager.handle(NOW, Input::Manager(ToDiscovery::Partners([partner].into())), &mut out);
     manager
 }
