@@ -93,3 +93,16 @@ async fn a_partner_that_has_suspended_this_domain_is_named() {
     sp.expect(&["partner", "resume", "alpha"]).await.unwrap();
     running(sc, &id).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_intent_names_the_condition_that_no_provider_meets() {
+    let pair = Pair::new(&offer("2", "2Gi", 8), "name = \"home\"").await;
+    let file = intent(&pair.sandbox, "far", &format!("{}  where: {{ location: FR }}\n  wait: 1h\n", spec("")));
+    let id = submit(&pair.consumer, &file).await;
+    let is_surveyed = |intent: &Value| intent["problem"].as_str().is_some_and(|it| !it.contains(" free "));
+    let waiting = pair.consumer.follow(&id, is_surveyed).await.unwrap();
+    let reason = "home isn't in FR (change `where.location`)";
+    assert_eq!(waiting["problem"], format!("no provider can run web: {reason}"));
+    let explanation = pair.consumer.expect(&["explain", &id]).await.unwrap();
+    assert!(explanation.contains(reason), "{explanation}");
+}

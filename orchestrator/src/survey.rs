@@ -1,19 +1,18 @@
-//! Explains why no provider can take a job, from a survey of all providers.
+//! Explains why no provider can take a workload, from a survey of all providers.
 //!
-//! A search only returns offers that fit, so it can't tell a full provider from one that is too small or offline.
+//! A search only returns offers that fit, so it can't tell a full provider from one that is too small, offline, or unable to run
+//! the workload.
+
+mod unmet;
 
 use std::fmt;
 
 use kernel::{Quantity, Resource, Resources, Shortage, Time};
-use rear_proto::{
-    Flavour, Selector,
-    lending::LendingTerms,
-    operator::Quota,
-    selector::{Field, Filter, WordTest},
-    tasks::{WORKERS, WORKERS_2},
-};
+use rear_proto::{Flavour, Selector, lending::LendingTerms, operator::Quota};
 
-use crate::intent::{Intent, LocalBuild, rebuild_remedy};
+pub use self::unmet::Unmet;
+pub(crate) use self::unmet::special_abilities;
+use crate::intent::{Intent, LocalBuild};
 
 /// The most providers that an explanation names, so that it stays readable.
 const MAX_NAMED: usize = 3;
@@ -56,7 +55,7 @@ pub struct Offer {
     pub limit: Option<Resources>,
 }
 
-/// Why each provider can't take a job, starting with the most promising.
+/// Why each provider can't take a workload, starting with the most promising.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Diagnosis {
     named: Vec<(String, Obstacle)>,
@@ -76,12 +75,9 @@ enum Obstacle {
     Closed(String),
     OverLimit(Shortage),
     TooSmall(Shortage),
-    Lacks(String),
-    OtherArchitecture {
-        needed: Vec<String>,
-        offered: String,
-    },
-    Excluded,
+    Unmet(Unmet),
+    /// Its rules for dividing an offer allow no such share.
+    Indivisible,
     NoOffer(Access),
 }
 
@@ -93,9 +89,9 @@ impl Obstacle {
             Self::OverLimit(_) => 1,
             Self::TooSmall(_) => 2,
             Self::NoOffer(Access::Offline | Access::Draining | Access::Suspended) => 3,
-            Self::Lacks(_) | Self::OtherArchitecture { .. } => 4,
+            Self::Unmet(Unmet { is_ability: true, .. }) => 4,
             Self::NoOffer(Access::Open | Access::Unshared | Access::Unknown) => 5,
-            Self::Excluded => 6,
+            Self::Unmet(_) | Self::Indivisible => 6,
         }
     }
 
@@ -120,22 +116,8 @@ impl Obstacle {
                 amount(*resource, *wanted),
                 amount(*resource, *available)
             ),
-            Self::Lacks(runtime) => match &**runtime {
-                "oci" => format!("{name} can't run containers"),
-                "wasm" => format!("{name} can't run WebAssembly"),
-                WORKERS => format!("{name} can't run jobs with files or values, which need Docker or Podman"),
-                WORKERS_2 => {
-                    format!("{name} is too old for --stdin, --out-file or CSV columns, which need Tombolo 0.4")
-                }
-                other => format!("{name} doesn't support '{other}', which this job needs"),
-            },
-            Self::OtherArchitecture { needed, offered } => {
-                format!(
-                    "the image isn't built for {name}, whose architecture is {offered} ({})",
-                    rebuild_remedy(needed, offered)
-                )
-            }
-            Self::Excluded => format!("{name} has no offer that meets the job's conditions"),
+            Self::Unmet(unmet) => format!("{name} {unmet}"),
+            Self::Indivisible => format!("{name} doesn't sell a share of this size (request other amounts)"),
             Self::NoOffer(Access::Open) => format!("{name} is offering nothing right now (it may be draining)"),
             Self::NoOffer(Access::Unknown) => format!("{name} is offline or offering nothing right now"),
             Self::NoOffer(Access::Offline) => format!("{name} is offline"),
@@ -149,16 +131,7 @@ impl Obstacle {
 impl Offer {
     /// Returns what rules the offer out, whatever its size.
     fn mismatch(&self, selector: &Selector) -> Option<Obstacle> {
-        let failed = selector.failed(&self.flavour, self.round_trip_ms);
-        failed.into_iter().find_map(|filter| match filter {
-            Filter::Amount(..) => None,
-            Filter::Word(Field::Runtime, WordTest::Is(runtime)) => Some(Obstacle::Lacks(runtime.clone())),
-            Filter::Word(Field::Architecture, WordTest::In(needed)) => Some(Obstacle::OtherArchitecture {
-                needed: needed.clone(),
-                offered: self.flavour.kind.architecture().unwrap_or_default().to_owned(),
-            }),
-            _ => Some(Obstacle::Excluded),
-        })
+        Unmet::find(selector, &self.flavour, self.round_trip_ms).map(Obstacle::Unmet)
     }
 
     /// Returns the share that a workload would get if nothing else ran there; `None` if it can never fit.
@@ -179,7 +152,7 @@ impl Offer {
         let need = fit.as_ref().map_or_else(|| selector.need(), |fit| fit.partition);
         self.limit.map_or(Ok(()), |limit| limit.holds(&need)).map_err(Obstacle::OverLimit)?;
         idle.base.holds(&need).map_err(Obstacle::TooSmall)?;
-        fit.map(|_| need).ok_or(Obstacle::Excluded)
+        fit.map(|_| need).ok_or(Obstacle::Indivisible)
     }
 
     fn check(&self, selector: &Selector, provider: &Provider, now: Time) -> Result<(), Obstacle> {
@@ -212,10 +185,34 @@ impl Provider {
 impl Diagnosis {
     /// Returns `None` if a provider has capacity for the job, or there are no providers.
     pub fn of(intent: &Intent, providers: &[Provider], now: Time) -> Option<Self> {
-        let selector = slot_selector(intent)?;
-        let all = eligible(intent, providers)
+        let (selector, local_build) = (slot_selector(intent)?, local_build(intent));
+        let all = eligible(local_build.is_some(), providers)
             .map(|provider| Some((provider.name.clone(), provider.obstacle(&selector, now)?)));
-        let mut named: Vec<_> = all.collect::<Option<_>>()?;
+        Self::new(all.collect::<Option<_>>()?, local_build)
+    }
+
+    /// Returns `None` unless there are offers, and no amount of free capacity would make any of them suit a selector.
+    pub(crate) fn of_unsuitable(
+        selector: &Selector,
+        local_build: Option<LocalBuild>,
+        providers: &[Provider],
+    ) -> Option<Self> {
+        let mut named = Vec::new();
+        for provider in eligible(local_build.is_some(), providers) {
+            let unmet: Vec<_> = provider.offers.iter().map(|offer| offer.mismatch(selector)).collect::<Option<_>>()?;
+            let nearest = unmet.into_iter().min_by_key(Obstacle::rank);
+            named.push((provider.name.clone(), nearest.unwrap_or(Obstacle::NoOffer(provider.access))));
+        }
+        let is_unmet = |(_, obstacle): &(String, Obstacle)| matches!(obstacle, Obstacle::Unmet(_));
+        if !named.iter().any(is_unmet) {
+            return None;
+        }
+        // Most of these have never offered anything.
+        named.retain(|(_, obstacle)| !matches!(obstacle, Obstacle::NoOffer(Access::Open | Access::Unshared)));
+        Self::new(named, local_build)
+    }
+
+    fn new(mut named: Vec<(String, Obstacle)>, local_build: Option<LocalBuild>) -> Option<Self> {
         named.sort_by_key(|(_, obstacle)| obstacle.rank());
         if named.iter().any(|(_, obstacle)| matches!(obstacle, Obstacle::Closed(_))) {
             // The cause is known, so don't speculate about nodes that may never have offered anything.
@@ -223,7 +220,7 @@ impl Diagnosis {
         }
         let unnamed = named.len().saturating_sub(MAX_NAMED);
         named.truncate(MAX_NAMED);
-        (!named.is_empty()).then_some(Self { named, unnamed, local_build: local_build(intent) })
+        (!named.is_empty()).then_some(Self { named, unnamed, local_build })
     }
 
     /// Returns whether waiting won't help unless somebody changes the job or a provider.
@@ -241,8 +238,7 @@ impl Diagnosis {
 impl fmt::Display for Diagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let named = self.named.iter().map(|(name, obstacle)| obstacle.sentence(name));
-        let others =
-            (self.unnamed > 0).then(|| format!("{} more of the providers can't run the job either", self.unnamed));
+        let others = (self.unnamed > 0).then(|| format!("{} more of the providers can't run it either", self.unnamed));
         let obstacles = named.chain(others).collect::<Vec<_>>().join("; ");
         match &self.local_build {
             Some(build) => f.write_str(&build.explain(obstacles)),
@@ -252,13 +248,13 @@ impl fmt::Display for Diagnosis {
 }
 
 /// Tells the user that a job has given up its worker.
-pub const WITHOUT_WORKER: &str = "no suitable provider has Docker or Podman, so each task gets a pod of its own, and new tasks \
+pub const WITHOUT_WORKER: &str = "no suitable provider can run workers, so each task gets a pod of its own, and new tasks \
                                   only start while this node is running";
 
-/// Returns the job without its worker, if it needs none and only providers without workers, such as clusters, suit it.
+/// Returns the job without its worker, if it needs none and only providers without workers suit it.
 pub fn without_worker(intent: &Intent, providers: &[Provider]) -> Option<Intent> {
     let has_offer = |intent: &Intent| {
-        let mut offers = eligible(intent, providers).flat_map(|provider| &provider.offers);
+        let mut offers = eligible(local_build(intent).is_some(), providers).flat_map(|provider| &provider.offers);
         slot_selector(intent).is_some_and(|selector| offers.any(|offer| offer.mismatch(&selector).is_none()))
     };
     let mut plain = (intent.can_do_without_worker() && !has_offer(intent)).then(|| intent.clone())?;
@@ -270,9 +266,8 @@ fn local_build(intent: &Intent) -> Option<LocalBuild> {
     intent.local_build(&intent.job()?.0.workload.name)
 }
 
-/// Returns the providers that can get the images of a job.
-fn eligible<'a>(intent: &Intent, providers: &'a [Provider]) -> impl Iterator<Item = &'a Provider> {
-    let is_pinned = local_build(intent).is_some();
+/// Returns the providers that can get a workload's images, which `is_pinned` if only this node has them.
+fn eligible(is_pinned: bool, providers: &[Provider]) -> impl Iterator<Item = &Provider> {
     providers.iter().filter(move |provider| provider.is_this_node || !is_pinned)
 }
 

@@ -86,7 +86,8 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
         managers.orchestrator.positions().remove(&id).filter(|_| !managers.orchestrator.stands_by(&id))
     };
     let position = state.0.agent.read(position).await?;
-    let lacks_offer = view.tasks.is_some() && view.refusal() == Some(Code::Unavailable);
+    let is_unsuited = state.0.agent.read(move |managers, _| managers.orchestrator.lacks_suitable_provider(&id)).await?;
+    let lacks_offer = (view.tasks.is_some() || is_unsuited) && view.refusal() == Some(Code::Unavailable);
     Ok(axum::Json(Explanation {
         id,
         phase: view.phase.name().into(),

@@ -1,4 +1,4 @@
-//! Surveys the providers while jobs are in the queue, so that the orchestrator can say why they are waiting.
+//! Surveys the providers while intents are in the queue, so that the orchestrator can say why they are waiting.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,7 +13,7 @@ use super::State;
 
 /// How old the reason for a wait can get. A survey costs about as much as a search.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
-/// The shortest time between two checks for new jobs, so that a burst of submissions shares a survey.
+/// The shortest time between two checks for new intents, so that a burst of submissions shares a survey.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How soon the reason for a wait follows the end of a loan, which changes no intent.
 const ACCESS_INTERVAL: Duration = Duration::from_millis(500);
@@ -36,29 +36,29 @@ pub(super) async fn follow(state: State) {
     }
 }
 
-/// Waits for a new job, or until a partner takes away or restores access while jobs are waiting. `lost` counts those partners.
+/// Waits for a new intent, or until a partner takes away or restores access while intents are waiting. `lost` counts those partners.
 async fn wait_for_news(state: &State, lost: &mut usize) -> Result<(), Problem> {
     let mut changes = state.0.seen.subscribe();
     let read = |managers: &Managers, now: Time| {
-        (managers.orchestrator.jobs_to_survey(), daemon_views::lost_access::warnings(managers, now).count())
+        (managers.orchestrator.intents_to_survey(), daemon_views::lost_access::warnings(managers, now).count())
     };
     loop {
-        let (jobs, now_lost) = state.0.agent.read(read).await?;
-        if std::mem::replace(lost, now_lost) != now_lost || jobs.iter().any(|(_, is_new)| *is_new) {
+        let (intents, now_lost) = state.0.agent.read(read).await?;
+        if std::mem::replace(lost, now_lost) != now_lost || intents.iter().any(|(_, is_new)| *is_new) {
             return Ok(());
         }
-        let longest = if jobs.is_empty() { SURVEY_INTERVAL } else { ACCESS_INTERVAL };
+        let longest = if intents.is_empty() { SURVEY_INTERVAL } else { ACCESS_INTERVAL };
         let _ = tokio::join!(timeout(longest, changes.changed()), sleep(CHECK_INTERVAL));
     }
 }
 
 async fn report(state: &State) -> Result<(), Problem> {
-    let jobs = state.0.agent.read(|managers, _| managers.orchestrator.jobs_to_survey()).await?;
-    if jobs.is_empty() {
+    let intents = state.0.agent.read(|managers, _| managers.orchestrator.intents_to_survey()).await?;
+    if intents.is_empty() {
         return Ok(());
     }
     let providers: Arc<[Provider]> = take(state).await?.into();
-    for (id, _) in jobs {
+    for (id, _) in intents {
         state.0.agent.command(Command::Control(id, Control::Survey(Arc::clone(&providers)))).await?;
     }
     Ok(())

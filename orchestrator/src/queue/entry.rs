@@ -2,7 +2,7 @@
 
 use kernel::{Key, Span, Time};
 use manager_messages::{Outlook, Reservation};
-use rear_proto::{Code, Refusal, lending::STANDBY_TIMEOUT};
+use rear_proto::{Code, Refusal, Selector, lending::STANDBY_TIMEOUT};
 
 use super::demand::{held, is_exempt, is_urgent, need, rank};
 use crate::{
@@ -64,6 +64,8 @@ pub(crate) struct QueueEntry {
     requeued: Option<Time>,
     /// The result of the latest survey, which is `None` if a provider had capacity.
     survey: Option<Option<Diagnosis>>,
+    /// The needs of its replicas, other than slots, that no provider in the latest survey can meet with any amount of capacity.
+    unsuitable: Option<Vec<(Selector, Diagnosis)>>,
     has_dropped_worker: bool,
 }
 
@@ -162,6 +164,8 @@ impl QueueEntry {
     pub(crate) fn update_line(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
         self.leave_line(set);
         self.track_queued_job(cx, set);
+        // An intent that has failed keeps its explanation.
+        self.unsuitable.take_if(|_| set.is_live() && self.in_line.is_none());
         cx.line.shares.set(set.id(), set.intent().user, held(set));
         cx.line.swapping.remove(&set.id());
         cx.line.swapping.extend(set.swaps_contract().then_some(set.id()));
@@ -308,6 +312,7 @@ impl QueueEntry {
     /// Leaves the queue, because the intent's need may have changed.
     pub(crate) fn forget_need(&mut self) {
         self.in_line = None;
+        self.unsuitable = None;
     }
 
     pub(crate) fn count_refusal(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
@@ -328,6 +333,15 @@ impl QueueEntry {
 
     pub(crate) fn record_survey(&mut self, diagnosis: Option<Diagnosis>) {
         self.survey = Some(diagnosis);
+    }
+
+    pub(crate) fn unsuitable(&self) -> Option<&[(Selector, Diagnosis)]> {
+        self.unsuitable.as_deref()
+    }
+
+    pub(crate) fn record_unsuitable(&mut self, cx: &mut Context<'_>, found: Vec<(Selector, Diagnosis)>) {
+        cx.changed |= self.unsuitable().unwrap_or_default() != found;
+        self.unsuitable = Some(found);
     }
 
     pub(crate) fn has_dropped_worker(&self) -> bool {

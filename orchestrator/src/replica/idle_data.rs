@@ -155,7 +155,10 @@ impl Placer {
     ) -> Result<(), Refusal> {
         let refusal = |text| Err(Refusal::new(Code::Closed, text));
         if set.is_live() && !phase.has_ended() {
-            return refusal(format!("intent '{}' is live", set.intent.name));
+            return refusal(format!(
+                "intent '{}' hasn't ended, so there is nothing to restore: `tombolo intents show` says what it is doing",
+                set.intent.name
+            ));
         }
         if set.custody.kept_data().is_empty() {
             return refusal(format!("no provider has data for intent '{}': submit the intent again", set.intent.name));

@@ -12,8 +12,9 @@ use super::{
     state::{Replica, State, Trouble},
 };
 use crate::{
+    home::Home,
     intent::Constraints,
-    survey::amount,
+    survey::{Diagnosis, amount, special_abilities},
     view::{Condition, Standing},
 };
 
@@ -171,28 +172,10 @@ impl Placer {
             }
             Trouble::Refused(refusal) if replica.is_service() || set.contract.is_some() => cut(&refusal.text()),
             Trouble::Refused(refusal) => match refusal.code() {
-                Code::Unavailable => {
-                    if let Some(build) = set.intent.local_build(&replica.component) {
-                        let need = amounts(&replica.workload.resources);
-                        return build.explain(format!("this node has no suitable offer with {need} free for {name}"));
-                    }
-                    let kind = match (&replica.workload.image, set.intent.place == Constraints::default()) {
-                        (Image::Oci(_) | Image::Pod(_), true) => " for containers",
-                        (Image::Oci(_) | Image::Pod(_), false) => " for containers that fits `where`",
-                        (_, true) => "",
-                        (_, false) => " that fits `where`",
-                    };
-                    let image = match set.intent.architectures(&replica.component) {
-                        [] => String::new(),
-                        needed => format!(", whose image needs {}", needed.join(" or ")),
-                    };
-                    let engine = if replica.workload.image.needs_compose() {
-                        " (it needs Docker or Podman, so clusters can't run it)"
-                    } else {
-                        ""
-                    };
-                    format!("no node{kind} has {} free for {name}{image}{engine}", amounts(&replica.workload.resources))
-                }
+                Code::Unavailable => match self.unsuitable(set, replica) {
+                    Some(diagnosis) => format!("no provider can run {name}: {diagnosis}"),
+                    None => shortage(set, replica),
+                },
                 Code::PriceTooLow if set.loan_ceiling(replica).is_some() => {
                     format!("{name} ran on a free loan, and only paid offers are left: {PAYING_REMEDY}")
                 }
@@ -204,6 +187,13 @@ impl Placer {
                 code => format!("{name} can't be placed: {}", code.sentence()),
             },
         }
+    }
+
+    /// Returns why no provider can run a replica, if the latest survey has shown that capacity is not the cause.
+    pub(super) fn unsuitable(&self, set: &ReplicaSet, replica: &Replica) -> Option<&Diagnosis> {
+        let found = self.queue.unsuitable().filter(|found| !found.is_empty())?;
+        let selector = set.intent.selector(&replica.component, &replica.workload);
+        found.iter().find(|(need, _)| *need == selector).map(|(_, diagnosis)| diagnosis)
     }
 
     /// Returns the most urgent problem of the replicas.
@@ -220,6 +210,31 @@ impl Placer {
         });
         problems.max_by_key(|(rank, _)| *rank).map(|(_, problem)| problem)
     }
+}
+
+/// Says that a search has found no offer. It names all that the replica needs, since any of it may be the cause.
+fn shortage(set: &ReplicaSet, replica: &Replica) -> String {
+    let (name, need) = (replica.name_for_people(), amounts(&replica.workload.resources));
+    if let Some(build) = set.intent.local_build(&replica.component) {
+        return build.explain(format!("this node has no suitable offer with {need} free for {name}"));
+    }
+    let kind = if matches!(replica.workload.image, Image::Oci(_) | Image::Pod(_)) { " for containers" } else { "" };
+    let abilities = special_abilities(&set.intent.selector(&replica.component, &replica.workload));
+    let abilities = (!abilities.is_empty()).then(|| format!("can {}", abilities.join(" and ")));
+    let place = (set.intent.place != Constraints::default()).then(|| "fits `where`".to_owned());
+    let home = set.home().map(|home| match home {
+        Home::Machines => "has Docker or Podman, like those of the other services,".to_owned(),
+        Home::Cluster(_) => "is in the same cluster as the other services".to_owned(),
+    });
+    let conditions = match Vec::from_iter(abilities.into_iter().chain(place).chain(home)).join(" and ") {
+        none if none.is_empty() => none,
+        conditions => format!(" that {conditions}"),
+    };
+    let image = match set.intent.architectures(&replica.component) {
+        [] => String::new(),
+        needed => format!(", whose image needs {}", needed.join(" or ")),
+    };
+    format!("no node{kind}{conditions} has {need} free for {name}{image}")
 }
 
 /// Returns whether nothing of a replica has run.

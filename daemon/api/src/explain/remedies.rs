@@ -1,11 +1,13 @@
 //! Finds changes of an intent, or of the nodes around it, that would let it run.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use kernel::{NodeId, Quantity, Resource, Resources};
 use orchestrator::{
-    intent::{ALL_PORTS, UDP},
-    survey,
+    survey::{self, Unmet},
     view::Tie,
 };
 use rear_proto::{
@@ -160,9 +162,10 @@ pub(super) fn find(
     let changes = changes.into_iter().take(MAX_CHANGES).map(|change| change.text);
     let mut remedies: Vec<_> = fewer.into_iter().chain(changes).collect();
     remedies.extend(busy(selector, offers, replicas));
+    remedies.extend(abilities(selector, offers));
     remedies.extend(partners.into_iter().take(MAX_CHANGES));
     if remedies.is_empty() {
-        remedies.push(runtime(selector, offers).unwrap_or_else(|| new_offer(selector)));
+        remedies.push(new_offer(selector));
     }
     remedies
 }
@@ -284,24 +287,16 @@ fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<Str
     Some(format!("{start} when other workloads have released enough capacity of {}", offer.place))
 }
 
-/// Returns the remedy if no offer can run the program.
-fn runtime(selector: &Selector, offers: &[Offer]) -> Option<String> {
-    let missing = selector.filters.iter().filter(|_| !offers.is_empty()).find(|filter| {
-        matches!(filter, Filter::Word(Field::Runtime, _))
-            && offers.iter().all(|it| it.failed(selector).contains(filter))
-    })?;
-    Some(match missing {
-        Filter::Word(_, WordTest::Is(word)) if word == "oci" => {
-            "add a node that runs containers: `tombolo init --runtime docker --join TOKEN`".to_owned()
-        }
-        Filter::Word(_, WordTest::Is(word)) if [ALL_PORTS, UDP, rear_proto::pod::COMPOSE].contains(&word.as_str()) => {
-            format!(
-                "upgrade or add a node with Docker or Podman: Kubernetes clusters and earlier versions of Tombolo don't \
-                 support the runtime {word}"
-            )
-        }
-        other => format!("add a node with {other}"),
-    })
+/// Returns the remedies if no offer can run the program, whatever its size and place.
+fn abilities(selector: &Selector, offers: &[Offer]) -> Vec<String> {
+    let filters = selector.filters.iter().filter(|filter| matches!(filter, Filter::Word(Field::Runtime, _)));
+    let runtimes = Selector { filters: filters.cloned().collect() };
+    let remedy = |offer: &Offer| {
+        let unmet = Unmet::find(&runtimes, &offer.terms.flavour, None)?;
+        Some(format!("get a provider that can run it: {} {unmet}", offer.place))
+    };
+    let all: BTreeSet<_> = offers.iter().map(remedy).collect::<Option<_>>().unwrap_or_default();
+    all.into_iter().take(MAX_CHANGES).collect()
 }
 
 /// Returns the remedy if no known node can help.

@@ -137,7 +137,9 @@ impl Printed {
         }
         let has_ended = matches!(&*intent.phase, "Running" | "Succeeded" | "Failed" | "Deleted");
         let trouble = (intent.reason.clone(), intent.restarts);
-        let is_new = |problem: &String| trouble != self.trouble && *problem != self.problem;
+        // A survey explains a wait without changing its reason. Other sentences change by themselves, as they count down.
+        let may_be_explained = intent.state == "waiting" && !intent.expects_capacity;
+        let is_new = |problem: &String| (may_be_explained || trouble != self.trouble) && *problem != self.problem;
         if let Some(problem) = cells::problem(intent).filter(|problem| !has_ended && is_new(problem)) {
             terminal::eprint_line(&format!("{}: {problem}", cells::state(&intent.state, "waiting")));
             (self.trouble, self.problem) = (trouble, problem);

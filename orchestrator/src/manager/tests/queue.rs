@@ -95,7 +95,7 @@ fn survey_tells_an_owner_that_preemption_would_not_free_the_storage() {
 fn survey_gives_every_job_in_the_queue_the_true_reason() {
     let (mut harness, id) = (queued(job("out: results")), IntentId([99; 16]));
     harness.handle(Input::Submit { ticket: Ticket(1), id, intent: job("out: results"), contract: None });
-    assert_eq!(harness.manager.jobs_to_survey(), [(ID, true)]);
+    assert_eq!(harness.manager.intents_to_survey(), [(ID, true)]);
     let too_large = "the job can never fit the loan from ben: a task needs 2 cores, but the limit is cpu=1 ";
     for (provider, reason) in [
         (absent(Access::Offline), "ben is offline"),
@@ -117,7 +117,55 @@ fn survey_gives_every_job_in_the_queue_the_true_reason() {
             assert!(problem.starts_with(reason), "{problem}");
         }
     }
-    assert_eq!(harness.manager.jobs_to_survey(), [(ID, false)]);
+    assert_eq!(harness.manager.intents_to_survey(), [(ID, false)]);
+}
+
+fn server(fields: &str, place: &str) -> Intent {
+    let workload = format!("{{name: web, resources: {{cpu: 1, memory: 1Gi}}, {fields}}}");
+    let spec = format!("{{workloads: [{workload}], where: {{{place}}}}}");
+    let text = format!("{{apiVersion: tombolo/v1, kind: Intent, metadata: {{name: test}}, spec: {spec}}}");
+    parse(&text).unwrap().resolve(|_| Err(())).unwrap()
+}
+
+#[test]
+fn survey_names_the_condition_that_rules_out_every_provider() {
+    let mut cluster = offering("oci", 4, 4, None);
+    let (name, value) = rear_proto::flavour::FROM_CLUSTER;
+    cluster.offers[0].flavour.properties.additional.insert(name.to_owned(), value.to_owned());
+    let udp = "image: box, ports: [{name: dns, port: 53, protocol: udp}]";
+    for (fields, place, reason) in [
+        (udp, "", "can't forward UDP ports (it is a Kubernetes cluster: use a provider with Docker"),
+        ("image: library.internal/box:1", "", "can't pull images from your library (push the image"),
+        ("image: box", "location: FR", "isn't in FR (change `where.location`)"),
+        ("image: box", "tags: [ssd]", "doesn't have the tag ssd"),
+        ("image: box", "architecture: riscv64", "has the architecture"),
+        ("image: box", "latencyMs: 5", "isn't known to respond within 5 ms"),
+        (udp, "domains: [carla]", "isn't in domain carla"),
+        (udp, "notDomains: [ben]", "is excluded"),
+    ] {
+        let mut harness = queued(server(fields, place));
+        assert_eq!(harness.manager.intents_to_survey(), [(ID, true)]);
+        survey(&mut harness, std::slice::from_ref(&cluster));
+        assert_eq!(harness.manager.intents_to_survey(), [(ID, false)]);
+        let expected = format!("no provider can run web: ben {reason}");
+        let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();
+        assert!(problem.starts_with(&expected), "{problem}");
+        harness.now = harness.now + DAY;
+        harness.wake();
+        harness.restart();
+        assert!(harness.view().reason.unwrap().starts_with(&expected));
+    }
+}
+
+#[test]
+fn shortage_names_the_abilities_that_other_providers_lack() {
+    let mut harness = queued(server("image: box, ports: [{name: dns, port: 53, protocol: udp}]", ""));
+    survey(&mut harness, &[offering("oci", 4, 4, None)]);
+    survey(&mut harness, &[offering("oci", 4, 4, None), offering("oci udp", 4, 0, None)]);
+    assert_eq!(
+        harness.manager.standing(&ID).unwrap().problem.unwrap(),
+        "no node for containers that can forward UDP ports has 1 core and 1Gi of memory free for web"
+    );
 }
 
 #[test]

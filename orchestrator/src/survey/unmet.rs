@@ -1,0 +1,136 @@
+//! Puts a condition that an offer doesn't meet into plain words, with a remedy. Amounts are left to the survey itself.
+
+use std::fmt;
+
+use rear_proto::{
+    Flavour, Selector, library,
+    pod::COMPOSE,
+    selector::{Bounds, Field, Filter, WordTest},
+    tasks::{WORKERS, WORKERS_2},
+};
+
+use crate::{
+    home::Home,
+    intent::{ALL_PORTS, NO_ROOT, NO_VOLUMES, UDP, rebuild_remedy},
+};
+
+const CONTAINERS: &str = "oci";
+const COMPONENTS: &str = "wasm";
+
+/// A condition that an offer doesn't meet, however much capacity it has free. Prints as the rest of a sentence about the provider.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unmet {
+    problem: String,
+    remedy: String,
+    /// Whether the workload itself needs it, and not just its `where`.
+    pub is_ability: bool,
+}
+
+impl Unmet {
+    /// Returns the condition that best explains why an offer is ruled out.
+    pub fn find(selector: &Selector, offer: &Flavour, round_trip_ms: Option<u32>) -> Option<Self> {
+        let mut failed = selector.failed(offer, round_trip_ms);
+        // The abilities of a domain that the user has excluded don't matter.
+        failed.sort_by_key(|filter| !matches!(filter, Filter::Word(Field::Domain, _)));
+        failed.into_iter().find_map(|filter| Self::of(filter, offer))
+    }
+
+    fn of(filter: &Filter, offer: &Flavour) -> Option<Self> {
+        let architecture = offer.kind.architecture().unwrap_or("unknown");
+        let ability = |problem, remedy| Some(Self { problem, remedy, is_ability: true });
+        let (problem, key) = match filter {
+            Filter::Amount(..) => return None,
+            _ if let Some(word) = runtime(filter) => {
+                return ability(format!("can't {}", describe(word)), remedy(word, offer).to_owned());
+            }
+            _ if Home::is_filter(filter) => {
+                let problem = "can't reach the application's other services, which must all run in one cluster or all on machines";
+                return ability(problem.to_owned(), "`tombolo move` moves them together".to_owned());
+            }
+            // This filter comes from the image, and the next one from `where`.
+            Filter::Word(Field::Architecture, WordTest::In(needed)) => {
+                let problem = format!("has the architecture {architecture}, which the image isn't built for");
+                return ability(problem, rebuild_remedy(needed, architecture));
+            }
+            Filter::Word(Field::Architecture, _) => {
+                (format!("has the architecture {architecture}"), "where.architecture")
+            }
+            Filter::Word(Field::Location, WordTest::Is(place)) => (format!("isn't in {place}"), "where.location"),
+            Filter::Word(Field::Tags, WordTest::Is(tag)) => (format!("doesn't have the tag {tag}"), "where.tags"),
+            Filter::Word(Field::Domain, WordTest::In(names)) => {
+                (format!("isn't in domain {}", names.join(" or ")), "where.domains")
+            }
+            Filter::Word(Field::Domain, WordTest::NotIn(_)) => ("is excluded".to_owned(), "where.notDomains"),
+            Filter::Latency(Bounds::AtMost(most)) => {
+                (format!("isn't known to respond within {most} ms"), "where.latencyMs")
+            }
+            Filter::Gpu(wanted) => (format!("has no GPUs with {wanted}"), "where.gpu"),
+            Filter::Price(_) => ("costs too much".to_owned(), "price"),
+            Filter::Word(..) | Filter::Latency(_) => (format!("doesn't meet the condition {filter}"), "where"),
+        };
+        Some(Self { problem, remedy: format!("change `{key}`"), is_ability: false })
+    }
+}
+
+impl fmt::Display for Unmet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({})", self.problem, self.remedy)
+    }
+}
+
+/// Returns what a selector needs of a provider besides running its kind of program, in words that follow "can".
+pub(crate) fn special_abilities(selector: &Selector) -> Vec<String> {
+    let words = selector.filters.iter().filter_map(runtime);
+    words.filter(|word| ![CONTAINERS, COMPONENTS, NO_VOLUMES, NO_ROOT].contains(word)).map(describe).collect()
+}
+
+/// Returns the runtime that a filter asks for, or the lack that it rules out. The first of several is the one that the others can stand in for.
+fn runtime(filter: &Filter) -> Option<&str> {
+    match filter {
+        _ if Home::is_filter(filter) => None,
+        Filter::Word(Field::Runtime, WordTest::Is(word)) => Some(word),
+        Filter::Word(Field::Runtime, WordTest::In(words) | WordTest::NotIn(words)) => words.first().map(String::as_str),
+        _ => None,
+    }
+}
+
+/// Returns what a word among the runtimes of an offer lets its provider do.
+fn describe(word: &str) -> String {
+    let known = match word {
+        CONTAINERS => "run containers",
+        COMPONENTS => "run WebAssembly",
+        WORKERS => "run jobs with files or values",
+        WORKERS_2 => "run jobs with --stdin, --out-file or CSV columns",
+        COMPOSE => "run the services of compose files",
+        ALL_PORTS => "connect services to each other on all ports",
+        NO_VOLUMES => "keep persistent volumes",
+        NO_ROOT => "fill the volumes of compose services",
+        UDP => "forward UDP ports",
+        library::IMAGES => "pull images from your library",
+        library::FILES => "fetch files from your library",
+        other => return format!("provide '{other}'"),
+    };
+    known.to_owned()
+}
+
+fn remedy(word: &str, offer: &Flavour) -> &'static str {
+    match (word, offer.properties.is_from_cluster()) {
+        (COMPONENTS, true) => "it is a Kubernetes cluster: use another provider, or a container image",
+        (COMPONENTS, false) => "its operator can add \"wasm\" to the offer's `runtimes`",
+        (CONTAINERS, _) => "its operator can install Docker or Podman, and run `tombolo init --runtime docker`",
+        (library::IMAGES, true) => {
+            "push the image to a registry, or ask the cluster's operator to set `runtime.kube-image-port`"
+        }
+        (library::FILES | WORKERS | WORKERS_2 | COMPOSE, true) => {
+            "the cluster's operator can upgrade Tombolo, and must set `runtime.kube-image` if it runs outside the cluster"
+        }
+        (NO_VOLUMES, _) => "the cluster's operator can add a default storage class",
+        (NO_ROOT, _) => {
+            "the cluster refuses containers that run as root: its operator can permit the Pod Security level `baseline`"
+        }
+        (ALL_PORTS, true) => "the cluster's operator can upgrade Tombolo",
+        (UDP, true) => "the cluster's operator can upgrade Tombolo, and must run it inside the cluster",
+        (_, true) => "it is a Kubernetes cluster: use a provider with Docker or Podman",
+        (_, false) => "its operator can upgrade Tombolo",
+    }
+}
