@@ -86,6 +86,7 @@ impl Daemon {
                     public_ports: node.public_ports.clone(),
                     data: data.path().to_owned(),
                     repaired: Arc::clone(&repaired),
+                    cluster: node.cluster.clone().map(|provider| Arc::new(provider) as _),
                     program: std::env::current_exe().unwrap_or_default(),
                 }),
             };

@@ -57,7 +57,7 @@ pub mod workloads;
 
 pub use daemon_api::{self as api, documents};
 pub use daemon_channels::{bundles, expose, modules, net, services, tunnel};
-pub use daemon_files::{config, data_dir, erase, inventory, last_config, measure, open_files, system, text};
+pub use daemon_files::{config, data_dir, erase, inventory, last_config, measure, open_files, overrides, system, text};
 pub use daemon_host::{clock, decode, failpoint, host, recent_log, stored};
 pub use daemon_volumes as volumes;
 

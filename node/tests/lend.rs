@@ -1,8 +1,10 @@
 //! `lend` and `join` on machines without a node, and with one. Without Docker and a static busybox, the first test only says so.
 
 mod data;
+mod exposure;
 mod limits;
 mod pools;
+mod read_only;
 mod repair;
 
 use std::{
@@ -195,7 +197,7 @@ async fn the_terms_are_those_of_the_running_daemon_and_name_all_ways_to_the_mach
     let by_hand = "[runtime]\nreach = []\nshared-images = [\"own:1\"]\n[[discovery.expose]]\npartners = [\"*\"]";
     ben.0.configure(by_hand).unwrap();
     let terms = ben.0.command(&["lend"]).await.unwrap().stderr;
-    for part in ["no hosts on", "through zone everything", "discovery.expose"] {
+    for part in ["no hosts on", "through zone everything"] {
         assert!(terms.contains(part), "{part}: {terms}");
     }
     assert_eq!(terms.contains("own:1"), terms.contains("containers with images"), "{terms}");

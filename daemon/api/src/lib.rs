@@ -113,6 +113,14 @@ pub struct State(Arc<Inner>, Option<UserName>);
 /// Returns the warning about damaged and missing files, for which it looks at the disk.
 pub type Repaired = Arc<dyn Fn() -> Option<federation::Warning> + Send + Sync>;
 
+/// A Kubernetes cluster whose capacity a node sells.
+pub trait Cluster: Send + Sync {
+    fn status(&self) -> schema::ClusterStatus;
+
+    /// Returns the name of the machine behind an offer.
+    fn machine(&self, flavour: &kernel::FlavourId) -> Option<String>;
+}
+
 /// The parts of a daemon beside its agent that the API shows.
 pub struct Surroundings {
     /// Its metrics.
@@ -131,6 +139,8 @@ pub struct Surroundings {
     pub data: PathBuf,
     /// The repairs of that directory.
     pub repaired: Repaired,
+    /// The cluster that it offers.
+    pub cluster: Option<Arc<dyn Cluster>>,
     /// The path of its program, where a later version may be by now.
     pub program: PathBuf,
 }

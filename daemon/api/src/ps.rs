@@ -34,7 +34,16 @@ pub(super) struct Meter(Mutex<BTreeMap<String, (Reading, Stopwatch)>>);
 
 pub(super) async fn list(state: State) -> Answer<Vec<RunningWorkload>> {
     let library = state.0.library.clone();
-    let mut rows = state.0.agent.read(move |managers, now| with_tags(managers, now, library.as_ref())).await?;
+    let cluster = state.0.surroundings.as_ref().and_then(|here| here.cluster.clone());
+    let read = move |managers: &Managers, now| {
+        let mut rows = with_tags(managers, now, library.as_ref());
+        for row in &mut rows {
+            let flavour = || managers.rear.allocation(&row.allocation?)?.role.flavour();
+            row.machine = cluster.as_ref().and_then(|cluster| cluster.machine(&flavour()?));
+        }
+        rows
+    };
+    let mut rows = state.0.agent.read(read).await?;
     if let Some(here) = &state.0.surroundings {
         // An unreachable provider must not use up the time of the others.
         let mut by_provider = BTreeMap::<_, Vec<_>>::new();

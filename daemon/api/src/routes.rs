@@ -48,6 +48,7 @@ pub(crate) async fn status(state: State) -> Result<Page<[schema::Status; 1]>, Pr
         starts: state.0.starts,
         refused_requests: state.0.agent.overloaded(),
         warnings: state.repaired().await.into_iter().chain(backups).collect(),
+        cluster: state.0.surroundings.as_ref().and_then(|it| Some(it.cluster.as_ref()?.status())),
     };
     let page = state.0.reader.table("status", move |managers, now| view::status(managers, now, &host)).await?;
     Ok(super::federations::added_to_status(&state, page).await)

@@ -105,6 +105,11 @@ impl DataDir {
         self.0.join("config.path")
     }
 
+    /// Returns the path of the settings that override a read-only configuration.
+    pub fn overrides(&self) -> PathBuf {
+        self.0.join("overrides.json")
+    }
+
     /// Returns the path of the node's secret key.
     pub fn node_key(&self) -> PathBuf {
         self.0.join("node.key")

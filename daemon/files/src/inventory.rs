@@ -72,6 +72,11 @@ pub const ENTRIES: &[Entry] = {
         ),
         entry(LAST_CONFIG, Own, Rebuilt),
         entry("config.path", File, Transient),
+        backed_up(
+            "overrides.json",
+            File,
+            Felt("the price, hosts, registries and address from `tombolo lend` are lost, so set them again"),
+        ),
         backed_up(API_TOKEN, Credential, Felt("programs that use the local API need the new token")),
         backed_up("tokens.json", File, Felt("additional tokens and dashboard logins are no longer valid")),
         backed_up("gateway.pem", File, Felt("partners that use HTTP will refuse the gateway's new certificate")),

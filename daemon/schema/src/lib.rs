@@ -138,7 +138,9 @@ pub use routers::Router;
 pub use rows::Row;
 pub use services::{IntentService, IntentServices, PortBody, PublishedPort, Restarted};
 pub use sessions::{ExchangeBody, ResumeBody, Session, SessionBody, SessionCode};
-pub use status::{Domain, DuplicateNode, FederationState, NamedIntent, PeerSupernode, Status, UnfinishedJob, Warning};
+pub use status::{
+    ClusterStatus, Domain, DuplicateNode, FederationState, NamedIntent, PeerSupernode, Status, UnfinishedJob, Warning,
+};
 pub use subscriptions::{Changes, SubscribeBody, Subscription, SubscriptionChanged};
 pub use tasks::{OutputTail, TaskDetails, TaskPage, TaskStatus};
 pub use tokens::{NewToken, Revoked, Scope, Token, TokenBody};

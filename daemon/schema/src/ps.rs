@@ -27,6 +27,9 @@ pub struct RunningWorkload {
     pub intent: Option<IntentId>,
     /// The name of the partner or node that runs the workload; `null` if it runs on this machine.
     pub provider: Option<String>,
+    /// The machine that the workload has been given, if this node runs it in a Kubernetes cluster.
+    #[serde(default)]
+    pub machine: Option<String>,
     /// The workload's allocation, if it runs on this machine.
     pub allocation: Option<AllocationId>,
     /// The contract under which the workload runs; `null` for this node's own workloads on this machine.

@@ -39,6 +39,7 @@ pub struct Host {
     pub refused_requests: u64,
     /// The warnings that don't come from the agent: damaged files and failed backups.
     pub warnings: Vec<Warning>,
+    pub cluster: Option<schema::ClusterStatus>,
 }
 
 /// Returns the node's identity and state, as a table with one row.
@@ -91,6 +92,7 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         gpus: crate::gpus::gpus(managers),
         engine,
         isolation,
+        cluster: host.cluster.clone(),
         lending: Some(crate::lending::status(managers, now, host.id)),
         starts: host.starts,
         refused_requests: host.refused_requests,

@@ -11,7 +11,10 @@ use std::{
 };
 
 use anyhow::{Context as _, bail, ensure};
-use daemon::{api::schema::RunningWorkload, data_dir::DataDir};
+use daemon::{
+    api::schema::{RunningWorkload, Status},
+    data_dir::DataDir,
+};
 use ledger::{DirLock, LockError};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{sleep, timeout};
@@ -20,7 +23,7 @@ use super::{
     Global,
     cells::{Cell as _, listed},
     client::Client,
-    system, terminal,
+    in_place, system, terminal,
 };
 
 /// Longest wait for a daemon to start or to end: a large ledger takes many seconds to read.
@@ -127,13 +130,17 @@ pub(super) async fn ensure_running(global: &Global, data: &DataDir) -> anyhow::R
 /// Returns whether the configuration is newer than the daemon, which writes its address when it starts; `None` without one.
 pub(super) fn has_newer_config(data: &DataDir) -> Option<bool> {
     let changed = |path| fs::metadata(path).and_then(|file| file.modified()).ok();
-    Some(changed(data.used_config())? > changed(data.api_address())?)
+    let latest = Some(changed(data.used_config())?).max(changed(data.overrides()))?;
+    Some(latest > changed(data.api_address())?)
 }
 
-/// Stops the daemon, and starts it in the background.
-pub(super) async fn restart(global: &Global, data: &DataDir) -> anyhow::Result<Started> {
+/// Restarts a daemon that has started this many times: in place if something else has started it, or else in the background.
+pub(super) async fn restart(global: &Global, data: &DataDir, starts: u32) -> anyhow::Result<Option<Started>> {
     let mut options = Vec::new();
     if let Some(process) = find(data)? {
+        if in_place::suits(process) {
+            return restart_in_place(global, process, starts).await.map(|()| None);
+        }
         ensure!(
             !is_service(process) || system::user_service_process(global) == Some(process.as_raw_pid()),
             "the configuration has changed, and this node runs as a service: restart the service, and repeat \
@@ -142,7 +149,30 @@ pub(super) async fn restart(global: &Global, data: &DataDir) -> anyhow::Result<S
         options = repeated_options(&fs::read_to_string(about(process, "cmdline")).unwrap_or_default());
         stop(global, data, process).await?;
     }
-    start(global, data, options).await
+    start(global, data, options).await.map(Some)
+}
+
+async fn restart_in_place(global: &Global, process: Pid, starts: u32) -> anyhow::Result<()> {
+    in_place::request(process).context("cannot restart the daemon")?;
+    let has_restarted = async || {
+        let status = Client::find(global)?.read::<Vec<Status>>("/v1/status").await?;
+        anyhow::Ok(status.iter().any(|status| status.starts != starts))
+    };
+    let restarted = async {
+        while !has_restarted().await.unwrap_or(false) {
+            ensure!(about(process, "exe").exists(), "the daemon did not start again: its log says why");
+            sleep(LOOK_INTERVAL).await;
+        }
+        Ok(())
+    };
+    let late = async {
+        follow_shutdowns(global, process.as_raw_pid(), &mut None).await;
+        sleep(CHANGE_TIMEOUT).await;
+    };
+    tokio::select! {
+        restarted = restarted => restarted,
+        () = late => bail!("the daemon did not restart within {} s: its log says why", CHANGE_TIMEOUT.as_secs()),
+    }
 }
 
 async fn start(global: &Global, data: &DataDir, mut options: Vec<OsString>) -> anyhow::Result<Started> {
@@ -297,7 +327,10 @@ fn repeated_options(line: &str) -> Vec<OsString> {
 
 /// Separates the daemon from its terminal, and limits the size of its log.
 pub(super) fn detach(data: &DataDir) -> io::Result<()> {
-    rustix::process::setsid()?;
+    // After a restart in place, it already leads its session.
+    if rustix::process::getsid(None)? != rustix::process::getpid() {
+        rustix::process::setsid()?;
+    }
     let log = data.log();
     std::thread::Builder::new().name("log".to_owned()).spawn(move || {
         loop {

@@ -75,6 +75,9 @@ pub(crate) async fn debug(global: &Global, args: &DebugArgs) -> anyhow::Result<(
         Ok(config) => entries.push(("config.toml".to_owned(), config)),
         Err(error) => missing.push(format!("config.toml: {error}")),
     }
+    // It consists of the names of hosts.
+    let overrides = std::fs::read(global.data_dir().overrides()).ok().filter(|_| !args.anonymous);
+    entries.extend(overrides.map(|file| ("overrides.json".to_owned(), file)));
     if !missing.is_empty() {
         entries.push(("missing.txt".to_owned(), missing.join("\n").into_bytes()));
     }

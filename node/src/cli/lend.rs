@@ -3,25 +3,18 @@
 mod availability;
 mod invitation;
 mod limit;
+mod machine;
 pub(super) mod pool;
 mod stop;
 mod terms;
 
-use std::{
-    io::{self, IsTerminal as _},
-    net::IpAddr,
-};
+use std::io::{self, IsTerminal as _};
 
 use clap::Args;
-use daemon::{
-    api::schema::{EndLoanBody, Flavour, Lent, LoanBody, Pool, PoolBody, PoolInvitation, PoolInvitationBody},
-    config::{ContainerEngine, RUNTIME, runs_containers, with_containers, with_offers, with_price, with_setting},
-    data_dir::DataDir,
-    measure,
-};
+use daemon::api::schema::{EndLoanBody, Flavour, Lent, LoanBody, Pool, PoolBody, PoolInvitation, PoolInvitationBody};
 use federation::WarningKind;
 use kernel::Span;
-use rear_proto::{Kind, limits, price::Rate};
+use rear_proto::limits;
 use serde_json::Value;
 
 use super::{
@@ -29,16 +22,12 @@ use super::{
     amounts::{self, LimitArgs},
     background,
     cells::Cell as _,
-    client::Client,
     complete,
     exit::WrongUsage,
     response,
-    setup::{self, NewNode, ReadyNode, Settings},
+    setup::{self, NewNode, ReadyNode},
     terminal,
 };
-
-/// The port of an address without one.
-const USUAL_PORT: u16 = 7401;
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct LendArgs {
@@ -82,59 +71,14 @@ pub(crate) struct LendArgs {
     #[command(flatten)]
     availability: availability::AvailabilityArgs,
     #[command(flatten)]
-    machine: MachineArgs,
+    machine: machine::MachineArgs,
     #[command(flatten)]
     new: NewNode,
-}
-
-#[derive(Debug, Default, Args)]
-#[command(next_help_heading = "Settings of the node, for all borrowers and for your own domain")]
-struct MachineArgs {
-    /// The price of each of the machine's offers, such as 0.50EUR/h; using part of an offer costs proportionally less
-    /// [default: unchanged, initially 0]
-    #[arg(long, value_name = "RATE")]
-    price: Option<Rate>,
-    /// Let workloads reach this host, such as pypi.org or '*.hf.co', or '*' for the whole web; may be repeated
-    #[arg(long, value_name = "HOST", value_parser = host)]
-    reach: Vec<String>,
-    /// Also allow borrowers to pull images from this registry; may be repeated
-    #[arg(long, value_name = "HOST", value_parser = host)]
-    registry: Vec<String>,
-    /// The name or address at which other networks reach this node, if a router forwards its port
-    #[arg(long, value_name = "HOST[:PORT]", value_parser = external_addresses)]
-    address: Option<[String; 2]>,
 }
 
 /// Parses the local name of a partner.
 pub(super) fn partner_name(text: &str) -> Result<String, String> {
     limits::partner_name(text).map(|()| text.to_owned()).map_err(|refusal| refusal.text())
-}
-
-/// Parses a host or a pattern of hosts, with an optional port.
-fn host(text: &str) -> Result<String, &'static str> {
-    let is_host =
-        !text.is_empty() && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.:*[]".contains(letter));
-    is_host
-        .then(|| text.to_owned())
-        .ok_or("write one host without a scheme or a path, like example.org or example.org:8443")
-}
-
-/// Parses a host with an optional port into its multiaddresses for QUIC and TCP.
-fn external_addresses(text: &str) -> Result<[String; 2], String> {
-    let wrong = || "write it like lab.example.org, 192.0.2.1:7401 or [2001:db8::1]:7401".to_owned();
-    let (host, port) = match text.rsplit_once(':').filter(|_| text.parse::<IpAddr>().is_err()) {
-        Some((host, port)) => (host, port.parse().map_err(|_| wrong())?),
-        None => (text, USUAL_PORT),
-    };
-    let is_name =
-        !host.is_empty() && host.chars().all(|letter| letter.is_ascii_alphanumeric() || "-.".contains(letter));
-    let host = match host.trim_matches(['[', ']']).parse() {
-        Ok(IpAddr::V4(ip)) => format!("/ip4/{ip}"),
-        Ok(IpAddr::V6(ip)) => format!("/ip6/{ip}"),
-        Err(_) if is_name => format!("/dns/{host}"),
-        Err(_) => return Err(wrong()),
-    };
-    Ok([format!("{host}/udp/{port}/quic-v1"), format!("{host}/tcp/{port}")])
 }
 
 /// Runs `tombolo lend`.
@@ -191,7 +135,7 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     let Lent { loan, token, reconnection, was_invited, warning, .. } =
         describe(global, &node, &args, &response).await?;
     invitation::Line { to: loan.to, token, reconnection, was_invited, warning }
-        .print(args.ttl, args.machine.address.is_some())
+        .print(args.ttl, args.machine.has_address())
 }
 
 fn confirm_replacement(to: &str) -> anyhow::Result<()> {
@@ -207,7 +151,8 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
     // A member that isn't a supernode knows of no pools, and is told where to run the command.
     let is_new = node.can_be_supernode() && pool::is_new(&node.client()?, name, args.yes).await?;
     let offers: Vec<Flavour> = node.client()?.read("/v1/flavours").await?;
-    let has_offer = offers.iter().any(|offer| offer.characteristics.runtimes.is_some());
+    // A cluster's offers come and go with its free capacity.
+    let has_offer = node.status.cluster.is_some() || offers.iter().any(|it| it.characteristics.runtimes.is_some());
     let lends = args.to.is_none() || is_new && !args.no_offer && (has_offer || args.has_terms());
     if !lends && args.has_terms() && node.can_be_supernode() {
         let text = format!(
@@ -249,7 +194,7 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
         ));
     }
     let line = invitation::Line { to, token, reconnection, was_invited, warning };
-    line.print_for_pool(args.ttl, args.machine.address.is_some())
+    line.print_for_pool(args.ttl, args.machine.has_address())
 }
 
 /// Lends this machine to a pool that the node has just joined. Returns the daemon's response.
@@ -269,7 +214,7 @@ async fn prepare(node: &mut ReadyNode<'_>, args: &LendArgs, offers: bool) -> any
     match (&mut settings, &node.data) {
         (Some(settings), Some(data)) => {
             if offers {
-                offer_machine(settings, data, &node.client()?).await?;
+                machine::offer_machine(settings, data, &node.client()?).await?;
                 // The terms describe the file, so the daemon must use it.
                 settings.needs_restart = background::has_newer_config(data) == Some(true);
             }
@@ -282,10 +227,14 @@ async fn prepare(node: &mut ReadyNode<'_>, args: &LendArgs, offers: bool) -> any
     }
     node.apply(settings).await?;
     if offers {
+        node.await_cluster().await?;
         args.availability.apply(node).await?;
     }
     if !node.can_be_supernode() {
         if offers {
+            if let Some(obstacle) = node.status.cluster.as_ref().and_then(terms::closed_cluster) {
+                setup::print_fact("lends", &obstacle);
+            }
             print_availability(node).await?;
         }
         node.client()?.learn_names().await;
@@ -308,10 +257,10 @@ async fn prepare(node: &mut ReadyNode<'_>, args: &LendArgs, offers: bool) -> any
 /// Prints the terms of the loan in the daemon's response, and returns that loan.
 async fn describe(global: &Global, node: &ReadyNode<'_>, args: &LendArgs, response: &Value) -> anyhow::Result<Lent> {
     let (lent, is_this_machine): (Lent, _) = (response::read(response)?, args.node.is_none());
-    let config = node.settings()?.filter(|_| is_this_machine).map(|settings| settings.config);
+    let settings = node.settings()?.filter(|_| is_this_machine);
     let command = global.command(&format!("tombolo lend{}", option("--node", args.node.as_deref())));
     let status = is_this_machine.then_some(&node.status);
-    for (label, text) in terms::describe(&lent, config.as_ref(), status, &command, args.to.is_some()) {
+    for (label, text) in terms::describe(&lent, settings.as_ref(), status, &command, args.to.is_some()) {
         setup::print_fact(label, &text);
     }
     if lent.loan.joined && !lent.loan.limit.is_empty() {
@@ -326,71 +275,6 @@ async fn print_availability(node: &ReadyNode<'_>) -> anyhow::Result<()> {
         setup::print_fact(label, &text);
     }
     Ok(())
-}
-
-/// Lets the node run containers if the machine has an engine, and offer the machine if it offers nothing.
-async fn offer_machine(settings: &mut Settings, data: &DataDir, client: &Client) -> anyhow::Result<()> {
-    let config = settings.config.clone();
-    if config.runtime.containers == ContainerEngine::Kubernetes {
-        return Ok(());
-    }
-    let engine = runtime::check_engine().await;
-    // A daemon that is configured for containers reports its own problem.
-    if let Err(problem) = &engine
-        && !runs_containers(&config)
-    {
-        terminal::eprint_line(&format!("note: borrowers can't run containers: {problem}. Then repeat this command"));
-    }
-    let flavours: Vec<Flavour> = client.read("/v1/flavours").await?;
-    let has_offer = flavours.iter().any(|flavour| flavour.characteristics.runtimes.is_some())
-        || config.offer.iter().any(|offer| matches!(offer.kind, Kind::K8Slice(_)));
-    if !has_offer {
-        let programs = setup::programs(engine.is_ok() || runs_containers(&config), &config).await;
-        let machine = measure::machine(data.path(), programs.engine_free().await)?;
-        let offers = machine.offers(&programs.runtimes, &programs.gpus);
-        settings.change("offer", |text| with_offers(text, &offers))?;
-    }
-    if engine.is_ok() && !runs_containers(&config) {
-        let runtimes = joined(&config.vfabric.runtimes, &[RUNTIME.to_owned()]);
-        settings.change("runtimes", |text| with_containers(&with_setting(text, "vfabric", "runtimes", runtimes)?))?;
-    }
-    Ok(())
-}
-
-/// Returns a list with the new entries that it lacks.
-fn joined(known: &[String], new: &[String]) -> Vec<String> {
-    known.iter().chain(new.iter().filter(|entry| !known.contains(entry))).cloned().collect()
-}
-
-impl MachineArgs {
-    const fn is_empty(&self) -> bool {
-        self.price.is_none() && self.reach.is_empty() && self.registry.is_empty() && self.address.is_none()
-    }
-
-    fn apply(&self, settings: &mut Settings) -> anyhow::Result<()> {
-        if let Some(rate) = &self.price {
-            settings.change("price", |text| with_price(text, rate))?;
-        }
-        let config = settings.config.clone();
-        let lists = [
-            ("runtime", "reach", &config.runtime.reach, &self.reach[..]),
-            ("runtime", "registries", &config.runtime.registries, &self.registry[..]),
-        ];
-        for (section, key, known, new) in lists.into_iter().filter(|(.., new)| !new.is_empty()) {
-            settings.set(section, key, joined(known, new))?;
-        }
-        self.address.as_ref().map_or(Ok(()), |addresses| settings.set("", "external-addresses", addresses.to_vec()))
-    }
-
-    /// Refuses these options for a node whose configuration this command doesn't change.
-    fn refuse_changes(&self) -> Result<(), WrongUsage> {
-        if self.is_empty() {
-            return Ok(());
-        }
-        let text = "--price, --reach, --registry and --address only work if your user owns the node: edit the \
-            config.toml of this node instead, and restart the node";
-        Err(WrongUsage(text.to_owned()))
-    }
 }
 
 impl LendArgs {
@@ -408,14 +292,11 @@ impl LendArgs {
 
     /// Returns whether an option says what to lend, or on which terms.
     fn has_terms(&self) -> bool {
-        let MachineArgs { price, reach, registry, address: _ } = &self.machine;
         self.node.is_some()
             || self.limit.is_some()
             || !self.amounts.is_empty()
             || self.availability.has_terms()
-            || price.is_some()
-            || !reach.is_empty()
-            || !registry.is_empty()
+            || self.machine.has_terms()
     }
 
     /// Returns whether the command concerns no borrower in particular, and so leaves all invitations alone.
@@ -440,24 +321,4 @@ impl LendArgs {
 
 fn option(name: &str, value: Option<&str>) -> String {
     value.map(|value| format!(" {name} {}", worker::command::quoted(value))).unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_address_is_a_name_or_an_ip_address_with_an_optional_port() {
-        for (text, address) in [
-            ("lab.example.org", "/dns/lab.example.org/tcp/7401"),
-            ("192.0.2.1:443", "/ip4/192.0.2.1/tcp/443"),
-            ("2001:db8::1", "/ip6/2001:db8::1/tcp/7401"),
-            ("[2001:db8::1]:9", "/ip6/2001:db8::1/tcp/9"),
-        ] {
-            assert_eq!(external_addresses(text).unwrap()[1], address);
-        }
-        for wrong in ["", ":1", "lab:port", "https://lab", "a/b"] {
-            assert!(external_addresses(wrong).is_err(), "{wrong}");
-        }
-    }
 }

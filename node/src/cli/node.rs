@@ -19,10 +19,11 @@ use daemon::{
     init::{self, Domain, Programs},
     last_config::LastConfig,
     measure, open_files,
+    overrides::Overrides,
     recreate::recreate,
     text,
 };
-use futures::FutureExt as _;
+use futures::{FutureExt as _, future::select};
 use rear::gpus::{by_kind, summary};
 use rear_proto::{
     flavour::Party,
@@ -30,10 +31,10 @@ use rear_proto::{
 };
 use runtime::{MachineGpus, TrialStep};
 use serde_json::json;
-use tokio::signal::unix::SignalKind;
+use tokio::task::unconstrained;
 
 use super::{
-    Global, RoleArg, background, domain, drain::DrainArgs, exit::WrongUsage, greeting, paths, presence,
+    Global, RoleArg, background, domain, drain::DrainArgs, exit::WrongUsage, greeting, in_place, paths, presence,
     removal::RemoveArgs, system, terminal,
 };
 
@@ -279,7 +280,8 @@ async fn add_containers(global: &Global, data: &DataDir) -> anyhow::Result<()> {
 pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> anyhow::Result<()> {
     let RunArgs { config, role: configured, listen, detached } = args;
     // Handle signals from here on, so that even an early one ends the daemon cleanly.
-    let signal = crate::signals::termination()?;
+    let (signal, late_signal) = (crate::signals::termination()?, crate::signals::termination()?);
+    let restart = in_place::requested()?.shared();
     let data = global.own_data_dir();
     // Check for a node first: without one, that is the error to report, not its missing configuration.
     system::as_owner(&data)?;
@@ -295,7 +297,7 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     }
     let files = open_files::raise();
     let own_text = config.is_none().then(|| text::read(&data.config(), text::DOCUMENT).ok()).flatten();
-    let mut config = Config::read(&config.unwrap_or_else(|| data.config()))?;
+    let mut config = with_overrides(&data, Config::read(&config.unwrap_or_else(|| data.config()))?)?;
     let needed = u64::from(config.transport.max_connections) + OTHER_FILES;
     if let Some(files) = files.filter(|files| *files < needed) {
         tracing::warn!(
@@ -340,13 +342,31 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
         terminal::print_line(&format!("ready {node} api http://{} listening {}", daemon.api, addresses.join(" ")))?;
     }
     daemon::system::notify_ready();
-    let shutdown = shutdown_after(signal, daemon.agent_handle.clone()).boxed();
-    daemon.serve(shutdown).await
+    let either = select(signal.boxed(), restart.clone()).map(drop);
+    let shutdown = shutdown_after(either, daemon.agent_handle.clone()).boxed();
+    daemon.serve(shutdown).await?;
+    let is_stopped = unconstrained(late_signal).now_or_never().is_some();
+    if restart.peek().is_some() && !is_stopped { in_place::start_again() } else { Ok(()) }
+}
+
+/// Applies the settings that `lend` could not write to the file, and forgets those that have changed there since.
+fn with_overrides(data: &DataDir, in_file: Config) -> anyhow::Result<Config> {
+    let (overrides, lapsed) = Overrides::read(data, &in_file)?;
+    for name in &lapsed {
+        tracing::warn!("the configuration has a new value for {name}, which replaces the one from `tombolo lend`");
+    }
+    // A node also starts on a full disk.
+    if !lapsed.is_empty()
+        && let Err(error) = overrides.write()
+    {
+        tracing::warn!(%error, "cannot write {}", data.overrides().display());
+    }
+    Ok(overrides.applied_to(in_file))
 }
 
 /// Completes when the daemon should stop: after a signal, once no workload is still saving its work. Ctrl-C ends that wait, but
 /// another SIGTERM doesn't, so that `node stop` can be repeated.
-async fn shutdown_after(signal: impl Future<Output = SignalKind>, agent: AgentHandle) {
+async fn shutdown_after(signal: impl Future<Output = ()>, agent: AgentHandle) {
     signal.await;
     tokio::select! {
         () = daemon::shutdown::let_workloads_finish(agent) => {}

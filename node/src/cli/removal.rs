@@ -20,6 +20,7 @@ use daemon::{
 use kernel::NodeId;
 use ledger::DirLock;
 use runtime::Footprint;
+use rustix::process::Pid;
 use serde_json::json;
 
 use super::{
@@ -52,7 +53,14 @@ pub(super) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
     }
     let id = data.signer()?.id();
     let node = id.to_string();
-    let is_running = background::find(&data)?.is_some();
+    let daemon = background::find(&data)?;
+    // This command would end with the daemon, before it has deleted the files.
+    ensure!(
+        !daemon.is_some_and(Pid::is_init),
+        "the daemon is the first process of its container, so remove the container and its volume instead. In Kubernetes, \
+         run `tombolo node drain`, then `helm uninstall`, and follow the chart's notes to delete the customers' data"
+    );
+    let is_running = daemon.is_some();
     let holdings = Holdings::read(&data);
     let is_in_cluster =
         Config::read(&data.used_config()).is_ok_and(|it| it.runtime.containers == ContainerEngine::Kubernetes);

@@ -1,12 +1,13 @@
 //! Provides the node that `lend` and `join` need: creates it, starts it, and changes its configuration.
 
-use std::{fs, net::IpAddr, path::PathBuf, time::Duration};
+use std::{fs, net::IpAddr, time::Duration};
 
 use anyhow::Context as _;
 use clap::Args;
 use daemon::{
-    api::schema::Status,
-    config::{Config, ContainerEngine, with_setting},
+    api::schema::{ClusterStatus, Status},
+    clock::Stopwatch,
+    config::{Config, ContainerEngine},
     containers,
     data_dir::DataDir,
     init::{self, Domain, Programs},
@@ -22,11 +23,15 @@ use super::{
     client::Client,
     domain,
     facts::fact,
-    node, system, terminal,
+    node,
+    settings::Settings,
+    system, terminal,
 };
 
 /// Time between two questions about a trial, which only outlasts the start of a daemon on a slow machine.
 const TRIAL_INTERVAL: Duration = Duration::from_secs(1);
+/// Longest wait for a cluster's offers. Its test takes at most two minutes, but a cluster that doesn't respond never gets there.
+const CLUSTER_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Settings for a node that the command creates.
 #[derive(Debug, Default, Args)]
@@ -140,6 +145,20 @@ impl<'a> ReadyNode<'a> {
         Ok(())
     }
 
+    /// Waits until the daemon has tested the network of its cluster, and made its offers.
+    pub(super) async fn await_cluster(&mut self) -> anyhow::Result<()> {
+        let (watch, mut has_said) = (Stopwatch::start(), false);
+        while self.status.cluster.as_ref().is_some_and(ClusterStatus::is_testing) && watch.elapsed() < CLUSTER_TIMEOUT {
+            // After a restart, an earlier test still counts, and the offers follow within moments.
+            if watch.elapsed() > 2 * TRIAL_INTERVAL && !std::mem::replace(&mut has_said, true) {
+                print_fact("waits", "for the daemon to test whether the cluster's network isolates pods");
+            }
+            tokio::time::sleep(TRIAL_INTERVAL).await;
+            self.read_status().await?;
+        }
+        Ok(())
+    }
+
     /// Stores changed settings, and restarts the daemon for them. Then tells how the daemon runs, if this command has started it.
     pub(super) async fn apply(&mut self, settings: Option<Settings>) -> anyhow::Result<()> {
         if let (Some(data), Some(settings)) =
@@ -149,16 +168,16 @@ impl<'a> ReadyNode<'a> {
             if settings.changes.is_empty() {
                 print_fact("restarts", &format!("the daemon, whose settings differ from those in {path}"));
             } else {
-                settings.write(data)?;
-                print_fact("changed", &format!("{} in {path}", settings.changes.join(", ")));
+                let file = settings.write(data)?;
+                print_fact("changed", &format!("{} in {}", settings.changes.join(", "), file.display()));
             }
             if self.status.is_drained() {
                 data.replace(&data.drained(), b"")?;
             }
-            let started = background::restart(self.global, data).await;
+            let started = background::restart(self.global, data, self.status.starts).await;
             // After a failure, the marker must not affect some later start.
             let _ = fs::remove_file(data.drained());
-            self.started = Some(started?);
+            self.started = started?;
             self.status = status(self.global).await?;
         }
         if let Some(started) = self.started.take() {
@@ -190,7 +209,7 @@ async fn create(global: &Global, data: &DataDir, new: &NewNode, domain: Domain, 
         settings.set("", "mdns", false)?;
         settings.set("transport", "map-ports", false)?;
     }
-    settings.write(data)
+    settings.write(data).map(drop)
 }
 
 /// Returns the programs that this machine can run, with its GPUs.
@@ -204,64 +223,6 @@ pub(super) async fn programs(has_engine: bool, config: &Config) -> Programs {
         programs.gpus = gpus.devices;
     }
     programs
-}
-
-/// The configuration of a node, with changes to its text.
-pub(super) struct Settings {
-    path: PathBuf,
-    /// The values before the changes.
-    pub(super) config: Config,
-    text: String,
-    changes: Vec<String>,
-    /// Whether the daemon must restart even without changes.
-    pub(super) needs_restart: bool,
-}
-
-impl Settings {
-    fn read(data: &DataDir) -> anyhow::Result<Self> {
-        let path = data.used_config();
-        Ok(Self {
-            config: Config::read(&path)?,
-            text: fs::read_to_string(&path)?,
-            path,
-            changes: Vec::new(),
-            needs_restart: false,
-        })
-    }
-
-    fn write(&self, data: &DataDir) -> anyhow::Result<()> {
-        // The path may be a link to a file that the user keeps elsewhere.
-        Ok(data.replace(&fs::canonicalize(&self.path)?, self.text.as_bytes())?)
-    }
-
-    /// Changes the text by a function that fails if the text has an unusual form. `name` names the change for people.
-    pub(super) fn change(&mut self, name: &str, change: impl FnOnce(&str) -> Option<String>) -> anyhow::Result<()> {
-        let text = change(&self.text).with_context(|| {
-            format!(
-                "cannot change {name} in {}: check the value, or edit the file and restart the node",
-                self.path.display()
-            )
-        })?;
-        if text != self.text {
-            self.text = text;
-            self.changes.push(name.to_owned());
-        }
-        Ok(())
-    }
-
-    pub(super) fn set(&mut self, section: &str, key: &str, value: impl Into<toml::Value>) -> anyhow::Result<()> {
-        self.change(key, |text| with_setting(text, section, key, value))
-    }
-
-    /// Makes the node a supernode.
-    pub(super) fn promote(&mut self, status: &Status) -> anyhow::Result<()> {
-        // `node run` overrides the role in the file.
-        self.needs_restart |= status.role.as_deref() != Some(Role::Supernode.name());
-        if self.config.role == Role::Supernode {
-            return Ok(());
-        }
-        self.change("role to supernode", |text| with_setting(text, "", "role", Role::Supernode.name()))
-    }
 }
 
 /// Prints a fact on standard error: standard output is for the result.

@@ -10,7 +10,7 @@ use std::{
 use daemon::{clock::Stopwatch, config::Config, data_dir::DataDir, measure, open_files};
 
 use super::{
-    super::{Global, system},
+    super::{Global, settings::Settings, system},
     Check,
 };
 
@@ -47,7 +47,12 @@ pub(super) fn checks(global: &Global) -> (Vec<Check>, Option<Config>) {
             return (checks, None);
         }
     };
-    checks.push(Check::ok("configuration", "valid"));
+    let settings = Settings::read(&data).ok();
+    checks.push(match settings.as_ref().and_then(Settings::describe_overrides) {
+        Some(overridden) => Check::ok("configuration", format!("valid; `tombolo lend` overrides {overridden}")),
+        None => Check::ok("configuration", "valid"),
+    });
+    let config = settings.map_or(config, |settings| settings.config);
     checks.extend([disk(&data, config.storage.floor_mib), speed(&data), api(&config)]);
     checks.push(ledger(&data));
     checks.push(

@@ -146,8 +146,9 @@ pub(super) async fn resume(global: &Global) -> anyhow::Result<()> {
 pub(super) async fn require_machine(client: &Client) -> anyhow::Result<()> {
     let has_offer = !client.read::<Vec<Flavour>>("/v1/flavours").await?.is_empty();
     let status = client.read::<Vec<Status>>("/v1/status").await?;
+    let is_lent = |status: &Status| status.lending.as_ref().is_some_and(|lending| lending.lent);
     ensure!(
-        has_offer || status.iter().any(|it| it.is_drained() || it.lending.as_ref().is_some_and(|lending| lending.lent)),
+        has_offer || status.iter().any(|it| it.is_drained() || it.cluster.is_some() || is_lent(it)),
         "this node doesn't offer its own machine: run the command on the machine that you have lent, or first lend this \
          one with `tombolo lend`"
     );

@@ -1,37 +1,46 @@
 //! Describes a loan to its lender: the amounts, the borrower, and the permissions of the borrower's workloads.
 
 use daemon::{
-    api::schema::{Flavour, LendingStatus, Lent, Limits, Loan, Status},
+    api::schema::{ClusterStatus, Flavour, LendingStatus, Lent, Limits, Loan, Rate, Status},
     config::{Config, RUNTIME, Runtime},
 };
 use kernel::{Quantity, Resource, Resources};
-use rear_proto::{Money, library};
+use rear_proto::{Kind, Money, library, price};
 
 use crate::cli::{
     cells::{self, Cell},
     facts::{capacity, lending_terms, prices},
     guests,
+    settings::Settings,
 };
 
-/// Returns the facts of a loan, each with its label. `config` and `status` are the machine's, if known, and `command`
+const FULL_CLUSTER: &str = "nothing yet, since no machine of the cluster has capacity to spare\n\
+    lower `keep` in the Helm chart, or runtime.keep-percent; cordoned and tainted machines are never lent";
+
+/// Returns the facts of a loan, each with its label. `settings` and `status` are the machine's, if known, and `command`
 /// changes its loans.
 pub(super) fn describe(
     lent: &Lent,
-    config: Option<&Config>,
+    settings: Option<&Settings>,
     status: Option<&Status>,
     command: &str,
     is_named: bool,
 ) -> Vec<(&'static str, String)> {
     let Lent { loan, offers, others, other_zones, .. } = lent;
-    let runtime = config.map(|config| &config.runtime);
+    let config = settings.map(|settings| &settings.config);
+    let (runtime, cluster) = (config.map(|config| &config.runtime), status.and_then(|status| status.cluster.as_ref()));
     let offers: Vec<&Flavour> = offers.iter().filter(|offer| offer.characteristics.runtimes.is_some()).collect();
     let all = offers.iter().fold(Resources::default(), |sum, offer| sum.saturating_add(&offer.characteristics.base.0));
     let amounts = match offers[..] {
         _ if status.is_some_and(Status::is_drained) => "nothing while the node is drained".to_owned(),
+        [] if let Some(cluster) = cluster => closed_cluster(cluster).unwrap_or_else(|| FULL_CLUSTER.to_owned()),
         [] => {
             "nothing yet, since the machine has no offer: run `tombolo lend` on that machine to create one".to_owned()
         }
-        _ => format!("{}\n{}", resources(&all.min(&ceiling(&loan.limit)), &offers), prices(&offers)),
+        _ => {
+            let price = cluster.and(config).and_then(unit_price).unwrap_or_else(|| prices(&offers));
+            format!("{}\n{price}", resources(&all.min(&ceiling(&loan.limit)), &offers))
+        }
     };
     let name = loan.to.cell();
     let borrower = match (loan.joined, is_named) {
@@ -54,12 +63,6 @@ pub(super) fn describe(
     if !other_zones.is_empty() {
         facts.push(("and more", format!("beyond this limit, through {}", zones(other_zones))));
     }
-    if !loan.is_pool && config.is_some_and(|config| config.discovery.expose.iter().any(|rule| rule.is_for(&loan.to))) {
-        facts.push((
-            "and more",
-            "all offers that `discovery.expose` shows to this borrower, without a limit".to_owned(),
-        ));
-    }
     if !others.is_empty() {
         facts.push(("also to", others.iter().map(other).collect::<Vec<_>>().join("\n")));
     }
@@ -67,8 +70,10 @@ pub(super) fn describe(
         facts.push(("runs", programs(&offers, runtime)));
         let isolation = status.and_then(|status| status.isolation.as_ref());
         facts.extend(isolation.map(|isolation| ("isolates", format!("with {}", isolation.cell()))));
+        facts.extend(cluster.and(runtime).map(|runtime| ("isolates", pods(runtime))));
     }
     facts.push(("reaches", hosts(runtime)));
+    facts.extend(settings.and_then(Settings::describe_overrides).map(|names| ("ignores", names)));
     facts.extend(availability(status.and_then(|status| status.lending.as_ref()), &lent.offers));
     let to = match (loan.is_pool, is_named || !others.is_empty()) {
         (true, _) => format!(" --pool {name}"),
@@ -77,6 +82,36 @@ pub(super) fn describe(
     };
     facts.push(("ends", format!("with `{command} --stop{to}`")));
     facts
+}
+
+/// Says why a cluster has no offers for partners, if its network is the cause.
+pub(super) fn closed_cluster(cluster: &ClusterStatus) -> Option<String> {
+    match (&cluster.problem, &cluster.remedy) {
+        (Some(problem), Some(remedy)) => Some(format!("nothing yet, since {}\n{}", problem.cell(), remedy.cell())),
+        _ if cluster.is_testing() => Some(
+            "nothing yet, since the node is still examining the cluster: `tombolo doctor` checks its access".to_owned(),
+        ),
+        _ => None,
+    }
+}
+
+/// Describes the price from which those of a cluster's machines follow, unless they are free.
+fn unit_price(config: &Config) -> Option<String> {
+    let template = config.offer.iter().find(|offer| matches!(offer.kind, Kind::K8Slice(_)))?;
+    let price::Price { amount, currency, period, .. } = template.price;
+    let rate = |amount| Rate::from(&price::Rate { amount, currency, period }).cell();
+    let gpus = template.gpu_price.map(|each| format!(", plus {} for each GPU", rate(each))).unwrap_or_default();
+    (amount != Money(0))
+        .then(|| format!("priced proportionally, at {} for {}{gpus}", rate(amount), capacity(&template.base, &[])))
+}
+
+/// Describes how a cluster isolates the pods of borrowers.
+fn pods(runtime: &Runtime) -> String {
+    let containers = match &*runtime.oci_runtime {
+        "" => "standard containers, which share their machine's kernel".to_owned(),
+        class => format!("the RuntimeClass {}", class.cell()),
+    };
+    format!("with NetworkPolicies, and {containers}")
 }
 
 /// Returns the facts about when a machine is lent. `lending` is only known if it is this machine.
@@ -91,6 +126,9 @@ pub(super) fn availability(lending: Option<&LendingStatus>, offers: &[Flavour]) 
         (Some(notice), false) => format!("within {notice} when you need it; --notice{place} changes that"),
         (Some(notice), true) => format!("within {notice} when you need it, except for offers with a price"),
         (None, true) => format!("{firm}, because paid workloads can't be preempted"),
+        (None, false) if offers().any(|offer| offer.properties.additional.contains_key(rear::FIRM_PROPERTY)) => {
+            format!("{firm}, because the offers are firm, as they always are with Liqo")
+        }
         (None, false) if chosen.is_some() => {
             format!("{firm}; with rear.keep-data = 0s, preemption would delete their data")
         }

@@ -23,7 +23,7 @@ pub(crate) const PS: Table<RunningWorkload> = Table {
         ("OWNER", |it| if it.own && it.user.is_none() { "(self)".cell() } else { it.owner.cell() }),
         ("NAME", |it| if it.name.is_empty() { "?".cell() } else { it.name.cell() }),
         ("IMAGE", |it| it.images.join(",").cell()),
-        ("WHERE", |it| it.provider.as_deref().unwrap_or("(here)").cell()),
+        ("WHERE", |it| it.provider.as_deref().or(it.machine.as_deref()).unwrap_or("(here)").cell()),
         ("STATE", |it| if it.state == "running" { it.state.cell() } else { cells::state(&it.state, "") }),
         ("AGE", |it| it.since.map(|since| duration(clock::wall().since(since).as_secs())).cell()),
         ("CPU", |it| it.millicores.map(|millis| format!("{:.2}", millis as f64 / 1000.0)).cell()),

@@ -1,0 +1,172 @@
+//! The changes that `lend` makes to the configuration of its node.
+
+use std::net::IpAddr;
+
+use clap::Args;
+use daemon::{
+    api::schema::Flavour,
+    config::{ContainerEngine, RUNTIME, runs_containers, with_containers, with_offers, with_setting},
+    data_dir::DataDir,
+    measure,
+    overrides::Setting,
+};
+use rear_proto::{Kind, price::Rate};
+
+use crate::cli::{client::Client, exit::WrongUsage, settings::Settings, setup, terminal};
+
+/// The port of an address without one.
+const USUAL_PORT: u16 = 7401;
+/// The value that empties a list.
+const NONE: &str = "none";
+/// The end of a multiaddress for QUIC.
+const QUIC: &str = "/quic-v1";
+
+#[derive(Debug, Default, Args)]
+#[command(next_help_heading = "Settings of the node, for all borrowers and for your own domain")]
+pub(super) struct MachineArgs {
+    /// The price of each of the machine's offers, such as 0.50EUR/h; using part of an offer costs proportionally less.
+    /// In a cluster, the price of one core with 1 GiB of memory [default: unchanged, initially 0]
+    #[arg(long, value_name = "RATE")]
+    price: Option<Rate>,
+    /// Let workloads reach this host, such as pypi.org or '*.hf.co', or '*' for the whole web; may be repeated.
+    /// 'none' removes the hosts that were allowed before
+    #[arg(long, value_name = "HOST", value_parser = host)]
+    reach: Vec<String>,
+    /// Also allow borrowers to pull images from this registry; may be repeated. 'none' removes the registries that were
+    /// allowed before
+    #[arg(long, value_name = "HOST", value_parser = host)]
+    registry: Vec<String>,
+    /// The name or address at which other networks reach this node, if a router forwards its port, or 'none'
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = external_addresses)]
+    address: Option<Addresses>,
+}
+
+/// The multiaddresses of a host, for QUIC and TCP.
+#[derive(Debug, Clone)]
+struct Addresses(Vec<String>);
+
+impl MachineArgs {
+    pub(super) const fn is_empty(&self) -> bool {
+        !self.has_terms() && self.address.is_none()
+    }
+
+    pub(super) const fn has_terms(&self) -> bool {
+        self.price.is_some() || !self.reach.is_empty() || !self.registry.is_empty()
+    }
+
+    pub(super) const fn has_address(&self) -> bool {
+        self.address.is_some()
+    }
+
+    pub(super) fn apply(&self, settings: &mut Settings) -> anyhow::Result<()> {
+        let config = &settings.config;
+        let list = |known, new: &[String]| (!new.is_empty()).then(|| extended(known, new));
+        // The chart's node only has a TCP port.
+        let only_tcp = !config.listen.is_empty() && !config.listen.iter().any(|address| address.contains(QUIC));
+        let usable = |Addresses(all): &Addresses| {
+            all.iter().filter(|address| !(only_tcp && address.ends_with(QUIC))).cloned().collect()
+        };
+        let chosen = [
+            self.price.map(Setting::Price),
+            list(&config.runtime.reach, &self.reach).map(Setting::Reach),
+            list(&config.runtime.registries, &self.registry).map(Setting::Registries),
+            self.address.as_ref().map(usable).map(Setting::ExternalAddresses),
+        ];
+        chosen.into_iter().flatten().try_for_each(|setting| settings.choose(setting))
+    }
+
+    /// Refuses these options for a node whose configuration this command doesn't change.
+    pub(super) fn refuse_changes(&self) -> Result<(), WrongUsage> {
+        if self.is_empty() {
+            return Ok(());
+        }
+        let text = "--price, --reach, --registry and --address only work if your user owns the node: edit the \
+            config.toml of this node instead, and restart the node";
+        Err(WrongUsage(text.to_owned()))
+    }
+}
+
+/// Lets the node run containers if the machine has an engine, and offer the machine if it offers nothing.
+pub(super) async fn offer_machine(settings: &mut Settings, data: &DataDir, client: &Client) -> anyhow::Result<()> {
+    let config = settings.config.clone();
+    if config.runtime.containers == ContainerEngine::Kubernetes {
+        return Ok(());
+    }
+    let engine = runtime::check_engine().await;
+    // A daemon that is configured for containers reports its own problem.
+    if let Err(problem) = &engine
+        && !runs_containers(&config)
+    {
+        terminal::eprint_line(&format!("note: borrowers can't run containers: {problem}. Then repeat this command"));
+    }
+    let flavours: Vec<Flavour> = client.read("/v1/flavours").await?;
+    let has_offer = flavours.iter().any(|flavour| flavour.characteristics.runtimes.is_some())
+        || config.offer.iter().any(|offer| matches!(offer.kind, Kind::K8Slice(_)));
+    if !has_offer {
+        let programs = setup::programs(engine.is_ok() || runs_containers(&config), &config).await;
+        let machine = measure::machine(data.path(), programs.engine_free().await)?;
+        let offers = machine.offers(&programs.runtimes, &programs.gpus);
+        settings.change("offer", |text| with_offers(text, &offers))?;
+    }
+    if engine.is_ok() && !runs_containers(&config) {
+        let runtimes = extended(&config.vfabric.runtimes, &[RUNTIME.to_owned()]);
+        settings.change("runtimes", |text| with_containers(&with_setting(text, "vfabric", "runtimes", runtimes)?))?;
+    }
+    Ok(())
+}
+
+/// Returns a list with the new entries that it lacks; with [`NONE`] among them, only the new ones.
+fn extended(known: &[String], new: &[String]) -> Vec<String> {
+    let known = if new.iter().any(|entry| entry == NONE) { &[] } else { known };
+    known.iter().chain(new.iter().filter(|entry| *entry != NONE && !known.contains(entry))).cloned().collect()
+}
+
+/// Parses a host or a pattern of hosts, with an optional port.
+fn host(text: &str) -> Result<String, &'static str> {
+    let is_host =
+        !text.is_empty() && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.:*[]".contains(letter));
+    is_host
+        .then(|| text.to_owned())
+        .ok_or("write one host without a scheme or a path, like example.org or example.org:8443")
+}
+
+/// Parses a host with an optional port.
+fn external_addresses(text: &str) -> Result<Addresses, String> {
+    if text == NONE {
+        return Ok(Addresses(Vec::new()));
+    }
+    let wrong = || "write it like lab.example.org, 192.0.2.1:7401 or [2001:db8::1]:7401".to_owned();
+    let (host, port) = match text.rsplit_once(':').filter(|_| text.parse::<IpAddr>().is_err()) {
+        Some((host, port)) => (host, port.parse().map_err(|_| wrong())?),
+        None => (text, USUAL_PORT),
+    };
+    let is_name =
+        !host.is_empty() && host.chars().all(|letter| letter.is_ascii_alphanumeric() || "-.".contains(letter));
+    let host = match host.trim_matches(['[', ']']).parse() {
+        Ok(IpAddr::V4(ip)) => format!("/ip4/{ip}"),
+        Ok(IpAddr::V6(ip)) => format!("/ip6/{ip}"),
+        Err(_) if is_name => format!("/dns/{host}"),
+        Err(_) => return Err(wrong()),
+    };
+    Ok(Addresses(vec![format!("{host}/udp/{port}{QUIC}"), format!("{host}/tcp/{port}")]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_is_a_name_or_an_ip_address_with_an_optional_port() {
+        for (text, address) in [
+            ("lab.example.org", "/dns/lab.example.org/tcp/7401"),
+            ("192.0.2.1:443", "/ip4/192.0.2.1/tcp/443"),
+            ("2001:db8::1", "/ip6/2001:db8::1/tcp/7401"),
+            ("[2001:db8::1]:9", "/ip6/2001:db8::1/tcp/9"),
+        ] {
+            assert_eq!(external_addresses(text).unwrap().0[1], address);
+        }
+        for wrong in ["", ":1", "lab:port", "https://lab", "a/b"] {
+            assert!(external_addresses(wrong).is_err(), "{wrong}");
+        }
+    }
+}
