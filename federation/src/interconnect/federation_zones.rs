@@ -85,9 +85,12 @@ impl PartnerLink {
 
     /// Registers the partner's newly marked zones if it `is_fellow_member`, and gives up those that it has withdrawn. A zone
     /// that the operator has deregistered stays so.
+    ///
+    /// If either domain `has_left` their pool, the pool's zones are given up at once: the partner may never withdraw them.
     pub(crate) fn follow_federation_zones(
         &mut self,
         is_fellow_member: bool,
+        has_left: bool,
         new_request: impl FnMut() -> ZoneRequestNumber,
     ) {
         let marked = self.partner_statement().and_then(|theirs| theirs.get(FOR_FEDERATIONS)).unwrap_or_default();
@@ -95,8 +98,13 @@ impl PartnerLink {
         if marked.is_empty() && registered.is_empty() {
             return;
         }
-        let is_meant = |zone: &ZoneId| is_fellow_member && marked.contains_key(zone);
-        let wants = self.register_once(&mut registered, is_meant, usize::MAX, new_request);
+        let is_meant = |zone: &ZoneId| {
+            marked.get(zone).is_some_and(|origin| is_fellow_member || has_left && *origin == Origin::Operator)
+        };
+        let mut wants = self.register_once(&mut registered, is_meant, usize::MAX, new_request);
+        for zone in registered.extract_if(.., |zone| has_left && marked.get(zone) == Some(&Origin::Federation)) {
+            self.given_back.extend(wants.remove_entry(&zone));
+        }
         registered.retain(|zone| marked.contains_key(zone));
         self.update_statement(|ours| {
             ours.wants = wants;

@@ -135,8 +135,9 @@ impl Manager {
             let uses = withdrawn.iter().flat_map(|zone| self.links.quota_uses.of(*partner, zone));
             cx.emit_all(uses.map(|(contract, _)| Effect::Rear(ToRear::EndSale { contract })));
         }
+        let has_left = !is_fellow_member && self.is_of_pool(partner);
         if let Ok(link) = self.links.interconnect.link_mut(partner) {
-            link.follow_federation_zones(is_fellow_member, || ZoneRequestNumber(self.rng.bytes()));
+            link.follow_federation_zones(is_fellow_member, has_left, || ZoneRequestNumber(self.rng.bytes()));
         }
     }
 
