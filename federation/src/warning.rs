@@ -70,6 +70,8 @@ kinds! {
     Partners = "partners", stops_work: false;
     /// A partner has ended a loan or the partnership, or has suspended this domain.
     Access = "access", stops_work: false;
+    /// A proposal of this domain can no longer pass.
+    Proposals = "proposals", stops_work: false;
     /// An intent doesn't run.
     Intents = "intents", stops_work: false;
     /// The latest run of a schedule has failed.

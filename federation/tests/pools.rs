@@ -10,7 +10,7 @@ use rear_proto::{Code, Refusal, flavour::Domain, governance::Change, membership:
 
 use crate::{
     common::{ALPHA, BETA, DAY, Net, id, is_partner, key, net},
-    partner_links::{Orders as _, zone, zone_id},
+    partner_links::{Orders as _, share, zone, zone_id},
 };
 
 const GAMMA: u8 = 21;
@@ -82,6 +82,10 @@ impl Campus {
         // The founder needs no vote to leave.
         let _ = self.net.govern(BETA, FederationAction::Vote { proposal, decision: true, remark: String::new() });
         self.net.advance(MOMENT);
+    }
+
+    fn leave(&mut self, node: u8) {
+        self.propose(node, Change::RemoveMember { member: key(name(node)), at_once: false });
     }
 
     fn members(&self, node: u8) -> Vec<String> {
@@ -198,6 +202,46 @@ fn a_removed_member_loses_its_zones_and_contracts_but_stays_a_partner() {
 }
 
 #[test]
+fn the_loans_between_a_former_member_and_an_offline_one_end_without_the_lender() {
+    for offline in [ALPHA, DELTA] {
+        let mut campus = Campus::with(&[ALPHA, BETA, DELTA]);
+        let borrower = if offline == ALPHA { DELTA } else { ALPHA };
+        campus.lend(offline);
+        assert!(campus.borrows(borrower, offline));
+        campus.net.drop_connections(offline);
+        campus.remove("alpha");
+        assert!(!campus.borrows(borrower, offline), "{offline}");
+
+        campus.online(offline);
+        campus.net.advance(MOMENT);
+        campus.admit(ALPHA);
+        campus.net.advance(Span::secs(120));
+        campus.lend(offline);
+        assert!(campus.borrows(borrower, offline), "{offline}");
+    }
+}
+
+#[test]
+fn a_loan_by_name_outlasts_the_membership_even_if_its_lender_has_missed_the_removal() {
+    for is_before_removal in [true, false] {
+        let mut campus = Campus::with(&[ALPHA, BETA, DELTA]);
+        campus.lend(DELTA);
+        if !is_before_removal {
+            campus.net.drop_connections(DELTA);
+            campus.remove("alpha");
+        }
+        campus.net.operate(DELTA, share(1, "alpha", None)).unwrap();
+        campus.net.advance(MOMENT);
+        if is_before_removal {
+            campus.remove("alpha");
+        }
+        campus.online(DELTA);
+        campus.net.advance(MOMENT);
+        assert!(campus.borrows(ALPHA, DELTA), "{is_before_removal}");
+    }
+}
+
+#[test]
 fn a_partner_that_the_operator_has_removed_stays_removed() {
     let mut campus = Campus::with(&[ALPHA, BETA]);
     campus.net.partner_leave(ALPHA, "beta").unwrap();
@@ -279,7 +323,7 @@ fn an_admission_is_proposed_again_if_too_many_electors_have_left() {
     let mut campus = Campus::with(&[ALPHA, BETA]);
     for node in [ALPHA, BETA] {
         campus.net.drop_connections(node);
-        campus.propose(node, Change::RemoveMember { member: key(name(node)), at_once: false });
+        campus.leave(node);
     }
     campus.admit(DELTA);
     campus.net.advance(MOMENT);
@@ -287,6 +331,60 @@ fn an_admission_is_proposed_again_if_too_many_electors_have_left() {
     campus.online(GAMMA);
     campus.net.advance(MOMENT);
     assert_eq!(campus.members(GAMMA), ["delta"]);
+    assert_eq!(campus.net.warning(GAMMA), None);
+}
+
+#[test]
+fn an_operator_is_warned_of_a_proposal_that_can_no_longer_pass_until_it_is_repeated() {
+    for purpose in [Change::RemoveMember { member: key("delta"), at_once: true }, Change::DissolveFederation] {
+        let mut campus = Campus::with(&[ALPHA, BETA, DELTA]);
+        let first = campus.propose(GAMMA, purpose.clone());
+        campus.leave(ALPHA);
+        assert_eq!(campus.net.warning(GAMMA), None, "the others can still pass it");
+        campus.leave(BETA);
+        let warning = campus.net.warning(GAMMA).unwrap();
+        assert!(warning.contains(&first.to_string()[..12]) && warning.contains("campus"), "{warning}");
+        assert_eq!(campus.net.warning(DELTA), None);
+
+        let proposal = campus.propose(GAMMA, purpose);
+        assert_eq!(campus.net.warning(GAMMA), None);
+        // Delta has no vote on its removal.
+        let _ = campus.net.govern(DELTA, FederationAction::Vote { proposal, decision: false, remark: String::new() });
+        campus.net.advance(MOMENT);
+        assert_eq!(campus.net.warning(GAMMA), None, "the second proposal is decided");
+    }
+}
+
+#[test]
+fn nobody_is_warned_of_the_removal_of_a_member_that_has_left() {
+    let mut campus = Campus::with(&[ALPHA, BETA]);
+    campus.propose(GAMMA, Change::RemoveMember { member: key("alpha"), at_once: false });
+    campus.leave(BETA);
+    assert!(campus.net.warning(GAMMA).is_some());
+    campus.leave(ALPHA);
+    assert_eq!(campus.net.warning(GAMMA), None);
+}
+
+#[test]
+fn a_proposal_that_can_no_longer_pass_blocks_no_network() {
+    let network = |members: &[&str]| {
+        let mut members: Vec<_> = members.iter().map(|name| key(name)).collect();
+        members.sort();
+        Change::CreateNetwork { name: "lab".to_owned(), members }
+    };
+    for purpose in [network(&["gamma", "delta", "beta"]), Change::DissolveFederation] {
+        let mut campus = Campus::with(&[ALPHA, BETA, DELTA]);
+        campus.propose(GAMMA, purpose.clone());
+        campus.leave(ALPHA);
+        campus.leave(BETA);
+        let was_warned = campus.net.warning(GAMMA).is_some();
+        let proposal = campus.propose(GAMMA, network(&["gamma", "delta"]));
+        assert!(was_warned);
+        assert_eq!(campus.net.warning(GAMMA).is_some(), purpose == Change::DissolveFederation);
+        campus.net.govern(DELTA, FederationAction::Vote { proposal, decision: true, remark: String::new() }).unwrap();
+        campus.net.advance(MOMENT);
+        assert!(campus.net.nodes[&GAMMA].manager.governance().unwrap().own_network("lab").is_some());
+    }
 }
 
 #[test]

@@ -128,6 +128,9 @@ pub struct Proposal {
     pub electorate: usize,
     /// The domains that have not voted yet.
     pub waits_for: Vec<String>,
+    /// Whether the proposal can no longer pass, because too many of its voters have left the federation.
+    #[serde(default)]
+    pub stalled: bool,
 }
 
 /// A signed decision of a federation. Fields that can't be decoded are `null`.

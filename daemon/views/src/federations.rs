@@ -136,6 +136,7 @@ fn federation(governance: &GovernanceState, now: Time, id: &FederationId, state:
             no: cast(false),
             electorate: ballot.electorate.len(),
             waits_for: ballot.electorate.iter().filter(|it| !votes.contains_key(it)).map(named).collect(),
+            stalled: governance.is_stalled(&digest),
         }
     });
     Federation {

@@ -14,6 +14,7 @@ mod entry;
 mod messages;
 mod networks;
 mod open_proposal;
+mod stalled;
 mod visibility;
 
 use std::collections::BTreeMap;

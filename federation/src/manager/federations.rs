@@ -36,6 +36,7 @@ use crate::{
     messages::{CommandResponse, Context, Effect},
     record::{self, GovernanceRecord},
     timers::{RoundLimit, Timer},
+    warning::{Warning, WarningKind},
 };
 
 /// Maximum size of the governance messages in one request, in bytes: a quarter of the limit for requests. Their ids may
@@ -122,6 +123,17 @@ impl Manager {
     pub(crate) fn least_term(&self, partner: &DomainKey) -> Span {
         let common = self.memberships().filter(|(it, is_member)| *is_member && it.members.contains_key(partner));
         common.map(|(membership, _)| membership.statute.least_term).max().unwrap_or_default()
+    }
+
+    /// Returns a warning for each proposal of this domain that waits for the votes of former members.
+    pub(super) fn proposal_warnings(&self, now: Time) -> impl Iterator<Item = Warning> {
+        let stalled = self.governance().into_iter().flat_map(move |it| it.proposals_to_repeat(now));
+        stalled.map(|(proposal, Membership { name, .. })| {
+            let id = proposal.to_string();
+            let text = format!("proposal {id:.12} can no longer pass, because too many of its voters have left {name}");
+            let remedy = format!("look it up with `tombolo federation show {name}`, and propose it again");
+            Warning::new(WarningKind::Proposals, text, remedy)
+        })
     }
 
     // -- operator commands ------------------------------------------------------------------------------

@@ -57,7 +57,8 @@ impl Manager {
         let membership = self.removal().or_else(|| self.duplicate(now).map(Duplicate::advice));
         let membership = membership.or_else(|| self.certificate_warning(now, trust, own));
         let clock = self.clock_trouble.as_ref().map(ClockProblem::advice);
-        let warnings = membership.into_iter().chain(clock).chain(self.replication_warning(now)).collect();
+        let warnings = membership.into_iter().chain(clock).chain(self.replication_warning(now));
+        let warnings = warnings.chain(self.proposal_warnings(now)).collect();
         Some(Status {
             domain: trust.domain().clone(),
             node: self.me,

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::{
     Global, TableArgs,
     api_path::ApiPath,
-    cells::{Cell, count},
+    cells::{Cell, count, short_id},
     client::Client,
     complete,
     exit::WrongUsage,
@@ -287,6 +287,11 @@ fn show(shown: &Federation) -> anyhow::Result<()> {
     print_section(&tables::FELLOWS, &shown.members)?;
     print_section(&tables::NETWORKS, &shown.networks)?;
     print_section(&tables::PROPOSALS, &shown.proposals)?;
+    for id in shown.proposals.iter().filter(|it| it.stalled).map(|it| short_id(&it.id)) {
+        terminal::print_line(&format!(
+            "{id} can no longer pass, because too many of its voters have left: propose it again if it is still needed"
+        ))?;
+    }
     print_section(&tables::DECISIONS, shown.record.as_deref().unwrap_or_default())
 }
 

@@ -20,9 +20,10 @@ impl GovernanceState {
 
     /// Returns whether this domain has voted yes on an open proposal of a network with this name, in any federation.
     fn awaits_network(&self, name: &str) -> bool {
-        self.federations.values().flat_map(|entry| entry.open_proposals.values()).any(|open| {
+        self.federations.values().flat_map(|entry| &entry.open_proposals).any(|(digest, open)| {
             matches!(&open.proposal.purpose, Change::CreateNetwork { name: proposed, .. } if proposed == name)
                 && open.votes.get(&self.me).is_some_and(|cast| cast.decision)
+                && !self.is_stalled(digest)
         })
     }
 
@@ -56,7 +57,8 @@ impl GovernanceState {
                  choose another name"
             ));
         }
-        if self.open(id).any(|(_, open, ..)| open.purpose == Change::DissolveFederation && now < open.ends) {
+        let dissolves = |it: &Proposal| it.purpose == Change::DissolveFederation && now < it.ends;
+        if self.open(id).any(|(digest, open, ..)| dissolves(open) && !self.is_stalled(&digest)) {
             return refused("the members are voting on dissolving the federation: wait for the outcome".to_owned());
         }
         Ok(())

@@ -8,7 +8,7 @@ use kernel::{Digest, DomainKey, FederationId, Span, Time};
 use rear_proto::{
     Record,
     flavour::Domain,
-    governance::{Ballot, Change, Outcome, tally},
+    governance::{Change, Outcome},
     limits::partner_name,
 };
 use serde::{Deserialize, Serialize};
@@ -64,14 +64,6 @@ impl Joining {
         let has_founder = pool.founder().is_some_and(|it| it.key == self.founder);
         is_settled || !has_founder || pool.standing == FederationStatus::Dissolved
     }
-}
-
-/// Returns whether a proposal can still pass. Electors that have left the pool won't vote any more.
-fn can_pass(pool: &Membership, ballot: &Ballot, mut votes: BTreeMap<DomainKey, bool>) -> bool {
-    for elector in ballot.electorate.iter().filter(|it| pool.members.contains_key(it) || ballot.consents.contains(it)) {
-        votes.entry(*elector).or_insert(true);
-    }
-    tally(ballot, &votes, true) == Some(Outcome::Passed)
 }
 
 impl Undecided {
@@ -153,9 +145,8 @@ impl Manager {
         undecided.admissions.retain(|(pool, domain), _| !self.belongs_to(pool, domain) && is_partner(domain));
         for ((pool, key), admission) in undecided.admissions.iter_mut().filter(|(_, it)| !it.has_failed) {
             let Some(governance) = self.governance() else { return };
-            let open = governance.open(pool).find(|(digest, ..)| Some(*digest) == admission.proposal);
             let is_open =
-                open.zip(self.pool(pool)).is_some_and(|((.., ballot, votes), it)| can_pass(it, ballot, votes));
+                governance.open(pool).any(|(it, ..)| Some(it) == admission.proposal && !governance.is_stalled(&it));
             let decision = admission.proposal.and_then(|it| governance.chronicle(pool).ok()?.decision(&it)?.claimed());
             // After a decision that has passed, the domain must have been removed again.
             if !self.belongs_to(pool, &me) || decision.is_some_and(|it| it.outcome != Outcome::Expired) {
