@@ -58,6 +58,8 @@ pub(super) async fn copy(
 }
 
 /// Removes the time at the start of each line, and lines that were there before. Lines may be of any length.
+///
+/// A line without a time isn't the container's: a kubelet that can't read the log sends its error in its place.
 #[derive(Default)]
 struct Stamped {
     /// Time of the latest line.
@@ -67,32 +69,31 @@ struct Stamped {
     /// The start of the current line, until its time is complete.
     stamp: Vec<u8>,
     is_in_text: bool,
-    /// Whether the current line was there before: the server repeats all of the last second.
-    is_repeated: bool,
+    /// Whether the current line is the kubelet's, or was there before: the server repeats all of the last second.
+    is_skipped: bool,
 }
 
 impl Stamped {
     fn strip(&mut self, mut bytes: &[u8], mut write: impl FnMut(&[u8])) {
         while !bytes.is_empty() {
-            let end = if self.is_in_text { b'\n' } else { b' ' };
-            let found = bytes.iter().position(|byte| *byte == end);
+            let found = bytes.iter().position(|byte| *byte == b'\n' || !self.is_in_text && *byte == b' ');
             let (piece, rest) = bytes.split_at(found.map_or(bytes.len(), |at| at + 1));
             bytes = rest;
             if self.is_in_text {
-                if !self.is_repeated {
+                if !self.is_skipped {
                     write(piece);
-                }
-                if found.is_some() {
-                    self.start_line();
                 }
             } else {
                 self.stamp.extend_from_slice(&piece[..piece.len().min(MAX_STAMP)]);
                 if found.is_some() || self.stamp.len() >= MAX_STAMP {
                     let time = std::str::from_utf8(&self.stamp).ok().and_then(|text| text.trim().parse().ok());
-                    self.is_repeated = time.is_some() && time <= self.resumed;
+                    self.is_skipped = time.is_none() || time <= self.resumed;
                     self.last = time.max(self.last);
                     self.is_in_text = true;
                 }
+            }
+            if piece.ends_with(b"\n") {
+                self.start_line();
             }
         }
     }
@@ -129,5 +130,19 @@ mod tests {
             stamped.strip(piece.as_bytes(), |part| text.extend_from_slice(part));
         }
         assert_eq!(String::from_utf8_lossy(&text), "one\ntwo words\n\nnew\n");
+    }
+
+    #[test]
+    fn errors_of_the_kubelet_are_not_output() {
+        let (mut stamped, mut text) = (Stamped::default(), Vec::new());
+        for stream in [
+            "2026-01-02T03:04:05Z one\nfailed to try resolving symlinks in path \"/var/log/pods/x/main/0.log\": lstat",
+            "unable to retrieve container logs for containerd://1",
+            "EOF\n2026-01-02T03:04:06Z two\n",
+        ] {
+            stamped.strip(stream.as_bytes(), |part| text.extend_from_slice(part));
+            stamped.resume();
+        }
+        assert_eq!(String::from_utf8_lossy(&text), "one\ntwo\n");
     }
 }
