@@ -236,6 +236,12 @@ impl Agent {
             Event::Runtime(vfabric::messages::RuntimeEvent::OutsideUse(sample)) => {
                 ManagerInput::Rear(rear::Input::OutsideUse(*sample))
             }
+            Event::Runtime(vfabric::messages::RuntimeEvent::Preempted { allocation }) => {
+                ManagerInput::Rear(rear::Input::Preempted(allocation))
+            }
+            Event::Runtime(vfabric::messages::RuntimeEvent::NoRoom { allocation }) => {
+                ManagerInput::Rear(rear::Input::NoRoom(allocation))
+            }
             Event::Runtime(event) => ManagerInput::Vfabric(vfabric::Input::Runtime(event)),
             Event::Exposed { request, port, url } => {
                 ManagerInput::Vfabric(vfabric::Input::Exposed { request, port, url })

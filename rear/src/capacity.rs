@@ -18,6 +18,7 @@ mod engine;
 mod guests;
 mod offers;
 mod own_flavour;
+mod shortfalls;
 mod standby;
 mod storage;
 mod unused;
@@ -31,7 +32,7 @@ use kernel::{
 use manager_messages::{Customer, Holder};
 use rear_proto::{Epoch, flavour::Domain, gpu::Device, price::Rate, unused::UnusedSales};
 
-pub(crate) use self::{allocations::report_step, own_flavour::OwnFlavour};
+pub(crate) use self::{allocations::report_step, own_flavour::OwnFlavour, shortfalls::no_room};
 pub use self::{own_flavour::configured_offers, standby::StandbyOrder, storage::Excess};
 use crate::{
     allocation::{Allocation, Promise, Status},
@@ -70,6 +71,7 @@ pub(crate) struct Capacity {
     pub(crate) guests: guests::Guests,
     standbys: standby::Standbys,
     turns: Vec<colleagues::Turn>,
+    shortfalls: Vec<shortfalls::Shortfall>,
     /// Recently freed allocations, oldest first; only for display.
     released: VecDeque<Allocation>,
     released_shown: usize,
@@ -154,6 +156,7 @@ impl Capacity {
             guests: guests::Guests::new(config.lending.clone()),
             standbys: standby::Standbys::default(),
             turns: Vec::new(),
+            shortfalls: Vec::new(),
             engine: engine::Engine { state: config.engine.clone(), is_full: false },
             released: VecDeque::new(),
             released_shown: config.released_shown,

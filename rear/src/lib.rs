@@ -35,6 +35,7 @@
 //! | room that is kept for waiting orders | `capacity/standby.rs`, `capacity/admission.rs` |
 //! | the owner's programs outside Tombolo | `outside.rs` |
 //! | workloads that the owner has evicted | `eviction.rs`, `manager/evictions.rs` |
+//! | sold capacity that a cluster has taken back | `manager/displacement.rs`, `capacity/shortfalls.rs` |
 //! | faulty GPUs | `manager/gpus.rs` |
 //! | a search's attempts, and why it found no capacity | `request.rs` |
 //! | ranking candidates, rating peers | `rank.rs`, `rating.rs` |

@@ -6,6 +6,7 @@
 
 mod acquire;
 mod custody;
+mod displacement;
 mod drain;
 mod evictions;
 mod faults;
@@ -454,6 +455,8 @@ impl kernel::Manager for Manager {
             Input::Engine(state) => self.capacity.change_engine(cx, |engine| engine.state = Some(state)),
             Input::OutsideUse(report) => self.capacity.guests.note_outside_use(now, report),
             Input::Gpus(devices) => self.gpus_found(cx, devices),
+            Input::Preempted(allocation) => self.displaced(cx, allocation),
+            Input::NoRoom(allocation) => self.lacks_room(cx, allocation),
 
             Input::Named { domain, addresses } => self.capacity.name(cx, domain, addresses),
             Input::RoundTrip { peer, span } => self.ratings.note_round_trip(cx, peer, span),

@@ -105,6 +105,10 @@ pub enum Input {
     Gpus(Vec<Device>),
     /// The programs outside Tombolo were measured.
     OutsideUse(OutsideUse),
+    /// The cluster has preempted a pod of this allocation.
+    Preempted(AllocationId),
+    /// The cluster has had no room for this allocation for too long.
+    NoRoom(AllocationId),
     // -- from other parties -----------------------------------------------------------------------------
     /// This node's domain and addresses, which are part of its flavours; sent at the start and after each change.
     Named {

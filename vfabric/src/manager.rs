@@ -236,8 +236,13 @@ impl kernel::Manager for Manager {
             Input::Runtime(RuntimeEvent::VolumesClosed { instance }) => self.volumes_closed(cx, &instance),
             Input::Runtime(RuntimeEvent::Stored { instances }) => self.adopt_unknown(cx, instances),
             Input::Runtime(RuntimeEvent::LogsRead { inquiry, lines, next }) => self.logs_read(cx, inquiry, lines, next),
-            Input::Runtime(RuntimeEvent::EngineDisk { .. } | RuntimeEvent::Engine(_) | RuntimeEvent::OutsideUse(_)) => {
-            }
+            Input::Runtime(
+                RuntimeEvent::EngineDisk { .. }
+                | RuntimeEvent::Engine(_)
+                | RuntimeEvent::OutsideUse(_)
+                | RuntimeEvent::Preempted { .. }
+                | RuntimeEvent::NoRoom { .. },
+            ) => {}
             Input::Exposed { request, port, url } => self.exposed(cx, request, port, url),
         }
     }

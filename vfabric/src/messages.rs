@@ -175,6 +175,10 @@ pub enum RuntimeEvent {
     Engine(EngineState),
     /// A measurement of the programs outside Tombolo. The agent passes this to REAR.
     OutsideUse(Box<OutsideUse>),
+    /// The cluster has preempted a pod of this allocation. The agent passes this to REAR.
+    Preempted { allocation: AllocationId },
+    /// The cluster has had no room for this allocation for too long. The agent passes this to REAR.
+    NoRoom { allocation: AllocationId },
 }
 
 /// A command for the runtime.

@@ -8,7 +8,7 @@ use rear_proto::{
     lending::NoticeCause,
     pod::{Container, Pod, Value, Variable},
     tasks::{KEY_VARIABLE, TASK_VARIABLE},
-    workload::{Image, Restart, Status, Workload},
+    workload::{Cause, Image, Reason, Restart, Status, Workload},
 };
 use vfabric::{Effect, Input, messages::RuntimeEvent};
 
@@ -233,4 +233,16 @@ fn evicted_workload_is_recognised_under_another_contract() {
     test.on(Input::Manager(ToVfabric::Barred { allocation: ALLOCATION, workloads }), &[]);
     let is_barred = |name| test.effects_of_request(FabricRequest::Deploy(workload(name)))[0].contains("too loud");
     assert_eq!(["web", "other"].map(is_barred), [true, false]);
+}
+
+#[test]
+fn guest_that_its_provider_has_ended_does_not_use_up_its_notice() {
+    let backing_off = |cause| {
+        let reason = Reason::new(cause, "it is down");
+        status("web", Status::BackingOff { reason, delay: Span::secs(1) })
+    };
+    let stops = |cause| {
+        under_notice(workload("web")).effects_of(backing_off(cause)).iter().any(|it| it.starts_with("stop web"))
+    };
+    assert_eq!([Cause::Lost, Cause::NotStarted, Cause::Exited(1)].map(stops), [true, true, false]);
 }

@@ -148,11 +148,18 @@ impl Capacity {
         let mut offered = self
             .unpaused(&flavour)
             .ok_or_else(|| Refusal::new(Code::NotFound, format!("offer {flavour} is not offered here")))?;
+        self.check_shortfalls(cx.now, flavour, part, consumer, kept)?;
         let is_extra = is_storage_only(part) && kept.is_some_and(|it| it.is_slot);
         if is_extra {
             self.check_extra_collector(&offered)?;
         } else if matches!(consumer, Consumer::Remote { is_probe, .. } if !is_probe || part.is_zero()) {
-            partition::check(&offered, part)?;
+            partition::check(&offered, part).map_err(|refusal| match refusal.code() {
+                // The offer of a cluster is only what its own pods leave at present.
+                Code::TooLarge if offered.properties.is_from_cluster() => {
+                    Refusal::new(Code::Unavailable, refusal.text())
+                }
+                _ => refusal,
+            })?;
         }
         let price = price_for(&offered, part, consumer)?;
         let borrower = consumer.borrower();
@@ -263,6 +270,7 @@ impl Capacity {
         self.guests.rebase_times(cx, set);
         self.standbys.rebase(set);
         self.turns.rebase(set);
+        self.shortfalls.rebase(set);
         for (id, allocation) in &mut self.allocations {
             if set.rebase_changes(allocation) {
                 cx.emit(Effect::Keep(Row::put(Table::Allocations, id.as_bytes(), allocation)));

@@ -224,7 +224,7 @@ impl Capacity {
         Some(Occupant { id, party: Party::Domain(guest.domain), part, since: guest.since, activity, must_leave })
     }
 
-    fn give_notice(&mut self, cx: &mut Context<'_>, id: AllocationId, cause: NoticeCause) {
+    pub(crate) fn give_notice(&mut self, cx: &mut Context<'_>, id: AllocationId, cause: NoticeCause) {
         let given = cx.now;
         self.update(cx, &id, |it| {
             let is_member = it.guest.is_none() && !it.is_local();

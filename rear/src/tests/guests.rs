@@ -1,6 +1,7 @@
 //! Tests of a machine with four cores that is lent with a notice. The number of an order is also its standby id.
 
 mod closing;
+mod displacement;
 mod evictions;
 mod outside;
 mod standby;

@@ -221,6 +221,7 @@ const fn name(event: &Event) -> &'static str {
         Event::Runtime(RuntimeEvent::Engine(_)) => "engine",
         Event::Runtime(RuntimeEvent::Held { .. }) => "worker held",
         Event::Runtime(RuntimeEvent::OutsideUse(_)) => "outside use",
+        Event::Runtime(RuntimeEvent::Preempted { .. } | RuntimeEvent::NoRoom { .. }) => "displacement",
         Event::Exposed { .. } => "exposed",
         Event::NotExposed { .. } => "not exposed",
         Event::AccountOpened { .. } => "account opened",

@@ -62,12 +62,15 @@ impl Manager {
             .hosted_allocations
             .get(&allocation)
             .is_some_and(|it| it.notice_period().is_some() && !it.partition().is_some_and(|it| is_storage_only(&it)));
+        let notice_period = self.hosted_allocations.get(&allocation).and_then(HostedAllocation::notice_period);
+        let notice = notice_period.map(|period| self.config.longest_grace(Some(period)));
         let Some(hosted) = self.hosted(&instance) else { return };
         hosted.since = since.or(Some(cx.now));
         hosted.data = HostedData { options, status: DataStatus::default(), ..before };
         let (workload, mut options) = (hosted.workload.clone(), Box::<PodOptions>::default());
         options.data = *hosted.data.granted.insert(hosted.data.within(room, budget));
         options.is_guest = is_guest;
+        options.notice = notice;
         options.earlier_log.clone_from(&hosted.data.unread_log);
         // A worker that has lost its results runs their tasks again.
         if !workload.image.has_worker() {

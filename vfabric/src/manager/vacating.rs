@@ -179,6 +179,12 @@ impl HostedWorkload {
         self.data.options.stop_order.is_some() && !self.runs_once() && !self.log.is_closed()
     }
 
+    /// Returns whether it is down for a reason that lies with this node, so that it has no work to save.
+    fn waits_for_provider(&self) -> bool {
+        let Some(Status::BackingOff { reason, .. }) = &self.status else { return false };
+        matches!(reason.cause, Some(Cause::Lost | Cause::NotStarted))
+    }
+
     pub(super) fn fails_if_stopped(&self) -> bool {
         self.runs_once() && !self.workload.image.has_worker()
     }
@@ -189,7 +195,7 @@ impl HostedWorkload {
         let period = deadline.since(given);
         let delay = if self.log.is_closed() {
             return None;
-        } else if self.is_idle() {
+        } else if self.is_idle() || self.waits_for_provider() {
             Span::ZERO
         } else if self.workload.image.has_worker() {
             period.divided(4)

@@ -1,0 +1,113 @@
+//! Refuses an order again for which the cluster has had no room, although the offer may show enough.
+//!
+//! An offer doesn't know everything that the scheduler does, such as the machine to which a volume is tied. The order is accepted
+//! again when it fits an offer that it didn't fit before, or else after a pause. Shortfalls end with a restart.
+
+use kernel::{AllocationId, FlavourId, Key, NodeId, Quantity, Resources, Span, Time};
+use rear_proto::Refusal;
+
+use super::{Capacity, Consumer};
+use crate::allocation::{Allocation, Role};
+
+/// The first pause, which doubles with each shortfall: enough for a slow provisioner of volumes.
+const FIRST_PAUSE: Span = Span::secs(120);
+/// The longest pause. A shortfall is forgotten this long after its pause.
+const LONGEST_PAUSE: Span = Span::secs(86_400);
+/// Every order is compared with all of them. Beyond this number, the oldest is forgotten.
+const MAX_SHORTFALLS: usize = 256;
+
+/// An allocation that has ended for lack of room.
+#[derive(Debug)]
+pub(super) struct Shortfall {
+    user: User,
+    allocation: AllocationId,
+    size: Resources,
+    /// The offers that seemed to have room for it.
+    roomy: Vec<FlavourId>,
+    pause: Span,
+    until: Time,
+}
+
+kernel::rebase!(Shortfall: until);
+
+/// The party behind an order, as far as the order tells.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct User {
+    flavour: FlavourId,
+    /// `None` for this node.
+    buyer: Option<NodeId>,
+    workload: Option<Key>,
+}
+
+impl User {
+    const fn of(allocation: &Allocation) -> Option<Self> {
+        match allocation.role {
+            Role::Node { flavour, buyer, .. } => {
+                Some(Self { flavour, buyer: Some(buyer), workload: allocation.workload })
+            }
+            Role::Local { flavour, origin } => Some(Self { flavour, buyer: None, workload: Some(origin) }),
+            Role::VirtualNode { .. } | Role::Forwarding { .. } | Role::Found { .. } => None,
+        }
+    }
+}
+
+/// Returns the explanation for a customer. It continues the sentence "the workload was".
+pub(crate) fn no_room() -> Refusal {
+    Refusal::eviction("stopped because its provider's cluster has no machine with room for it and its volumes")
+}
+
+impl Capacity {
+    pub(crate) fn note_shortfall(&mut self, now: Time, id: AllocationId) {
+        let Some((allocation, user)) = self.allocations.get(&id).and_then(|it| Some((it, User::of(it)?))) else {
+            return;
+        };
+        // Kept data counts against the storage of an offer, although its owner needs no more.
+        let size = Resources { storage: Quantity::ZERO, ..allocation.resources };
+        let roomy = self.roomy(&size, Some(allocation)).collect();
+        self.shortfalls.retain(|it| now.since(it.until) < LONGEST_PAUSE);
+        let earlier = self.shortfalls.iter().position(|it| it.user == user).map(|at| self.shortfalls.remove(at));
+        let pause = match earlier {
+            // The replicas of a workload fail together, which counts once.
+            Some(earlier) if earlier.until > now => earlier.pause,
+            Some(earlier) => earlier.pause.times(2).min(LONGEST_PAUSE),
+            None => FIRST_PAUSE,
+        };
+        if self.shortfalls.len() >= MAX_SHORTFALLS {
+            self.shortfalls.remove(0);
+        }
+        self.shortfalls.push(Shortfall { user, allocation: id, size, roomy, pause, until: now + pause });
+    }
+
+    /// Checks an order against the shortfalls. `kept` is the allocation with the data to which it returns.
+    pub(super) fn check_shortfalls(
+        &self,
+        now: Time,
+        flavour: FlavourId,
+        part: &Resources,
+        consumer: Consumer<'_>,
+        kept: Option<&Allocation>,
+    ) -> Result<(), Refusal> {
+        let user = match consumer {
+            Consumer::Remote { buyer, workload, .. } => User { flavour, buyer: Some(buyer), workload },
+            Consumer::Local { origin } => User { flavour, buyer: None, workload: Some(origin) },
+        };
+        let repeats = |it: &Shortfall| {
+            it.user == user
+                && it.until > now
+                && (user.workload.is_some() || kept.is_none_or(|kept| kept.id == it.allocation))
+                && part.holds(&it.size).is_ok()
+                && self.roomy(&it.size, None).all(|id| it.roomy.contains(&id))
+        };
+        if self.shortfalls.iter().any(repeats) { Err(no_room()) } else { Ok(()) }
+    }
+
+    /// Returns the offers that have room for a size, once an allocation has ended.
+    fn roomy(&self, size: &Resources, ending: Option<&Allocation>) -> impl Iterator<Item = FlavourId> {
+        let offered = self.own.iter().filter(|(_, own)| !own.withdrawn);
+        offered.filter_map(move |(id, own)| {
+            let freed = ending.filter(|it| it.role.flavour() == Some(*id)).map(|it| it.resources).unwrap_or_default();
+            let room = self.base(&own.offer).saturating_sub(&self.used(id).saturating_sub(&freed));
+            room.holds(size).is_ok().then_some(*id)
+        })
+    }
+}
