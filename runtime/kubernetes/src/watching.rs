@@ -43,6 +43,16 @@ impl Pods {
         self.0.lock().get(key)?.borrow().clone()
     }
 
+    /// Notes a pod that is about to be created.
+    pub(super) fn expect(&self, key: &Key) {
+        self.0.lock().entry(key.clone()).or_default();
+    }
+
+    /// Returns the number of pods that a namespace has or expects.
+    pub(super) fn count(&self, namespace: &str) -> u64 {
+        self.0.lock().keys().filter(|key| key.0 == namespace).count() as u64
+    }
+
     /// Returns the most bytes that each pod of a namespace may write.
     pub(super) fn disk_limits(&self, namespace: &str) -> Vec<u64> {
         let of = |(_, seen): (&Key, &Seen)| seen.borrow().as_deref().and_then(disk_limit);

@@ -80,6 +80,25 @@ async fn pods_without_a_request_divide_the_storage_and_the_quota_holds_the_sum()
 }
 
 #[tokio::test(start_paused = true)]
+async fn pods_of_a_contract_without_their_number_stay_within_its_storage() {
+    const MIB: u64 = 1 << 20;
+    for (first_request, limits) in [(0, [1024; 4]), (3584 * MIB, [3584, 512, 256, 256])] {
+        let provider = Provider::new().await;
+        for (number, limit) in (1..).zip(limits) {
+            let mut spec = workload(&format!("shop/web-{number}"));
+            (spec.limits.cpu_millis, spec.limits.memory_bytes) = (250, 32 * MIB);
+            spec.limits.storage_bytes = if number == 1 { first_request } else { 0 };
+            (spec.within.storage, spec.within.pods) = (kernel::Quantity::bytes(4096 * MIB), kernel::Quantity::ZERO);
+            let pod = provider.run(spec).await;
+            let resources = provider.object(&pod)["spec"]["containers"][0]["resources"].take();
+            assert_eq!(resources["limits"]["ephemeral-storage"], (limit * MIB).to_string());
+            let quota = provider.object(&beside(&pod, "resourcequotas/tombolo.contract"))["spec"]["hard"].take();
+            assert_eq!(quota["limits.ephemeral-storage"], ((4096 + number * 256) * MIB).to_string());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn pods_with_all_storage_as_in_earlier_versions_leave_room_for_others() {
     let provider = Provider::new().await;
     for (name, storage_bytes) in [("a", 4 << 30), ("b", 4 << 30), ("c", 0)] {
