@@ -21,3 +21,4 @@ config:
   tables: |
     [library]
     size = "1Gi"
+priority: {firm: 100}

@@ -17,6 +17,8 @@ use super::{
 
 /// Longest interval between two looks at the contracts.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// The same while there are contracts, whose placeholders may be evicted or find no room.
+const BUSY_CHECK_INTERVAL: Duration = Duration::from_secs(4);
 
 /// Finds the machine whose capacity a contract has bought.
 #[derive(Clone)]
@@ -87,9 +89,12 @@ impl Seller {
                 let has_data = |it: &&Allocation| !live(it);
                 let kept = managers.rear.living().filter(has_data).map(|it| (it, Resources::default()));
                 let all = managers.rear.living().filter(live).map(|it| (it, it.resources)).chain(kept);
-                all.filter_map(|(it, resources)| Some((it.id, it.role.flavour()?, resources))).collect::<Vec<_>>()
+                let all = all.filter_map(|(it, resources)| Some((it.id, it.role.flavour()?, resources)));
+                let guests = managers.rear.living().filter(|it| it.guest.is_some());
+                (all.collect::<Vec<_>>(), guests.map(|it| it.id.to_string()).collect())
             });
-            let Ok(sold) = sold.await else { return };
+            let Ok((sold, guests)) = sold.await else { return };
+            let is_busy = sold.iter().any(|(.., resources)| !resources.is_zero());
             let known = places.sources();
             let placeholders = sold.into_iter().map(|(id, flavour, resources)| {
                 let place = known.get(&flavour).cloned().map(Source::place).unwrap_or_default();
@@ -99,14 +104,13 @@ impl Seller {
                     place: Place { gpus: resources.gpu.to_units(), ..place },
                 }
             });
-            if let Err(error) = self.provider.cluster.hold(placeholders.collect()).await {
+            if let Err(error) = self.provider.cluster.hold_with(placeholders.collect(), guests).await {
                 tracing::warn!(%error, "cannot reserve cluster capacity for the contracts that this node has sold, and will try again");
             }
             tokio::select! {
                 () = contract_change(&mut changes) => {}
                 _ = workloads.changed() => {}
-                // Placeholders may be evicted.
-                () = tokio::time::sleep(CHECK_INTERVAL) => {}
+                () = tokio::time::sleep(if is_busy { BUSY_CHECK_INTERVAL } else { CHECK_INTERVAL }) => {}
             }
         }
     }

@@ -29,6 +29,13 @@ isolatesPods: false
 # The RuntimeClass for containers of partners, such as gvisor.
 runtimeClass: ""
 
+priority:
+  # Creates PriorityClasses, with which the cluster's own pods preempt borrowers that have a notice.
+  classes: true
+  # The priority of firm contracts; the cluster's default one if it is null. Above that of your own pods, such as at 100, a firm
+  # contract preempts them to get its room back. Otherwise it ends after a minute without room.
+  firm: null
+
 # When this cluster has no room for pods that tolerate tombolo.io/virtual-node, they run at partners, on virtual nodes.
 virtualNodes:
   enabled: false

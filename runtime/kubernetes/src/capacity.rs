@@ -15,6 +15,7 @@ use super::cluster::Cluster;
 use super::gpus::claims::Devices;
 use super::liqo::ORIGIN;
 use super::machine::{Machine, machine, overhead, requested, requested_gpus};
+use super::status::nomination;
 
 /// Selects the pods that use capacity: finished ones may stay by thousands.
 pub(super) const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
@@ -131,11 +132,13 @@ pub(super) fn free<'a>(
     machines.values().map(free).collect()
 }
 
-/// Returns the requests of a pod that runs on a machine. Of a pod that uses sold capacity, only the overhead was not sold.
+/// Returns the requests of a pod that has a machine, or for which the scheduler is clearing one. Of a pod that uses sold capacity, only the overhead was not sold.
 pub(super) fn requests_of(pod: &Pod, is_sold: bool) -> Option<Request> {
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
     let spec = pod.spec.as_ref().filter(|_| !matches!(phase, Some("Succeeded" | "Failed")))?;
-    let machine = spec.node_name.clone()?;
+    // Sold capacity is only nominated for its own room.
+    let may_be_sold = pod.labels().contains_key(ORIGIN) || Cluster::names_sold_machine(pod);
+    let machine = spec.node_name.as_ref().or_else(|| nomination(pod).filter(|_| !may_be_sold))?.clone();
     Some(if is_sold {
         Request { machine, unsold: overhead(spec), gpus: BTreeMap::new(), sold: pod.uid(), if_sold: None }
     } else {

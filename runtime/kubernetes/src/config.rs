@@ -51,3 +51,15 @@ pub struct RelayConfig {
 #[derive(Debug, thiserror::Error)]
 #[error("cannot use the Kubernetes cluster: {0}")]
 pub struct ClusterError(pub(super) String);
+
+/// The names of the PriorityClasses for sold capacity. Without one, a pod has the cluster's default priority.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct PriorityClasses {
+    /// For contracts with a notice: below the cluster's own pods, and never preempting.
+    pub guest: Option<String>,
+    /// For other contracts: never preempting.
+    pub firm: Option<String>,
+    /// For other contracts that have lost their room: with the same value, but preempting.
+    pub reclaim: Option<String>,
+}

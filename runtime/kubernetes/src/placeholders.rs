@@ -31,7 +31,8 @@ use super::errors::{code, unless_missing};
 use super::machine::requested;
 use super::namespaces::Security;
 use super::placement::Placement;
-use super::status;
+use super::priority::Priority;
+use super::status::{self, is_bound};
 use super::watching::Key;
 
 /// Purpose of the namespace for placeholders.
@@ -50,17 +51,35 @@ pub struct Placeholder {
     pub place: Place,
 }
 
+/// The contracts whose placeholders need special treatment.
+#[derive(Clone, Copy)]
+pub(super) struct Contracts<'a> {
+    /// Those with a pod that has no machine yet. They keep the placeholders that they have.
+    pub(super) starting: &'a [String],
+    /// Those with a notice.
+    pub(super) guests: &'a BTreeSet<String>,
+    /// Those that can't start another pod, and so don't miss the room for their rest.
+    pub(super) full: &'a BTreeSet<String>,
+    /// The pods of Liqo that wait for the room of each contract.
+    pub(super) waiting: &'a BTreeMap<String, Vec<Key>>,
+}
+
+/// The placeholders of one contract.
+#[derive(Clone, Copy)]
+struct Room<'a> {
+    name: &'a str,
+    place: &'a Place,
+    priority: Priority,
+}
+
 impl Cluster {
-    /// Creates and removes placeholders, so that these contracts have theirs. Contracts that are `starting` keep theirs. `waiting`
-    /// has the pods of Liqo that wait for the room of each contract.
-    pub(super) async fn hold(
-        &self,
-        placeholders: &[Placeholder],
-        starting: &[String],
-        waiting: &BTreeMap<String, Vec<Key>>,
-    ) -> Result<(), Error> {
+    /// Creates and removes placeholders, so that these contracts have theirs, and notes the contracts that lack room.
+    pub(super) async fn hold(&self, placeholders: &[Placeholder], contracts: Contracts<'_>) -> Result<(), Error> {
+        let Contracts { starting, guests, full, waiting } = contracts;
         let mut holding = self.holding.lock().await;
+        let mut displaced: BTreeSet<_> = waiting.keys().map(String::as_str).collect();
         if placeholders.is_empty() && holding.is_empty {
+            self.note_displaced(&displaced);
             return Ok(());
         }
         holding.is_empty = false;
@@ -71,30 +90,38 @@ impl Cluster {
         }
         let waiting: BTreeMap<_, _> = waiting.iter().map(|(contract, pods)| (room_of(contract), &pods[..])).collect();
         let waiting = |room: &str| waiting.get(room).copied().unwrap_or_default();
-        let (warned, mut result) = (std::mem::take(&mut holding.without_room), Ok(()));
+        let (lacked_room, mut result) = (std::mem::take(&mut holding.without_room), Ok(()));
         for Placeholder { contract, resources, place } in placeholders {
-            let room = room_of(contract);
-            let pods = rooms.remove(&room).unwrap_or_default();
+            let priority = if guests.contains(contract) { Priority::Guest } else { Priority::Firm };
+            let room = Room { name: &room_of(contract), place, priority };
+            let pods = rooms.remove(room.name).unwrap_or_default();
             let (parts, wanted) =
                 (self.parts(&pods, place), Resources { gpu: Quantity::units(place.gpus), ..*resources });
-            if total(&parts) != pod::size(wanted) && total(&parts) != self.possible(wanted, place) {
-                result = result.and(self.resize(&room, &parts, wanted, place, waiting(&room)).await);
+            let (possible, is_needed) = (self.possible(wanted, place), !full.contains(contract));
+            if is_needed && (possible.gpu < wanted.gpu || pods.iter().any(status::is_unschedulable)) {
+                displaced.insert(contract);
+            }
+            if total(&parts) != pod::size(wanted) && total(&parts) != possible {
+                result = result.and(self.resize(room, &parts, wanted, waiting(room.name)).await);
                 continue;
             }
             let lacking =
                 parts.iter().zip(&pods).filter(|(it, pod)| it.machine.is_none() && status::is_unschedulable(pod));
-            for (Part { uid, amounts, name, .. }, _) in lacking {
-                if !warned.contains(uid) {
-                    tracing::warn!(name, %amounts, "the cluster has no room for capacity that this node has sold: stop \
-                        other pods on the machine that provides this capacity");
-                }
+            for (part @ Part { uid, amounts, name, .. }, pod) in lacking.filter(|_| is_needed) {
                 holding.without_room.insert(uid.clone());
+                if !lacked_room.contains(uid) {
+                    tracing::warn!(name, %amounts, "the cluster has no room for capacity that this node has sold: the \
+                        contract ends within a minute, unless other pods on its machine stop");
+                } else if priority == Priority::Firm {
+                    result = result.and(self.reclaim(room, &parts, part, pod).await);
+                }
             }
         }
-        let anywhere = Place::default();
-        for (room, pods) in rooms {
-            let parts = self.parts(&pods, &anywhere);
-            result = result.and(self.resize(&room, &parts, Resources::default(), &anywhere, waiting(&room)).await);
+        self.note_displaced(&displaced);
+        for (name, pods) in rooms {
+            let room = Room { name: &name, place: &Place::default(), priority: Priority::Firm };
+            let parts = self.parts(&pods, room.place);
+            result = result.and(self.resize(room, &parts, Resources::default(), waiting(&name)).await);
         }
         if placeholders.is_empty() && starting.is_empty() && result.is_ok() {
             self.remove_namespace(&self.namespace_of(PURPOSE)).await?;
@@ -103,14 +130,33 @@ impl Cluster {
         result
     }
 
+    /// Replaces the contracts whose placeholders lack room.
+    fn note_displaced(&self, contracts: &BTreeSet<&str>) {
+        self.displacements.forget(|id| contract_of(id) == id && !contracts.contains(id));
+        contracts.iter().for_each(|contract| self.displacements.note_waiting(contract));
+    }
+
+    /// Replaces a part that has no room with one that may preempt others, unless it is such a one.
+    async fn reclaim(&self, room: Room<'_>, parts: &[Part], part: &Part, pod: &Pod) -> Result<(), Error> {
+        let class = pod.spec.as_ref().and_then(|spec| spec.priority_class_name.as_ref());
+        if !self.may_reclaim(room.place.machine.as_ref()) || class == self.priority_class(Priority::Reclaim) {
+            return Ok(());
+        }
+        self.remove_placeholder(&part.name).await?;
+        let mut taken = parts.iter().filter(|other| *other != part).map(|other| other.name.clone()).collect();
+        let room = Room { priority: Priority::Reclaim, ..room };
+        self.create_placeholder(room, &mut taken, &part.amounts, None).await.map(drop)
+    }
+
     /// Gives the capacity of a contract to one of its pods, if placeholders reserve it.
-    pub(super) async fn make_way(&self, spec: &PodSpec, key: &Key, pod: &Pod) -> Result<(), Error> {
+    pub(super) async fn make_way(&self, spec: &PodSpec, key: &Key, pod: &Pod, is_guest: bool) -> Result<(), Error> {
         let _holding = self.holding.lock().await;
         let room = room_of(contract_of(&spec.id));
         let parts = self.parts(&self.rooms().await?.remove(&room).unwrap_or_default(), &spec.place);
         let needed = pod.spec.as_ref().map(requested).unwrap_or_default();
         let rest = total(&parts).saturating_sub(&Resources { gpu: Quantity::units(spec.place.gpus), ..needed });
-        self.resize(&room, &parts, rest, &spec.place, std::slice::from_ref(key)).await
+        let priority = if is_guest { Priority::Guest } else { Priority::Firm };
+        self.resize(Room { name: &room, place: &spec.place, priority }, &parts, rest, std::slice::from_ref(key)).await
     }
 
     /// Returns the placeholders by their contract's room. Removes those that have ended, and those of an interrupted change.
@@ -143,16 +189,9 @@ impl Cluster {
     }
 
     /// Lets the placeholders of a contract add up to `wanted`, and gives their other room to the `waiting` pods.
-    async fn resize(
-        &self,
-        room: &str,
-        parts: &[Part],
-        wanted: Resources,
-        place: &Place,
-        waiting: &[Key],
-    ) -> Result<(), Error> {
+    async fn resize(&self, room: Room<'_>, parts: &[Part], wanted: Resources, waiting: &[Key]) -> Result<(), Error> {
         let Plan { dropped, replaced, successor, added } =
-            plan(parts, &self.possible(wanted, place), !waiting.is_empty());
+            plan(parts, &self.possible(wanted, room.place), !waiting.is_empty());
         let mut taken: BTreeSet<_> = parts.iter().map(|part| part.name.clone()).collect();
         for part in dropped {
             self.remove_placeholder(&part.name).await?;
@@ -161,14 +200,14 @@ impl Cluster {
         if let Some(Part { uid, machine: Some(machine), .. }) = replaced.first() {
             let mut heirs = waiting.to_vec();
             if !successor.is_zero() {
-                let created = self.create_placeholder(room, &mut taken, &successor, place, Some(uid)).await?;
+                let created = self.create_placeholder(room, &mut taken, &successor, Some(uid)).await?;
                 heirs.extend(self.unless_bound(&created).await);
             }
             try_join_all(heirs.iter().map(|key| self.nominate(key, machine))).await?;
             try_join_all(replaced.iter().map(|part| self.remove_placeholder(&part.name))).await?;
         }
         if !added.is_zero() {
-            self.create_placeholder(room, &mut taken, &added, place, None).await?;
+            self.create_placeholder(room, &mut taken, &added, None).await?;
         }
         Ok(())
     }
@@ -176,10 +215,9 @@ impl Cluster {
     /// Creates a placeholder under the first name that is not `taken`.
     async fn create_placeholder(
         &self,
-        room: &str,
+        Room { name: room, place, priority }: Room<'_>,
         taken: &mut BTreeSet<String>,
         amounts: &Resources,
-        place: &Place,
         replaces: Option<&String>,
     ) -> Result<Pod, Error> {
         let (mut name, mut number) = (room.to_owned(), 1);
@@ -192,13 +230,12 @@ impl Cluster {
         pod.annotations_mut().extend(replaces.map(|uid| (REPLACES.to_owned(), uid.clone())));
         pod.owner_references_mut().push(self.create_owner(&key).await?);
         pod.metadata.name = Some(key.1);
-        self.create(&key.0, pod).await
+        Box::pin(self.create_pod(&key.0, pod, priority)).await
     }
 
     /// Returns the key of a new pod that has found no machine. The scheduler's first attempt would end an earlier nomination.
     async fn unless_bound(&self, created: &Pod) -> Option<Key> {
         let key = (self.namespace_of(PURPOSE), created.name_any());
-        let is_bound = |pod: &Pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
         let was_tried = |seen: &Option<Arc<Pod>>| {
             seen.as_ref().is_some_and(|it| it.uid() == created.uid() && (is_bound(it) || status::is_unschedulable(it)))
         };

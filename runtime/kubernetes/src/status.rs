@@ -147,9 +147,33 @@ fn lacking(pod: &Pod) -> &'static str {
     }
 }
 
+/// Returns whether a pod has a machine.
+pub(super) fn is_bound(pod: &Pod) -> bool {
+    pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some())
+}
+
+/// Returns the machine on which the scheduler keeps room for a pod that has none yet.
+pub(super) fn nomination(pod: &Pod) -> Option<&String> {
+    pod.status.as_ref()?.nominated_node_name.as_ref().filter(|machine| !machine.is_empty())
+}
+
+/// Returns whether the scheduler is ending a pod to make room for another one.
+pub(super) fn is_preempted(pod: &Pod) -> bool {
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    conditions.any(|it| {
+        it.type_ == "DisruptionTarget" && it.status == "True" && it.reason.as_deref() == Some("PreemptionByScheduler")
+    })
+}
+
+/// Returns whether the containers of a pod may be running.
+pub(super) fn may_run(pod: &Pod) -> bool {
+    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+    has_started(pod) && !has_terminated(pod) && !matches!(phase, Some("Succeeded" | "Failed"))
+}
+
 /// Returns whether the scheduler finds no machine for a pod.
 pub(super) fn is_unschedulable(pod: &Pod) -> bool {
-    pod.status.as_ref().is_some_and(has_no_room)
+    !is_bound(pod) && pod.status.as_ref().is_some_and(has_no_room)
 }
 
 fn has_no_room(status: &PodStatus) -> bool {

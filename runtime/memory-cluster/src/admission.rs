@@ -65,6 +65,11 @@ impl ApiServer {
                 init.as_object_mut().unwrap().remove("restartPolicy");
             }
         }
+        if let Some(name) = spec["priorityClassName"].as_str() {
+            let class = self.find(&format!("/apis/scheduling.k8s.io/v1/priorityclasses/{name}"));
+            let class = class.ok_or_else(|| Refusal(403, format!("no PriorityClass with name {name} was found")))?;
+            spec["priority"] = class["value"].clone();
+        }
         if let Some(name) = spec["runtimeClassName"].as_str() {
             let class = self.find(&format!("/apis/node.k8s.io/v1/runtimeclasses/{name}"));
             let class =

@@ -100,6 +100,15 @@ kernel::settings! {
         /// Maximum number of Kubernetes Services created for customers. Each pod needs one. Each service name that a
         /// customer defines in a contract needs another Service, which takes up a cluster IP address.
         pub kube_services: u32,
+        /// The PriorityClass for the pods of contracts with a notice. If its value is below that of the cluster's own
+        /// pods, these preempt them. Its preemption policy should be Never. If this is empty, they get no class.
+        pub kube_guest_class: String,
+        /// The PriorityClass for the pods of all other contracts. Its preemption policy should be Never. If this is
+        /// empty, they get no class.
+        pub kube_firm_class: String,
+        /// The PriorityClass with which those pods preempt others to get back the room that their contract has bought.
+        /// It should have the same value as runtime.kube-firm-class. If this is empty, they don't try that.
+        pub kube_reclaim_class: String,
         /// Percentage of each cluster machine's capacity that is kept for your own use and never offered. The rest is
         /// offered, using the first `[[offer]]` that runs containers as a template. That offer's price is scaled to the
         /// size of each machine.
@@ -161,6 +170,9 @@ impl Default for Runtime {
             kube_service: String::new(),
             // Half of those that new clusters of Google have.
             kube_services: 2048,
+            kube_guest_class: String::new(),
+            kube_firm_class: String::new(),
+            kube_reclaim_class: String::new(),
             keep_percent: 20,
             time_sliced_for_partners: false,
             liqo: false,

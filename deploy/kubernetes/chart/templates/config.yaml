@@ -46,6 +46,9 @@ data:
     liqo-namespace = {{ .namespace | default "liqo" | quote }}
     {{- end }}
     {{- end }}
+    {{- range $purpose, $class := include "tombolo.priorityClasses" . | fromYaml }}
+    kube-{{ $purpose }}-class = {{ $class.name | quote }}
+    {{- end }}
     oci-runtime = {{ .Values.runtimeClass | quote }}
     {{- with .Values.config.runtime }}
     {{- . | nindent 4 }}

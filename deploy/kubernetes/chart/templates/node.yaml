@@ -41,6 +41,12 @@ spec:
         tombolo.io/config: {{ include (print $.Template.BasePath "/config.yaml") . | sha256sum }}
     spec:
       serviceAccountName: {{ .Release.Name }}
+      {{- with (include "tombolo.priorityClasses" . | fromYaml).reclaim }}
+      {{- if gt (int .value) 0 }}
+      # Otherwise its customers could preempt it.
+      priorityClassName: {{ .name }}
+      {{- end }}
+      {{- end }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}

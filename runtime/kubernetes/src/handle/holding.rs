@@ -9,7 +9,7 @@ use super::Kubernetes;
 use crate::cluster::contract_of;
 use crate::config::ClusterError;
 use crate::errors::message;
-use crate::placeholders::Placeholder;
+use crate::placeholders::{Contracts, Placeholder};
 use crate::workload::Workload;
 
 impl Kubernetes {
@@ -17,9 +17,23 @@ impl Kubernetes {
     ///
     /// # Errors
     /// If the API server refuses; a later call tries everything again.
-    pub fn hold(&self, mut placeholders: Vec<Placeholder>) -> BoxFuture<'_, Result<(), ClusterError>> {
+    pub fn hold(&self, placeholders: Vec<Placeholder>) -> BoxFuture<'_, Result<(), ClusterError>> {
+        self.hold_with(placeholders, BTreeSet::new())
+    }
+
+    /// Does the same if some of the contracts have a notice: the cluster's own pods may preempt these `guests`.
+    ///
+    /// # Errors
+    /// If the API server refuses; a later call tries everything again.
+    pub fn hold_with(
+        &self,
+        mut placeholders: Vec<Placeholder>,
+        guests: BTreeSet<String>,
+    ) -> BoxFuture<'_, Result<(), ClusterError>> {
         Box::pin(async move {
             let live: BTreeSet<_> = placeholders.iter().map(|placeholder| placeholder.contract.clone()).collect();
+            let machines = placeholders.iter().map(|it| (it.contract.clone(), it.place.machine.clone()));
+            self.cluster.sold_machines.send_replace(machines.collect());
             let before = std::mem::replace(&mut *self.contracts.lock(), live.clone());
             let workloads_of = |contract: &str| self.workloads.select(|id, _| contract_of(id) == contract);
             let mut failure = None;
@@ -36,7 +50,9 @@ impl Kubernetes {
                 pod.is_some_and(|pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()))
             });
             let liqo = self.cluster.liqo.borrow().clone();
+            let mut full = BTreeSet::new();
             placeholders.retain_mut(|placeholder| {
+                let has_number = !placeholder.resources.pods.is_zero();
                 let workloads = workloads_of(&placeholder.contract);
                 if !workloads.iter().all(|workload| has_machine(workload)) {
                     starting.push(placeholder.contract.clone());
@@ -48,7 +64,7 @@ impl Kubernetes {
                         memory: Quantity::bytes(spec.limits.memory_bytes),
                         storage: Quantity::bytes(spec.storage_share()),
                         gpu: Quantity::units(spec.place.gpus),
-                        ..Resources::default()
+                        pods: Quantity::units(1),
                     };
                     placeholder.place.gpus = placeholder.place.gpus.saturating_sub(spec.place.gpus);
                     placeholder.resources = placeholder.resources.saturating_sub(&used);
@@ -56,10 +72,14 @@ impl Kubernetes {
                 if let Some(used) = liqo.requests.get(&placeholder.contract) {
                     placeholder.resources = placeholder.resources.saturating_sub(used);
                 }
-                let Resources { cpu, memory, .. } = placeholder.resources;
+                let Resources { cpu, memory, pods, .. } = placeholder.resources;
+                if cpu.is_zero() || memory.is_zero() || has_number && pods.is_zero() {
+                    full.insert(placeholder.contract.clone());
+                }
                 !(cpu.is_zero() && memory.is_zero() && placeholder.place.gpus == 0)
             });
-            let held = self.cluster.hold(&placeholders, &starting, &liqo.waiting).await;
+            let contracts = Contracts { starting: &starting, guests: &guests, full: &full, waiting: &liqo.waiting };
+            let held = self.cluster.hold(&placeholders, contracts).await;
             failure.map_or(held, Err).map_err(|error| ClusterError(message(&error)))
         })
     }

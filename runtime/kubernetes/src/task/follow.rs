@@ -1,18 +1,19 @@
 //! Follows a pod until it ends.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use driver::lifecycle::Ended;
+use driver::lifecycle::{Ended, backing_off};
 use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kernel::Quantity;
+use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::room::Search;
+use super::volumes::PodVolumes;
 use super::{PodTask, RETRY_PAUSE};
 use crate::errors::message;
 use crate::status::{self, Meaning};
@@ -23,11 +24,12 @@ use crate::{output, report};
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a pod waits for capacity on the machine whose capacity was sold.
 const PLACEHOLDER_TIMEOUT: Duration = Duration::from_secs(10);
+const PREEMPTED: &str = "the cluster has preempted its pod, because its owner needs the machine";
 
 impl PodTask {
-    /// Reports the pod's status until it ends.
-    pub(super) async fn follow(&self, claims: &BTreeSet<String>) -> Result<Status, Ended> {
-        let Workload { spec, lifecycle, logs, cluster, key, report, .. } = &*self.workload;
+    /// Reports the pod's status until it ends. Never returns for a preempted guest that could run again: its contract is about to end.
+    pub(super) async fn follow(&self, volumes: &PodVolumes) -> Result<Status, Ended> {
+        let Workload { spec, lifecycle, logs, cluster, key, report, notice, .. } = &*self.workload;
         let memory = Quantity::bytes(spec.limits.memory_bytes).to_string();
         let mut pod = cluster.pods.follow(key);
         let outputs = spec.pod.all_containers().map(|container| {
@@ -36,24 +38,39 @@ impl PodTask {
             AbortOnDropHandle::new(tokio::spawn(copying))
         });
         let outputs: Vec<_> = outputs.collect();
-        let (mut last, mut has_way) = (Status::Starting, false);
+        let (mut last, mut has_way, mut is_preempted) = (lifecycle.status(), false, false);
         let mut unchanged = std::pin::pin!(tokio::time::sleep(PLACEHOLDER_TIMEOUT));
         let ended = loop {
             let now = pod.borrow_and_update().clone();
             if let Some(pod) = &now {
                 report.send_if_modified(|known| std::mem::replace(known, report::of(pod)) != *known);
-                // Until then the claims are empty, and must not tie the workload to this provider.
-                if status::has_started(pod) {
-                    self.workload.data.found(claims.clone(), lifecycle).await;
+                if status::is_bound(pod) {
+                    self.note_room();
                 }
+                self.report_volumes(volumes, pod).await;
             }
-            let meaning = match &now {
+            let has_no_room = now.as_deref().is_some_and(status::is_unschedulable);
+            let is_reclaiming = has_no_room && *self.search.lock() == Search::Reclaiming;
+            let mut meaning = match &now {
+                // The customer knows already that it has no room, and would count each report as a failure.
+                Some(pod) if is_reclaiming && !status::has_ended(pod) => Meaning::Status(Status::Starting),
                 Some(pod) => status::of(pod, &memory),
                 None if self.is_gone(&cluster.api(&key.0)).await => {
                     Meaning::Lost("the cluster removed its pod".to_owned())
                 }
                 None => Meaning::Status(last.clone()),
             };
+            if let (Meaning::Lost(reason), Some(lost)) = (&mut meaning, &now) {
+                is_preempted = notice.is_some() && status::is_preempted(lost);
+                if is_preempted {
+                    cluster.displacements.note_preempted(&spec.id);
+                    PREEMPTED.clone_into(reason);
+                }
+                // A guest's notice has just begun, and a worker still hands over its results.
+                if is_preempted || spec.pod.has_worker() {
+                    self.await_exit(&mut pod).await;
+                }
+            }
             match meaning {
                 // It may have done a part of its work.
                 Meaning::Lost(reason) if !self.workload.data.resumes(spec.restart) => {
@@ -76,9 +93,11 @@ impl PodTask {
                 }
                 Meaning::Status(_) => {}
             }
-            let has_no_room = now.as_ref().is_some_and(|pod| status::is_unschedulable(pod));
+            if has_no_room {
+                cluster.displacements.note_waiting(&spec.id);
+            }
             if let Some(waiting) = now.as_ref().filter(|_| has_no_room && !has_way) {
-                match cluster.make_way(spec, key, waiting).await {
+                match cluster.make_way(spec, key, waiting, notice.is_some()).await {
                     Ok(()) => has_way = true,
                     Err(error) => {
                         tracing::warn!(
@@ -91,7 +110,8 @@ impl PodTask {
             }
             // The pod may never change again.
             let repeats_call = now.is_none() || (has_no_room && !has_way);
-            let may_move = has_no_room && spec.place.machine.is_some() && !self.is_moved.load(Ordering::Relaxed);
+            let awaits_victims = is_reclaiming && now.as_deref().and_then(status::nomination).is_some();
+            let may_move = has_no_room && !awaits_victims && self.next_search().is_some();
             tokio::select! {
                 biased;
                 changed = pod.changed() => {
@@ -102,15 +122,37 @@ impl PodTask {
                 }
                 () = tokio::time::sleep(RETRY_PAUSE), if repeats_call => {}
                 () = &mut unchanged, if may_move => {
-                    self.is_moved.store(true, Ordering::Relaxed);
+                    let next = self.next_search().unwrap_or(Search::Anywhere);
+                    *self.search.lock() = next;
                     // Otherwise the next attempt would adopt this pod, which the scheduler can't place elsewhere.
                     self.remove_pod().await;
+                    if next == Search::Reclaiming {
+                        break Ok(Status::Starting);
+                    }
                     break Err(Ended::Failure(Reason::new(Cause::NotStarted, "the cluster machine that \
                         provides the contract's capacity has no room for the pod")));
                 }
             }
         };
         let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, join_all(outputs)).await;
-        ended
+        match ended {
+            Err(Ended::Failure(reason)) if is_preempted => {
+                logs.note(reason.text());
+                lifecycle.report(backing_off(reason, self.backoff.longest)).await;
+                std::future::pending().await
+            }
+            Ok(status) if status.has_ended() && !is_preempted => {
+                cluster.displacements.forget(|id| id == spec.id);
+                Ok(status)
+            }
+            ended => ended,
+        }
+    }
+
+    /// Waits until the containers of a pod that the cluster is removing have exited, for at most their grace period.
+    async fn await_exit(&self, pod: &mut watch::Receiver<Option<Arc<Pod>>>) {
+        let Workload { grace, notice, .. } = &*self.workload;
+        let exit = pod.wait_for(|pod| !pod.as_deref().is_some_and(status::may_run));
+        drop(tokio::time::timeout(notice.unwrap_or(*grace), exit).await);
     }
 }

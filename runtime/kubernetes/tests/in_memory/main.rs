@@ -27,4 +27,5 @@ mod relay;
 mod resource_slices;
 mod stopping;
 mod translation;
+mod volume_streams;
 mod volumes;
