@@ -84,7 +84,7 @@ pub use service_names::{ServicePlace, current_name, label};
 pub use services::{Service, ServicePort};
 pub use tasks::{INDEX_VARIABLE, MAX_RETRIES, MAX_SLOTS, Priority, Tasks, Worker};
 pub use uses::UsedService;
-pub use volumes::DeclaredVolume;
+pub use volumes::{DeclaredVolume, NO_ROOT, NO_VOLUMES};
 
 /// Maximum number of workloads of one intent.
 pub const MAX_WORKLOADS: usize = 64;

@@ -1,11 +1,13 @@
 //! What users and executors see of the volumes of intents.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{IntentId, Key, NodeId, Time};
 use manager_messages::DataPlace;
 use rear_proto::{Refusal, local::Placement};
 use serde::{Deserialize, Serialize};
+
+use crate::intent::Component;
 
 /// Identifies the data of one replica at one provider, without revealing the key that leads to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -117,6 +119,31 @@ pub struct DataCopy {
     pub keys: Option<BTreeMap<String, String>>,
     /// Whether the source has stopped. The copy must then be exact, and on disk.
     pub is_final: bool,
+    pub sizes: VolumeSizes,
+}
+
+/// The room that a workload asks for, which a cluster must know to create its volumes.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct VolumeSizes {
+    /// By the keys of the volumes.
+    declared: BTreeMap<String, u64>,
+    /// What the volumes of its images share.
+    disk: u64,
+}
+
+impl VolumeSizes {
+    pub(crate) fn new(component: &Component) -> Self {
+        let declared = component.declared_volumes().into_iter().map(|(key, it)| (key, it.size)).collect();
+        Self { declared, disk: component.workload.data.disk.to_units() }
+    }
+
+    /// Returns the size for each of these keys; 0 if the workload asks for none.
+    pub fn of(&self, keys: BTreeSet<String>) -> Vec<(String, u64)> {
+        let is_of_image = |key: &String| key.split('/').next().is_some_and(|name| name.contains(':'));
+        let share = self.disk / (keys.iter().filter(|key| is_of_image(key)).count() as u64).max(1);
+        let size = |key: &String| self.declared.get(key).copied().or_else(|| is_of_image(key).then_some(share));
+        keys.iter().map(|key| (key.clone(), size(key).unwrap_or_default())).collect()
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

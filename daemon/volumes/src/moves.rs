@@ -94,10 +94,12 @@ async fn attempt(
         CopySource::Replica(on, workload) => {
             let source = async { providers.stream(*on, workload, false).await.map(Volumes::connect) };
             let (source, sink) = tokio::try_join!(source, sink)?;
-            transfer(providers, copy, workload, &source, &sink, progress).await
+            transfer(providers, copy, workload, &source, sink, progress).await
         }
         CopySource::Backup { application, number } => {
-            backups.restore(application, *number, &copy.keys.clone().unwrap_or_default(), &sink.await?, progress).await
+            let keys = copy.keys.clone().unwrap_or_default();
+            let sink = sink.await?.with_sizes(copy.sizes.of(keys.values().cloned().collect()));
+            backups.restore(application, *number, &keys, &sink, progress).await
         }
     })
 }
@@ -107,7 +109,7 @@ async fn transfer(
     copy: &DataCopy,
     workload: &str,
     source: &Volumes,
-    sink: &Volumes,
+    sink: Volumes,
     progress: &Progress,
 ) -> Result<(), Error> {
     // Each provider starts a container for its first request.
@@ -123,12 +125,19 @@ async fn transfer(
     // The new provider would create a lost volume again, empty.
     let intent = copy.intent;
     let known = providers.agent.read(move |managers, _| managers.orchestrator.volumes_of(&intent)).await;
-    for volume in known.map_err(|_| Error::Disconnected)? {
-        let has_data = volume.workload == workload && volume.state != VolumeUse::Unused && volume.used > Some(0);
+    let mut known = known.map_err(|_| Error::Disconnected)?;
+    known.retain(|volume| volume.workload == workload);
+    for volume in &known {
+        let has_data = volume.state != VolumeUse::Unused && volume.used > Some(0);
         if has_data && !listing.volumes.iter().any(|it| it.id == VolumeId::of(&volume.key)) {
             return Err(Error::Failed(format!("the provider no longer has the volume '{}'", volume.name)));
         }
     }
+    let keys = match &copy.keys {
+        Some(keys) => keys.values().cloned().collect(),
+        None => known.into_iter().map(|volume| volume.key).collect(),
+    };
+    let sink = &sink.with_sizes(copy.sizes.of(keys));
     let transfer = Transfer { source, sink, volumes: &ids, progress };
     if copy.is_final { transfer.run().await.map(drop) } else { transfer.precopy().await }
 }

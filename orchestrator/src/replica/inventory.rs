@@ -17,7 +17,7 @@ pub(crate) struct Inventory(Vec<(DataPlace, Contents)>);
 pub(crate) struct Contents {
     /// By their keys.
     pub(crate) volumes: BTreeMap<String, Volume>,
-    /// Whether the provider has listed them, which only a container engine does.
+    /// Whether the provider has listed them, which it does if it can copy them.
     pub(crate) is_reported: bool,
     /// The `where` that applied when a workload last had them.
     pub(crate) constraints: Option<Constraints>,

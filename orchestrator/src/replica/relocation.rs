@@ -23,7 +23,7 @@ use crate::{
     home::Home,
     intent::Intent,
     messages::Effect,
-    volumes::{CopySource, DataAccess, DataCopy, PlaceId},
+    volumes::{CopySource, DataAccess, DataCopy, PlaceId, VolumeSizes},
 };
 
 /// How long the contract at the target lasts without contact. It is short, because the workload may be down meanwhile.
@@ -60,6 +60,8 @@ pub(crate) struct Part {
     heir: String,
     number: u16,
     pub(crate) target: Option<ReplicaData>,
+    #[serde(skip)]
+    sizes: VolumeSizes,
     /// The order for the target, with its contract once it has one.
     #[serde(skip)]
     order: Option<(RequestId, Option<Placement>)>,
@@ -157,6 +159,7 @@ impl Part {
             heir: heir.to_owned(),
             number,
             target: None,
+            sizes: VolumeSizes::default(),
             order: None,
             cluster: None,
             within: None,
@@ -211,7 +214,8 @@ impl Part {
         }
         if may_order && self.order.is_none() && self.next_order <= cx.now {
             let request = cx.open(usize::MAX, 0);
-            self.order = Some((request, None));
+            (self.order, self.cluster) = (Some((request, None)), None);
+            self.sizes = next.component(&self.heir).map(VolumeSizes::new).unwrap_or_default();
             self.request_target(cx, next, request, true);
         }
     }
@@ -233,6 +237,7 @@ impl Part {
                 to: (to?, self.name.clone()),
                 keys: Some(backup.keys.clone()),
                 is_final: true,
+                sizes: self.sizes.clone(),
             });
         }
         self.copy_of(self.sources.iter().find(|it| it.progress < it.goal(set))?, set)
@@ -262,6 +267,7 @@ impl Part {
             to: (to?, self.name.clone()),
             keys: source.keys.clone(),
             is_final,
+            sizes: self.sizes.clone(),
         })
     }
 

@@ -132,7 +132,7 @@ pub(crate) struct ReplicaData {
     pub(crate) becomes_overdue: bool,
     /// Whether the replica has taken it over from an earlier one, and has not been deployed since.
     pub(crate) is_claimed: bool,
-    /// Whether it is certainly at a container engine, and not in a cluster.
+    /// Whether its provider offers the runtime `compose`, and so knows volumes by their names: an engine, or a cluster after 0.3.
     pub(crate) is_in_engine: bool,
     /// Whether the replica had its image's volumes here before it declared any.
     pub(crate) began_in_image: bool,

@@ -13,6 +13,8 @@ use crate::{
 
 /// The way to a change that can't keep the data.
 const ANEW: &str = "save the files with `tombolo cp`, run `tombolo delete`, and submit it again with empty volumes";
+/// The providers that don't list their volumes, and can't copy them.
+pub(super) const NO_COPIES: &str = "its provider runs an earlier version or is a cluster without runtime.kube-image";
 const IMMOVABLE: &str = "its data can't be moved to another provider. Leave `where` as it is";
 
 /// How a change of its intent parts a replica from its contract.
@@ -140,9 +142,7 @@ impl Versions<'_> {
             return is_of_image.then(|| why.to_owned());
         }
         if self.moves(next) && !holding.is_some_and(|it| self.settled.contains(&it.data.place)) {
-            return Some(format!(
-                "it hasn't started yet, or its provider is a cluster or runs an earlier version, so {IMMOVABLE}"
-            ));
+            return Some(format!("it hasn't started yet, or {NO_COPIES}, so {IMMOVABLE}"));
         }
         let after = self.new.intent().component(next.component())?;
         let before = self.old.full_intent().component(next.component()).map_or(0, |it| it.replicas);
@@ -205,13 +205,13 @@ fn is_of_image(holding: &Holding<'_>) -> bool {
 pub(super) fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, component: &Component) -> Option<String> {
     let declared = component.declared_volumes();
     let is_listed = contents.is_reported || data.has_writable_files;
-    // A cluster knows a volume by its position, and can't resize it.
-    let may_be_cluster = !(data.is_in_engine || data.began_in_image || is_listed);
+    // In version 0.3, a cluster knows a volume by its position, and can't resize it.
+    let may_be_positional = !(data.is_in_engine || data.began_in_image || is_listed);
     let stored = contents.existing().map(|(key, it)| (key, it.size, it.position));
-    if may_be_cluster && !stored.eq(declared.iter().map(|(key, it)| (key, Some(it.size), it.position))) {
+    if may_be_positional && !stored.eq(declared.iter().map(|(key, it)| (key, Some(it.size), it.position))) {
         return Some(format!(
-            "its provider is a cluster or runs an earlier version, so changing its persistent volumes would cut the workload off \
-             from its data. Keep their names, sizes and order, or {ANEW}"
+            "{NO_COPIES}, so changing its persistent volumes would cut the workload off from its data. \
+             Keep their names, sizes and order, or {ANEW}"
         ));
     }
     if declared.is_empty() && !data.began_in_image && !is_listed {

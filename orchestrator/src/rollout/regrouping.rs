@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use rear_proto::{Code, Refusal};
 
-use super::{heirs::key_in, parting::misfit_of_volumes};
+use super::{
+    heirs::key_in,
+    parting::{NO_COPIES, misfit_of_volumes},
+};
 use crate::{
     intent::Intent,
     replica::{
@@ -39,7 +42,7 @@ pub(super) fn gather(
     for (holding, keys) in sources {
         if !holding.can_be_copied() {
             return Err(cannot_copy(&format!(
-                "'{}' hasn't started yet, or its provider is a cluster or runs an earlier version. Use a volume with a new name, and \
+                "'{}' hasn't started yet, or {NO_COPIES}. Use a volume with a new name, and \
                  copy the files with `tombolo cp`",
                 holding.component
             )));
