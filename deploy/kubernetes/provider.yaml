@@ -1,10 +1,50 @@
 # Tombolo as a provider in a cluster, with the default settings. Build the image first (`just release`), and write its name in
 # two places below. Then: kubectl apply -f deploy/kubernetes/provider.yaml
-# `just manifest` renders this file from the chart with the digest b222a645dd9e9292.
+# `just manifest` renders this file from the chart with the digest 362bcf1d1642f3a6.
 apiVersion: v1
 kind: Namespace
 metadata:
   name: tombolo
+---
+# Source: tombolo/templates/priority.yaml
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: tombolo-firm-0
+  labels:
+    app.kubernetes.io/name: tombolo
+    app.kubernetes.io/instance: tombolo
+    app.kubernetes.io/version: "0.4.0"
+value: 0
+preemptionPolicy: Never
+description: Workloads that Tombolo runs under firm contracts.
+---
+# Source: tombolo/templates/priority.yaml
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: tombolo-guest
+  labels:
+    app.kubernetes.io/name: tombolo
+    app.kubernetes.io/instance: tombolo
+    app.kubernetes.io/version: "0.4.0"
+value: -5
+preemptionPolicy: Never
+description: Workloads that Tombolo runs for borrowers who have agreed to a notice.
+---
+# Source: tombolo/templates/priority.yaml
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: tombolo-reclaim-0
+  labels:
+    app.kubernetes.io/name: tombolo
+    app.kubernetes.io/instance: tombolo
+    app.kubernetes.io/version: "0.4.0"
+value: 0
+preemptionPolicy: PreemptLowerPriority
+description: Workloads under firm contracts that have lost their room, and the Tombolo node itself.
+
 ---
 # Source: tombolo/templates/rights.yaml
 apiVersion: v1
@@ -52,6 +92,9 @@ data:
     kube-service = "tombolo"
     keep-percent = 20
     isolates-pods = false
+    kube-firm-class = "tombolo-firm-0"
+    kube-guest-class = "tombolo-guest"
+    kube-reclaim-class = "tombolo-reclaim-0"
     oci-runtime = ""
 
     [[discovery.expose]]
@@ -113,6 +156,13 @@ rules:
   # A namespace stays while it has a customer's data.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
+    verbs: [list]
+  # Offers say whether customers can get volumes: from a default class, or else from volumes that need none.
+  - apiGroups: [storage.k8s.io]
+    resources: [storageclasses]
+    verbs: [list]
+  - apiGroups: [""]
+    resources: [persistentvolumes]
     verbs: [list]
   - apiGroups: [node.k8s.io]
     resources: [runtimeclasses]
@@ -190,6 +240,10 @@ rules:
   - apiGroups: [""]
     resources: [limitranges, resourcequotas, services]
     verbs: [create, patch]
+  # The node raises a contract's limits for the pod that copies its volumes, and reads which volumes their owner has deleted.
+  - apiGroups: [""]
+    resources: [configmaps, limitranges, resourcequotas]
+    verbs: [get]
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [create, patch]
@@ -317,10 +371,17 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: tombolo
         # The node reads its configuration when it starts.
-        tombolo.io/config: ef10b2ce521612d83d9ae4ac62179a19ffef83a2681fb761cd4a63e5e2d93e7f
+        tombolo.io/config: 90f807027ad351fbc37a383fa5fc41bb7ee2d0fe6873102729751ebb7c3fc096
     spec:
       serviceAccountName: tombolo
-      securityContext: { runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: { type: RuntimeDefault } }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        # Otherwise, each start would make the node's key readable for the group.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
       initContainers:
         - name: init
           image: "tombolo:0.4.0"

@@ -1,10 +1,50 @@
 # Tombolo in a cluster that also gets virtual nodes from partners, with the default settings. Build the image first
 # (`just release`), and write its name in two places below. Then: kubectl apply -f deploy/kubernetes/virtual-nodes.yaml
-# `just manifest` renders this file from the chart with the digest b222a645dd9e9292.
+# `just manifest` renders this file from the chart with the digest 362bcf1d1642f3a6.
 apiVersion: v1
 kind: Namespace
 metadata:
   name: tombolo
+---
+# Source: tombolo/templates/priority.yaml
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: tombolo-firm-0
+  labels:
+    app.kubernetes.io/name: tombolo
+    app.kubernetes.io/instance: tombolo
+    app.kubernetes.io/version: "0.4.0"
+value: 0
+preemptionPolicy: Never
+description: Workloads that Tombolo runs under firm contracts.
+---
+# Source: tombolo/templates/priority.yaml
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: tombolo-guest
+  labels:
+    app.kubernetes.io/name: tombolo
+    app.kubernetes.io/instance: tombolo
+    app.kubernetes.io/version: "0.4.0"
+value: -5
+preemptionPolicy: Never
+description: Workloads that Tombolo runs for borrowers who have agreed to a notice.
+---
+# Source: tombolo/templates/priority.yaml
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: tombolo-reclaim-0
+  labels:
+    app.kubernetes.io/name: tombolo
+    app.kubernetes.io/instance: tombolo
+    app.kubernetes.io/version: "0.4.0"
+value: 0
+preemptionPolicy: PreemptLowerPriority
+description: Workloads under firm contracts that have lost their room, and the Tombolo node itself.
+
 ---
 # Source: tombolo/templates/rights.yaml
 apiVersion: v1
@@ -52,6 +92,9 @@ data:
     kube-service = "tombolo"
     keep-percent = 20
     isolates-pods = false
+    kube-firm-class = "tombolo-firm-0"
+    kube-guest-class = "tombolo-guest"
+    kube-reclaim-class = "tombolo-reclaim-0"
     oci-runtime = ""
 
     [virtual-nodes]
@@ -225,6 +268,13 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list]
+  # Offers say whether customers can get volumes: from a default class, or else from volumes that need none.
+  - apiGroups: [storage.k8s.io]
+    resources: [storageclasses]
+    verbs: [list]
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [list]
   - apiGroups: [node.k8s.io]
     resources: [runtimeclasses]
     verbs: [get]
@@ -301,6 +351,10 @@ rules:
   - apiGroups: [""]
     resources: [limitranges, resourcequotas, services]
     verbs: [create, patch]
+  # The node raises a contract's limits for the pod that copies its volumes, and reads which volumes their owner has deleted.
+  - apiGroups: [""]
+    resources: [configmaps, limitranges, resourcequotas]
+    verbs: [get]
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [create, patch]
@@ -575,10 +629,17 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: tombolo
         # The node reads its configuration when it starts.
-        tombolo.io/config: 5fd34561772979c8c356eb480da1c2b830538b545999feb24ef454e16a1f5cf0
+        tombolo.io/config: 3fedf67ad374c1452780f6116c46509720a15aa4fbc9f159729a5df4425e81d1
     spec:
       serviceAccountName: tombolo
-      securityContext: { runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: { type: RuntimeDefault } }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        # Otherwise, each start would make the node's key readable for the group.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
       initContainers:
         - name: init
           image: "tombolo:0.4.0"

@@ -25,6 +25,7 @@ mod greeting;
 mod guests;
 mod habits;
 mod help;
+mod in_place;
 mod intents;
 mod job;
 mod job_state;
@@ -54,6 +55,7 @@ mod response;
 mod restart;
 mod scale;
 mod services;
+mod settings;
 mod setup;
 mod sim;
 mod submit;
@@ -428,6 +430,11 @@ pub fn main() -> ExitCode {
         && folder.as_encoded_bytes().starts_with(b"/")
     {
         return serve_sockets(folder.as_ref());
+    }
+    if let [_, command, rest @ ..] = &arguments[..]
+        && command == runtime::POD_FILES
+    {
+        return Exit::from_result(runtime::serve_pod_files(rest).map_err(Into::into)).report();
     }
     if arguments.iter().skip(1).eq(runtime::TRIAL_ARGS) {
         return Exit::from_result(runtime::serve_trial().context("the trial pod has failed")).report();

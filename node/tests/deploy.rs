@@ -44,22 +44,26 @@ fn the_node_in_a_cluster_may_do_only_what_it_needs() {
         "namespaces: create delete list",
         "nodes: list watch",
         "persistentvolumeclaims: list",
+        "persistentvolumes: list",
         "pods: get list watch",
         "resourceclaims: list watch",
         "resourceslices: list watch",
         "rolebindings: create",
         "runtimeclasses: get",
+        "storageclasses: list",
     ];
     assert_eq!(rights("ClusterRole", "tombolo"), everywhere);
     assert_eq!(rights("Role", "tombolo"), ["securitycontextconstraints nonroot-v2: use", "services: list watch"]);
     assert_eq!(rights("ClusterRole", "tombolo-federations"), ["federations: get list watch"], "of all users");
     let for_contracts = [
         "configmaps: create delete patch",
+        "configmaps: get",
         "daemonsets: create get patch",
         "endpoints: deletecollection",
         "endpointslices/restricted: create",
         "endpointslices: create patch",
         "limitranges: create patch",
+        "limitranges: get",
         "networkpolicies: create patch",
         "persistentvolumeclaims: create delete patch",
         "pods/attach: create get",
@@ -70,6 +74,7 @@ fn the_node_in_a_cluster_may_do_only_what_it_needs() {
         "pods: create delete",
         "pods: get",
         "resourcequotas: create patch",
+        "resourcequotas: get",
         "secrets: create delete",
         "securitycontextconstraints tombolo-contract: use",
         "services: create patch",

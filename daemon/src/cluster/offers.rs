@@ -4,7 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent::Command;
-use daemon_files::{config::RUNTIME, measure};
+use daemon_files::{
+    config::{RUNTIME, add_runtimes},
+    measure,
+};
 use daemon_host::host::AgentHandle;
 use kernel::{FlavourId, Quantity, Resources};
 use orchestrator::intent::{NO_ROOT, NO_VOLUMES};
@@ -14,7 +17,7 @@ use rear_proto::{
     flavour::{DOMAIN_ONLY, FROM_CLUSTER, Location},
     gpu::Share,
 };
-use runtime::Machine;
+use runtime::{Machine, VolumeLimits};
 
 use super::{
     BATCH_PAUSE, NAME, Provider, Seller,
@@ -56,18 +59,25 @@ impl Seller {
             let Some(taken) = self.taken().await else { return };
             let found = machines.borrow_and_update().clone();
             if let Some(found) = found {
-                let rules = Rules { template, limits: *limits, is_isolated: *is_isolated.borrow() == Some(true) };
+                let isolates_pods = *is_isolated.borrow();
+                let VolumeLimits { lacks_storage, refuses_root, .. } = *volume_limits.borrow_and_update();
+                let lacks = [lacks_storage.then_some(NO_VOLUMES), refuses_root.then_some(NO_ROOT)];
+                let template = &mut template.clone();
+                add_runtimes(template, &Vec::from_iter(lacks.into_iter().flatten()));
+                let rules = Rules { template, limits: *limits, is_isolated: isolates_pods == Some(true) };
                 let mut known = sources.all();
                 let offers = rules.offers(&found, &names, &taken, &mut known);
                 let Ok(()) = sources.update(|all| *all = known).await else { return };
                 if let Err(error) = publish(&offers, &mut offered, &self.agent).await {
                     tracing::warn!(%error, "cannot offer the free capacity of the cluster");
                 }
+                status.send_modify(|status| status.isolates_pods = isolates_pods);
             }
             tokio::time::sleep(BATCH_PAUSE).await;
             tokio::select! {
                 changed = machines.changed() => if changed.is_err() { return },
                 Ok(()) = is_isolated.changed() => {}
+                Ok(()) = volume_limits.changed() => {}
                 () = contract_change(&mut changes) => {}
             }
         }

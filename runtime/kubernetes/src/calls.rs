@@ -3,7 +3,7 @@
 
 use std::io;
 
-use driver::{CallError, Stream, text_answer};
+use driver::{CallError, Stream};
 use futures::TryStreamExt as _;
 use http_body_util::BodyExt as _;
 use hyper::header::{HeaderName, HeaderValue};
@@ -15,21 +15,34 @@ use tokio_util::io::StreamReader;
 
 use super::cluster::Cluster;
 use super::errors::message;
+use super::volumes::first_files::is_preparer;
 use super::watching::Key;
+use super::workload::Workload;
+
+impl Workload {
+    /// Carries out a call to its pod.
+    pub(super) async fn call(&self, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+        if let PodAction::Read { container, path } = &call.action {
+            return Ok(self.read_files(container, path).await);
+        }
+        if let PodAction::Write { container, path } = &call.action {
+            return Ok(self.write_files(container, path).await);
+        }
+        if let PodAction::Exec { container, .. } | PodAction::Attach { container, .. } = &call.action
+            && is_preparer(container)
+        {
+            return Err(CallError::Refused(StatusCode::BAD_REQUEST.as_u16()));
+        }
+        self.cluster.call(&self.key, call).await
+    }
+}
 
 impl Cluster {
-    /// Carries out a call to a pod of this node.
-    pub(super) async fn call(
+    async fn call(
         &self,
         key @ (namespace, name): &Key,
         call: PodCall,
     ) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
-        if matches!(call.action, PodAction::Read { .. } | PodAction::Write { .. }) {
-            return Ok(text_answer(
-                StatusCode::NOT_IMPLEMENTED.as_u16(),
-                "the Kubernetes API does not support copying files",
-            ));
-        }
         let Some((part, query)) = part_and_query(&call.action) else { return self.usage(key).await };
         let uri = format!("/api/v1/namespaces/{namespace}/pods/{name}/{part}?{query}");
         let request = request(uri, call.upgrade).map_err(|_| CallError::Invalid)?;

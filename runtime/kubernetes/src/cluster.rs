@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use driver::pod::Place;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
@@ -20,7 +20,8 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
 use super::access::ClusterAccess;
-use super::config::KubernetesConfig;
+use super::config::{KubernetesConfig, PriorityClasses};
+use super::displacement::Displacements;
 use super::endpoint::{Endpoint, OwnPod};
 use super::errors::{code, message, unless_missing, with_timeouts};
 use super::machine::{Machine, resources};
@@ -28,6 +29,7 @@ use super::name_service::NameServices;
 use super::relay::Relay;
 use super::service_slots::ServiceSlots;
 use super::version::ClusterVersion;
+use super::volumes::locks::VolumeLocks;
 use super::watching::{Key, Pods};
 
 /// Label with the node that owns an object.
@@ -80,6 +82,13 @@ pub(super) struct Cluster {
     /// The capacity of contracts that Liqo's pods use.
     pub(super) liqo: watch::Sender<super::liqo::Usage>,
     pub(super) holding: tokio::sync::Mutex<Holding>,
+    /// The machine whose capacity each contract has bought.
+    pub(super) sold_machines: watch::Sender<BTreeMap<String, Option<String>>>,
+    pub(super) volume_locks: VolumeLocks,
+    /// Whether a policy is known to refuse pods that run as root.
+    pub(super) refuses_root: AtomicBool,
+    pub(super) priority_classes: OnceLock<PriorityClasses>,
+    pub(super) displacements: Displacements,
 }
 
 /// The facts that stay between two changes of placeholders. Its lock keeps the changes apart.
@@ -87,7 +96,7 @@ pub(super) struct Cluster {
 pub(super) struct Holding {
     /// Whether the cluster is known to have no placeholders.
     pub(super) is_empty: bool,
-    /// The uids of the placeholders for which the log has a warning.
+    /// The uids of the placeholders that had no room at the last look.
     pub(super) without_room: BTreeSet<String>,
 }
 
@@ -139,6 +148,11 @@ impl Cluster {
             overhead,
             liqo: watch::Sender::default(),
             holding: tokio::sync::Mutex::default(),
+            sold_machines: watch::Sender::default(),
+            volume_locks: VolumeLocks::default(),
+            refuses_root: AtomicBool::new(false),
+            priority_classes: OnceLock::new(),
+            displacements: Displacements::default(),
         })
     }
 
@@ -191,6 +205,11 @@ impl Cluster {
     pub(super) fn is_on_sold_machine(pod: &k8s_openapi::api::core::v1::Pod) -> bool {
         let machine = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
         machine.is_some() && pod.annotations().get(MACHINE) == machine
+    }
+
+    /// Returns whether a pod belongs to a contract for the capacity of one machine.
+    pub(super) fn names_sold_machine(pod: &k8s_openapi::api::core::v1::Pod) -> bool {
+        pod.annotations().contains_key(MACHINE)
     }
 
     /// Marks a pod that shares the Services behind its names with others.

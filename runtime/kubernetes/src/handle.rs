@@ -10,7 +10,7 @@ mod holding;
 mod leftovers;
 mod operations;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,10 +25,12 @@ use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use super::access::ClusterAccess;
 use super::cluster::Cluster;
-use super::config::{ClusterError, KubernetesConfig};
+use super::config::{ClusterError, KubernetesConfig, PriorityClasses};
 use super::copies::{self, CopiedRows};
+use super::displacement::Displacement;
 use super::images::{self, Images};
 use super::machine::Machine;
+use super::volumes::abilities::{self, VolumeLimits};
 use super::workload::Workload;
 use super::{addresses, capacity, gpus, isolation, relay_pod};
 
@@ -113,6 +115,13 @@ impl Kubernetes {
         Self { longest_grace, ..self }
     }
 
+    /// Gives new pods and placeholders these priorities. Only the first call counts.
+    #[must_use]
+    pub fn with_priority_classes(self, classes: PriorityClasses) -> Self {
+        self.cluster.priority_classes.get_or_init(|| classes);
+        self
+    }
+
     /// Lets pods mount files from the libraries of their customers.
     #[must_use]
     pub fn with_library(self, library: Arc<dyn Library>) -> Self {
@@ -160,6 +169,12 @@ impl Kubernetes {
         self.cluster.machines.subscribe()
     }
 
+    /// Returns the sold capacity that has no room, with all later changes: by the id of a workload, or by the contract of
+    /// placeholders.
+    pub fn displacements(&self) -> watch::Receiver<BTreeMap<String, Displacement>> {
+        self.cluster.displacements.follow()
+    }
+
     /// Keeps copies of rows as objects of a kind for ever, if the cluster has its definition.
     pub fn copy_rows<'a>(
         &'a self,
@@ -183,6 +198,13 @@ impl Kubernetes {
     /// If the test has no result, as always for a node outside of the cluster without a relay.
     pub fn isolates_pods<'a>(&'a self, command: &'a str) -> BoxFuture<'a, Result<bool, ClusterError>> {
         Box::pin(async move { isolation::test(&self.cluster, command).await.map_err(ClusterError) })
+    }
+
+    /// Returns what the cluster doesn't do for volumes, with all later changes.
+    pub fn volume_limits(&self) -> watch::Receiver<VolumeLimits> {
+        let (sender, limits) = watch::channel(VolumeLimits::default());
+        tokio::spawn(abilities::follow(Arc::clone(&self.cluster), sender));
+        limits
     }
 
     /// Returns the multiaddresses at which a Service of this program's namespace is reachable from outside, with all later

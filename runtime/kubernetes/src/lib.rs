@@ -10,11 +10,13 @@
 //! | `manifest.rs`, `manifest/`, `status.rs` | a pod as the cluster takes it; the meaning of its status |
 //! | `access.rs`, `cluster.rs`, `errors.rs`, `watching.rs` | access to the API server; calls to it and their errors; the states of all pods |
 //! | `watched.rs`, `copies.rs` | objects of one kind with all changes; copies of this node's tables, for `kubectl get` |
-//! | `claims.rs` | persistent volumes |
+//! | `claims.rs`, `volumes.rs`, `volumes/` | the claims of workloads; the persistent volumes in them |
+//! | `copying.rs`, `exec.rs` | copies files from and into containers; this node's commands there |
 //! | `namespaces.rs`, `isolation.rs` | the namespaces of contracts; a test whether the cluster isolates their pods |
 //! | `machine.rs`, `capacity.rs` | a machine and the requests of a pod; the free capacity of all machines |
 //! | `gpus.rs`, `gpus/` | the GPUs of a machine: from device plugins and labels, or from ResourceSlices |
 //! | `placement.rs`, `placeholders.rs` | the machine of a pod; the capacity of contracts without one |
+//! | `priority.rs`, `displacement.rs` | who preempts whom; sold capacity that has lost its room |
 //! | `liqo.rs`, `liqo/` | contracts whose pods Liqo runs |
 //! | `names.rs`, `output.rs` | names of other workloads as Services; output of containers |
 //! | `name_service.rs`, `service_slots.rs` | one of these Services; their number |
@@ -38,9 +40,12 @@ mod cluster;
 mod config;
 mod connections;
 mod copies;
+mod copying;
+mod displacement;
 mod endpoint;
 mod endpoint_slices;
 mod errors;
+mod exec;
 mod files;
 mod gpus;
 mod handle;
@@ -58,6 +63,7 @@ mod neighbours;
 mod output;
 mod placeholders;
 mod placement;
+mod priority;
 mod program;
 mod relay;
 mod relay_pod;
@@ -69,6 +75,7 @@ mod task;
 mod usage;
 mod users;
 mod version;
+mod volumes;
 mod watched;
 mod watching;
 mod workload;
@@ -76,8 +83,9 @@ mod workload;
 pub use driver::Stream;
 
 pub use self::access::ClusterAccess;
-pub use self::config::{ClusterError, KubernetesConfig, RelayConfig};
+pub use self::config::{ClusterError, KubernetesConfig, PriorityClasses, RelayConfig};
 pub use self::copies::{CopiedRows, Copies};
+pub use self::displacement::Displacement;
 pub use self::endpoint_slices::{address_type, endpoint_slices, slice_labels};
 pub use self::errors::{unless_missing, with_timeout};
 pub use self::files::receive_files;
@@ -93,4 +101,6 @@ pub use self::relay::serve_relay;
 pub use self::rights::Right;
 pub use self::users::find_user;
 pub use self::version::ClusterVersion;
+pub use self::volumes::abilities::VolumeLimits;
+pub use self::volumes::inside::{COMMAND as POD_FILES, serve_pod_files};
 pub use self::watched::Watched;

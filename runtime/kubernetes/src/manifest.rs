@@ -10,8 +10,8 @@ use driver::pod::{LEAST_DISK, PodSpec, content};
 use driver::spec::Restart;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{
-    LocalObjectReference, PersistentVolumeClaim, Pod as PodObject, PodDNSConfig, PodDNSConfigOption,
-    PodSecurityContext, PodSpec as PodObjectSpec, SeccompProfile, Secret,
+    LocalObjectReference, Pod as PodObject, PodDNSConfig, PodDNSConfigOption, PodSecurityContext,
+    PodSpec as PodObjectSpec, SeccompProfile, Secret,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -19,11 +19,13 @@ use rear_proto::pod::{Container, Value};
 
 use self::container::container;
 pub(super) use self::volumes::changed_files;
-use self::volumes::{claim_name, receiver};
+use self::volumes::{mount_claims, receiver};
 use super::image_config::ImageConfigs;
 use super::names::Resolution;
 use super::program;
 use super::version::ClusterVersion;
+use super::volumes::first_files;
+use super::volumes::layout::Layout;
 
 /// Resolvers wait for a minute with these options. The C library permits no more attempts.
 const PATIENT_RESOLVER: [(&str, &str); 2] = [("attempts", "5"), ("timeout", "12")];
@@ -35,7 +37,6 @@ const MAX_SECRET: usize = 1 << 20;
 pub(super) struct Objects {
     pub(super) pod: PodObject,
     pub(super) secrets: Vec<Secret>,
-    pub(super) claims: Vec<PersistentVolumeClaim>,
 }
 
 impl Objects {
@@ -49,7 +50,7 @@ impl Objects {
         resolution: Resolution,
         version: ClusterVersion,
         program: Option<&str>,
-        images: &ImageConfigs,
+        (images, layout): (&ImageConfigs, &Layout),
     ) -> Result<Self, String> {
         let mut objects = Self::default();
         let mut values = BTreeMap::new();
@@ -63,10 +64,7 @@ impl Objects {
         {
             init.insert(0, receiver);
         }
-        let volumes = spec.pod.volumes.iter().enumerate();
-        let volumes: Vec<_> = volumes
-            .map(|(number, volume)| objects.volume(spec, volume, &claim_name(name, number)))
-            .collect::<Result<_, _>>()?;
+        let volumes = objects.volumes(spec, name, layout)?;
         if !values.is_empty() {
             objects.secrets.push(secret(format!("{name}-values"), values, None)?);
         }
@@ -113,6 +111,10 @@ impl Objects {
             status: None,
         };
         let pod = objects.pod.spec.get_or_insert_default();
+        mount_claims(pod, layout);
+        for (name, key, part) in first_files::add(pod, (spec, name), layout, images, MAX_SECRET)? {
+            objects.secrets.push(secret(name, [(key, part)].into(), None)?);
+        }
         let disk = spec.storage_share().max(LEAST_DISK).saturating_add(program::install(pod, program)?);
         if let Some(first) = pod.containers.first_mut().and_then(|it| it.resources.as_mut()) {
             // The kubelet adds the limits of all containers up to that of the pod.

@@ -25,7 +25,7 @@ use super::placement::hide_gpus;
 /// Annotation of a namespace with its contract.
 const CONTRACT: &str = "tombolo.io/contract";
 /// Name of the rules for a whole namespace. No pod has a name with a dot.
-const RULES: &str = "tombolo.contract";
+pub(super) const RULES: &str = "tombolo.contract";
 /// Attempts at a call that the API server refuses only for a while.
 const ATTEMPTS: usize = 60;
 
@@ -52,8 +52,7 @@ impl Cluster {
         within: &Resources,
         place: &Place,
     ) -> Result<(), Error> {
-        let annotations = BTreeMap::from([(CONTRACT.to_owned(), contract.to_owned())]);
-        self.create_namespace(name, annotations, Security::Baseline).await?;
+        self.create_for_contract(name, contract).await?;
         let metadata = || ObjectMeta { name: Some(RULES.to_owned()), ..ObjectMeta::default() };
         let amounts = |within: &Resources| {
             let cpu = Quantity(format!("{}m", within.cpu.to_millis()));
@@ -79,6 +78,15 @@ impl Cluster {
         self.apply(name, LimitRange { metadata: metadata(), spec: Some(LimitRangeSpec { limits: vec![item] }) })
             .await?;
         Ok(())
+    }
+
+    /// Creates that namespace without limits, for volumes that arrive before their pod.
+    pub(super) async fn create_for_contract(&self, name: &str, contract: &str) -> Result<(), Error> {
+        let annotations = BTreeMap::from([(CONTRACT.to_owned(), contract.to_owned())]);
+        // A workload that was stopped without data returns to a namespace of the same name.
+        let is_ending = |error: &Error| code(error) == 403 && message(error).contains("being terminated");
+        let create = || self.create_namespace(name, annotations.clone(), Security::Baseline);
+        repeat_while(is_ending, Duration::from_secs(1), create).await
     }
 
     /// Returns a limit for each kind of GPUs in the cluster. Quotas limit such resources only by their requests.
@@ -194,7 +202,7 @@ pub(super) fn open_policy(name: &str) -> NetworkPolicy {
 }
 
 /// Repeats a call while it fails for a reason that passes.
-async fn repeat_while<T, F: Future<Output = Result<T, Error>>>(
+pub(super) async fn repeat_while<T, F: Future<Output = Result<T, Error>>>(
     is_passing: impl Fn(&Error) -> bool,
     pause: Duration,
     call: impl Fn() -> F,

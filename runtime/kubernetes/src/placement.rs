@@ -110,6 +110,14 @@ pub(super) fn on_machines() -> Affinity {
     on_any_of(vec![NodeSelectorTerm { match_fields: None, match_expressions: Some(rules) }])
 }
 
+/// Returns the rule for one machine.
+pub(super) fn on_machine(name: &str) -> Affinity {
+    on_any_of(vec![NodeSelectorTerm {
+        match_fields: Some(vec![rule("metadata.name", "In", name)]),
+        match_expressions: None,
+    }])
+}
+
 fn rule(key: &str, operator: &str, value: &str) -> NodeSelectorRequirement {
     NodeSelectorRequirement { key: key.to_owned(), operator: operator.to_owned(), values: Some(vec![value.to_owned()]) }
 }

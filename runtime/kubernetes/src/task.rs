@@ -1,5 +1,6 @@
 //! The task of one workload: creates its pod, follows it, and replaces it if the cluster ends it.
 
+mod disk;
 mod follow;
 mod removal;
 mod room;
@@ -7,23 +8,24 @@ mod users;
 mod volume_use;
 mod volumes;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use driver::data::Lifetimes;
 use driver::library::{self, Library};
 use driver::lifecycle::{Backoff, Ended, Restarts, backing_off};
 use driver::network::Network;
-use driver::pod::Place;
 use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
+use k8s_openapi::api::core::v1::{Pod, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Error, ResourceExt as _};
+use parking_lot::Mutex;
 
-use super::cluster::{Cluster, POD, WORKLOAD, contract_of};
+use self::room::Search;
+use self::volumes::PodVolumes;
+use super::cluster::{Cluster, POD, contract_of};
 use super::errors::{code, message};
 use super::files;
 use super::image_config::ImageConfigs;
@@ -31,10 +33,10 @@ use super::images::{Images, PodImages};
 use super::manifest::Objects;
 use super::names::PodNames;
 use super::neighbours::Neighbours;
-use super::placement::Placement;
 use super::service_slots::NO_SERVICES;
 use super::status::{self, Meaning};
 use super::users::Ids;
+use super::volumes::quota::once_permitted;
 use super::workload::Workload;
 
 /// Time after the grace period in which a machine reports the end of a pod, if the machine still runs.
@@ -80,28 +82,6 @@ impl PodTask {
         lifecycle.report(Status::Stopped).await;
     }
 
-    /// Checks that no expected claim of the pod is missing.
-    async fn check_claims(&self, claims: &[PersistentVolumeClaim]) -> Result<(), Ended> {
-        let Workload { spec, cluster, key, data, .. } = &*self.workload;
-        let declared: Vec<_> = claims.iter().map(PersistentVolumeClaim::name_any).collect();
-        let (mut existing, mut is_ending) = (BTreeSet::new(), false);
-        for name in &declared {
-            match cluster.adopt_claim(&spec.id, &key.0, name).await.map_err(|error| self.refusal(&error))? {
-                Some(claim) if claim.deletion_timestamp.is_some() => is_ending = true,
-                claim => existing.extend(claim.map(|_| name.clone())),
-            }
-        }
-        data.check(&declared, &[], &existing)?;
-        if is_ending {
-            return Err(Ended::Failure(Reason::new(
-                Cause::NotStarted,
-                "the cluster is still deleting an earlier volume",
-            )));
-        }
-        data.found(&existing & &data.known(), &self.workload.lifecycle).await;
-        Ok(())
-    }
-
     /// Runs until the pod ends without a stop; returns the final status.
     async fn run(&self) -> Status {
         let Workload { lifecycle, logs, .. } = &*self.workload;
@@ -109,6 +89,7 @@ impl PodTask {
         lifecycle.report(Status::Starting).await;
         loop {
             let ended = match Box::pin(self.run_once()).await {
+                Ok(Status::Starting) => continue,
                 Ok(status) => return status,
                 Err(ended) => ended,
             };
@@ -123,7 +104,7 @@ impl PodTask {
         }
     }
 
-    /// Runs one pod. `Err` if it could not be created, or the cluster has ended it.
+    /// Runs one pod. `Err` if it could not be created, or the cluster has ended it; `Starting` if another takes its place at once.
     async fn run_once(&self) -> Result<Status, Ended> {
         let Workload { spec, cluster, key, data, .. } = &*self.workload;
         let folders = library::folders(&spec.id, library::references(&spec.pod), &*self.library).await?;
@@ -142,24 +123,29 @@ impl PodTask {
         let resolution = names.publish().await.map_err(|error| self.refusal(&error))?;
         let cluster = Arc::clone(&self.workload.cluster);
         let program = cluster.endpoint().await.pod.map(|pod| pod.image);
-        let objects = Objects::of(spec, &key.1, resolution, cluster.version, program.as_deref(), &configs);
+        let mut volumes = Box::pin(self.plan_volumes(&configs)).await?;
+        let objects =
+            Objects::of(spec, &key.1, resolution, cluster.version, program.as_deref(), (&configs, &volumes.layout));
         let mut objects = objects.map_err(Ended::Final)?;
         images.rename(&mut objects.pod);
-        let assigned = cluster.assign_claims(&spec.id, key, &mut objects.pod, &mut objects.claims);
-        assigned.await.map_err(|error| self.refusal(&error))?;
-        let claims = objects.claims.iter().map(PersistentVolumeClaim::name_any).collect();
-        Box::pin(self.create(objects, owner, shares_services)).await?;
+        Box::pin(self.create(objects, &mut volumes, owner, shares_services)).await?;
         tokio::select! {
-            ended = self.follow(&claims) => ended,
+            ended = self.follow(&volumes) => ended,
+            () = Box::pin(self.watch_volumes(&volumes)) => unreachable!("it watches for ever"),
             () = files::serve(cluster, key.clone(), folders) => unreachable!("it serves for ever"),
             () = names.follow() => Err(Ended::Failure(Reason::new(Cause::Lost, "the names of other workloads ended"))),
         }
     }
 
     /// Creates the pod, unless it runs already, from before a restart of this node.
-    async fn create(&self, mut objects: Objects, owner: OwnerReference, shares_services: bool) -> Result<(), Ended> {
+    async fn create(
+        &self,
+        mut objects: Objects,
+        volumes: &mut PodVolumes,
+        owner: OwnerReference,
+        shares_services: bool,
+    ) -> Result<(), Ended> {
         let Workload { spec, cluster, key, data, .. } = &*self.workload;
-        self.check_claims(&objects.claims).await?;
         let (digest, refusal) = (spec.digest(), |error| self.refusal(&error));
         let pods = cluster.api::<Pod>(&key.0);
         let found = pods.get_opt(&key.1).await.map_err(refusal)?;
@@ -171,31 +157,23 @@ impl PodTask {
         tokio::spawn(Arc::clone(cluster).remove_old_endpoints(key.0.clone()));
         if let Some(pod) = found {
             if Cluster::is_same(&pod, spec) && !is_replaced(&pod) {
+                self.adopt_claims(volumes, &pod).await?;
                 cluster.pods.set(key, Some(pod));
                 return Ok(());
             }
             self.remove_pod().await;
-            // Whoever has deleted the pod may have deleted a claim during its grace period.
-            self.check_claims(&objects.claims).await?;
         }
         for login in self.library.registry_access(&spec.id).await.logins {
             objects.add_login(&key.1, login).map_err(Ended::Final)?;
         }
         let owners = Some(vec![owner]);
-        let Objects { mut pod, secrets, claims } = objects;
-        self.place(pod.spec.get_or_insert_default())?;
-        // The kubelet grants this time after the pod's deadline, too.
-        if self.workload.grace < spec.grace() {
-            let seconds = i64::try_from(self.workload.grace.as_secs()).unwrap_or(i64::MAX);
-            super::manifest::shorten_grace(pod.spec.get_or_insert_default(), seconds);
-        }
+        let Objects { mut pod, secrets } = objects;
+        let priority = self.place(pod.spec.get_or_insert_default())?;
+        self.set_grace(pod.spec.get_or_insert_default());
+        self.limit_disk(pod.spec.get_or_insert_default());
         for mut secret in secrets {
             secret.metadata.owner_references.clone_from(&owners);
             cluster.replace::<Secret>(&key.0, secret).await.map_err(refusal)?;
-        }
-        for mut claim in claims {
-            claim.annotations_mut().insert(WORKLOAD.to_owned(), spec.id.clone());
-            cluster.apply(&key.0, claim).await.map_err(refusal)?;
         }
         pod.metadata.owner_references = owners;
         self.set_users(&mut pod).await?;
@@ -205,7 +183,14 @@ impl PodTask {
         }
         pod.labels_mut().insert(POD.to_owned(), key.1.clone());
         pod.labels_mut().extend(data.labels("tombolo.io/", &spec.name));
-        let created = cluster.create(&key.0, pod).await.map_err(refusal)?;
+        let locks = cluster.volume_locks.of(&spec.id);
+        let _turn = locks.claims.lock().await;
+        Box::pin(self.provide_claims(volumes)).await?;
+        locks.pods.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        let create = || Box::pin(cluster.create_pod(&key.0, pod.clone(), priority));
+        // The quota counts the helper that has filled the claims for a moment after its end.
+        let created = if volumes.layout.claims.is_empty() { create().await } else { once_permitted(create).await };
+        let created = created.map_err(refusal)?;
         let has_sidecars = created.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
         let has_sidecars = has_sidecars.filter(|init| init.restart_policy.is_some()).count();
         if has_sidecars < spec.pod.init_containers.iter().filter(|init| init.sidecar).count() {
@@ -215,27 +200,6 @@ impl PodTask {
             ));
         }
         cluster.pods.add(key, created);
-        Ok(())
-    }
-
-    /// Chooses the machines of the pod, and gives its containers their GPUs.
-    fn place(&self, pod: &mut k8s_openapi::api::core::v1::PodSpec) -> Result<(), Ended> {
-        let Workload { spec, cluster, .. } = &*self.workload;
-        let (asked, bought) = (spec.pod.gpus(), spec.place.gpus);
-        if asked > bought {
-            let gpus = if asked == 1 { "GPU" } else { "GPUs" };
-            return Err(Ended::Final(format!(
-                "its containers ask for {asked} {gpus}, but its contract includes {bought}"
-            )));
-        }
-        let sold = spec.place.machine.clone().filter(|_| !self.is_moved.load(Ordering::Relaxed));
-        let (place, machines) = (Place { machine: sold, ..spec.place.clone() }, cluster.machines.borrow());
-        let Some(placement) = Placement::find(&place, machines.as_deref().unwrap_or_default()) else {
-            let reason = "no machine of the cluster currently has the GPUs that the pod's contract specifies";
-            return Err(Ended::Failure(Reason::new(Cause::NotStarted, reason)));
-        };
-        placement.restrict(pod);
-        placement.give_gpus(pod, &spec.pod, bought);
         Ok(())
     }
 

@@ -1,6 +1,7 @@
 //! The state of one workload.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ pub(super) struct Workload {
     pub(super) spec: Arc<PodSpec>,
     /// The time that its containers get to stop: its own wish, within the limit of this node.
     pub(super) grace: Duration,
+    /// The time that it gets if the cluster preempts it; `None` under a firm contract.
+    pub(super) notice: Option<Duration>,
     pub(super) lifecycle: Lifecycle,
     pub(super) logs: Arc<Logs>,
     pub(super) cluster: Arc<Cluster>,
@@ -26,6 +29,10 @@ pub(super) struct Workload {
     /// The state of its containers, for the customer.
     pub(super) report: watch::Sender<PodReport>,
     pub(super) data: PodData,
+    /// Whether its log says which files a cluster loses.
+    pub(super) has_noted_files: AtomicBool,
+    /// Whether it has had its one chance to copy claims to larger ones.
+    pub(super) has_tried_copy: AtomicBool,
     /// The claims that its task has left; unset if that has not removed everything else.
     pub(super) left: OnceLock<BTreeSet<String>>,
 }

@@ -1,12 +1,11 @@
 //! The trait [`Driver`] for a cluster.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, Lifetimes, PodOptions};
+use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, PodOptions, VolumeAccess};
 use driver::lifecycle::{Backoff, Lifecycle, stop_all};
 use driver::logs::{LogChunk, Logs};
 use driver::pod::PodSpec;
@@ -22,6 +21,7 @@ use crate::cluster::contract_of;
 use crate::errors::message;
 use crate::manifest;
 use crate::task::PodTask;
+use crate::volumes::session::Session;
 use crate::workload::Workload;
 
 /// Time limit for connecting to a pod.
@@ -69,6 +69,7 @@ impl Driver for Kubernetes {
         let workload = Arc::new(Workload {
             lifecycle: Lifecycle::new(id.clone(), self.reports.clone()),
             logs: Arc::new(Logs::new(self.config.log_bytes, self.config.clock.clone()).after(&options.earlier_log)),
+            notice: options.notice.map(kernel::Span::to_std),
             data: PodData::new(options),
             key: self.cluster.key(&id, &pod.name),
             report: watch::Sender::default(),
@@ -76,19 +77,24 @@ impl Driver for Kubernetes {
             grace: pod.grace().min(self.longest_grace),
             spec: Arc::new(pod),
             left: OnceLock::new(),
+            has_noted_files: false.into(),
+            has_tried_copy: false.into(),
         });
         self.workloads.insert(&id, &workload)?;
-        if workload.data.options().lifetimes == Lifetimes::Docker {
-            workload.logs.note(
-                "its provider is a Kubernetes cluster: files outside of declared volumes are lost at each restart, even \
-                 those in an image's VOLUME, and `disk` doesn't raise the size limit for such files",
-            );
-        }
+        self.cluster.pods.expect(&workload.key);
         let backoff =
             Backoff { first: self.config.backoff, longest: self.config.backoff_longest, well_after: Duration::MAX };
         let (workload_of_task, network) = (Arc::clone(&workload), Arc::clone(&self.config.network));
-        let (library, images, is_moved) = (Arc::clone(&self.library), self.images.clone(), AtomicBool::new(false));
-        let task = PodTask { workload: workload_of_task, network, library, images, backoff, is_moved };
+        let (library, images, search) = (Arc::clone(&self.library), self.images.clone(), parking_lot::Mutex::default());
+        let task = PodTask {
+            workload: workload_of_task,
+            network,
+            library,
+            images,
+            backoff,
+            users: Default::default(),
+            search,
+        };
         let (workloads, contracts) = (Arc::clone(&self.workloads), Arc::clone(&self.contracts));
         let changes = self.changes.clone();
         changes.send_modify(|count| *count += 1);
@@ -98,6 +104,7 @@ impl Driver for Kubernetes {
                 tracing::error!(id, %error, "the internal task that manages a pod has failed");
                 workload.lifecycle.report(Status::Stopped).await;
             }
+            workload.cluster.displacements.forget(|other| other == id);
             workloads.remove(&id);
             let (namespace, cluster) = (&workload.key.0, &workload.cluster);
             let is_last = workloads.select(|_, other| other.key.0 == *namespace).is_empty();
@@ -125,19 +132,23 @@ impl Driver for Kubernetes {
         self.workloads.get(id)?.data.report()
     }
 
-    /// The API server doesn't know the bytes in a volume.
     async fn halt(&self, id: &str, grace: Duration, _files: ContainerFiles) -> Result<Halted, BackendError> {
         let workload = self.workloads.get(id);
         stop_all(workload.iter().cloned().collect(), |workload| &workload.lifecycle, grace).await;
-        let mut report = DataReport::default();
-        report.volumes = match workload.as_ref().and_then(|workload| workload.left.get()) {
-            Some(claims) => claims.clone(),
-            None => {
-                let ended =
-                    self.reports.closing.run_until_cancelled(self.end_pod(id, grace.min(self.longest_grace))).await;
-                ended.ok_or_else(|| BackendError::new(StartError::ShuttingDown))?.map_err(failure)?
+        let ending = async {
+            let claims = match workload.as_ref().and_then(|workload| workload.left.get()) {
+                Some(claims) => claims.clone(),
+                None => self.end_pod(id, grace.min(self.longest_grace)).await?,
+            };
+            if claims.is_empty() {
+                return Ok(DataReport::default());
             }
+            let key = workload.as_ref().map_or_else(|| self.cluster.key_of(id), |workload| workload.key.clone());
+            let last = workload.as_ref().and_then(|workload| workload.data.report()).unwrap_or_default();
+            self.cluster.settle_claims(id, &key, &last).await
         };
+        let ended = self.reports.closing.run_until_cancelled(Box::pin(ending)).await;
+        let report = ended.ok_or_else(|| BackendError::new(StartError::ShuttingDown))?.map_err(failure)?;
         let data = Some(report).filter(|report| !report.volumes.is_empty());
         Ok(Halted::new(data, workload.map(|workload| workload.logs.tail()).unwrap_or_default()))
     }
@@ -167,10 +178,6 @@ impl Driver for Kubernetes {
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
         let workload = self.serving(id, port, |spec| spec.accepts(port))?;
         let refused = || ConnectError::NotServing(id.to_owned());
-        // The consumer decides whether connections may arrive before the pod is ready.
-        if !matches!(workload.lifecycle.status(), Status::Starting | Status::Running) {
-            return Err(refused());
-        }
         let (namespace, name) = &workload.key;
         if !self.cluster.reaches_pods {
             let mut forward = self.cluster.api::<Pod>(namespace).portforward(name, &[port]).await.map_err(|error| {
@@ -207,7 +214,7 @@ impl Driver for Kubernetes {
 
     async fn call(&self, id: &str, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
         let workload = self.workloads.get(id).ok_or(CallError::Unavailable)?;
-        self.cluster.call(&workload.key, call).await
+        Box::pin(workload.call(call)).await
     }
 
     async fn refresh(&self, id: &str, volumes: Vec<Volume>, bundle: Option<Bundle>) -> Result<(), CallError> {
@@ -234,6 +241,12 @@ impl Driver for Kubernetes {
     }
 
     async fn remove_leftovers(&self, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {
+        if let Err(error) = self.cluster.remove_old_helpers().await {
+            tracing::warn!(
+                error = message(&error),
+                "cannot remove the pods that have copied volumes in an earlier run"
+            );
+        }
         if let Err(error) = self.remove_pods(|id| self.workloads.get(id).is_none() && is_gone(id)).await {
             tracing::warn!(error = message(&error), "cannot remove the pods of an earlier run");
         }

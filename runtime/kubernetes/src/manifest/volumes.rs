@@ -5,19 +5,37 @@ use std::sync::Arc;
 
 use driver::pod::{PodSpec, content, memory_of};
 use k8s_openapi::api::core::v1::{
-    Container as ContainerObject, EmptyDirVolumeSource, KeyToPath, PersistentVolumeClaim, PersistentVolumeClaimSpec,
-    PersistentVolumeClaimVolumeSource, Secret, SecretVolumeSource, Volume as VolumeObject, VolumeMount,
-    VolumeResourceRequirements,
+    Container as ContainerObject, EmptyDirVolumeSource, KeyToPath, PersistentVolumeClaimVolumeSource,
+    PodSpec as PodObjectSpec, Secret, SecretVolumeSource, Volume as VolumeObject, VolumeMount,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use pod_files::keys::{SINGLE_FILE, file_key};
 use rear_proto::pod::{Bundle, Mount, Volume, VolumeSource};
 
 use super::{Objects, quantity, secret};
 use crate::files;
+use crate::volumes::layout::{Layout, Origin};
 
 impl Objects {
-    /// Returns one volume of the pod, and adds the object that it needs.
-    pub(super) fn volume(&mut self, spec: &PodSpec, volume: &Volume, name: &str) -> Result<VolumeObject, String> {
+    /// Returns the volumes of the pod with this name, and adds the Secrets that they need.
+    pub(super) fn volumes(&mut self, spec: &PodSpec, pod: &str, layout: &Layout) -> Result<Vec<VolumeObject>, String> {
+        let mut made = Vec::new();
+        for (number, volume) in spec.pod.volumes.iter().enumerate() {
+            if layout.volume(&file_key(&volume.name)).is_none() {
+                made.extend(self.volume(spec, volume, &format!("{pod}-{number}"))?);
+            }
+        }
+        for volume in &layout.volumes {
+            let (name, claim_name) = (layout.source_of(volume), layout.claim_of(volume).name.clone());
+            if made.iter().all(|known| known.name != name) {
+                let persistent_volume_claim = Some(PersistentVolumeClaimVolumeSource { claim_name, read_only: None });
+                made.push(VolumeObject { name, persistent_volume_claim, ..VolumeObject::default() });
+            }
+        }
+        Ok(made)
+    }
+
+    /// Returns a volume that has no claim.
+    fn volume(&mut self, spec: &PodSpec, volume: &Volume, name: &str) -> Result<Option<VolumeObject>, String> {
         let mut made = VolumeObject { name: volume.name.clone(), ..VolumeObject::default() };
         match &volume.source {
             VolumeSource::Empty { memory, size } => {
@@ -46,22 +64,30 @@ impl Objects {
                 });
             }
             VolumeSource::Library { .. } => made.empty_dir = Some(EmptyDirVolumeSource::default()),
-            VolumeSource::Kept { size } => {
-                let request = BTreeMap::from([("storage".to_owned(), quantity((*size).max(1)))]);
-                self.claims.push(PersistentVolumeClaim {
-                    metadata: ObjectMeta { name: Some(name.to_owned()), ..ObjectMeta::default() },
-                    spec: Some(PersistentVolumeClaimSpec {
-                        access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
-                        resources: Some(VolumeResourceRequirements { requests: Some(request), limits: None }),
-                        ..PersistentVolumeClaimSpec::default()
-                    }),
-                    status: None,
+            VolumeSource::Kept { .. } => return Ok(None),
+        }
+        Ok(Some(made))
+    }
+}
+
+/// Points the mounts of persistent volumes to their claims, and adds those of the images' volumes.
+pub(super) fn mount_claims(pod: &mut PodObjectSpec, layout: &Layout) {
+    for container in pod.init_containers.iter_mut().flatten().chain(&mut pod.containers) {
+        for volume in &layout.volumes {
+            let folder = layout.claim_of(volume).folder(volume.id);
+            let sub_path = match volume.origin {
+                Origin::File(_) => Some(format!("{folder}/{SINGLE_FILE}")),
+                Origin::Declared(_) | Origin::Image => Some(folder).filter(|folder| !folder.is_empty()),
+            };
+            for (_, path) in volume.paths.iter().filter(|(name, _)| *name == container.name) {
+                let mounts = container.volume_mounts.get_or_insert_default();
+                let index = mounts.iter().position(|mount| mount.mount_path == *path).unwrap_or_else(|| {
+                    mounts.push(VolumeMount { mount_path: path.clone(), ..VolumeMount::default() });
+                    mounts.len() - 1
                 });
-                made.persistent_volume_claim =
-                    Some(PersistentVolumeClaimVolumeSource { claim_name: name.to_owned(), read_only: None });
+                (mounts[index].name, mounts[index].sub_path) = (layout.source_of(volume), sub_path.clone());
             }
         }
-        Ok(made)
     }
 }
 
@@ -93,11 +119,6 @@ pub(crate) fn changed_files(
         secrets.push(secret(format!("{name}-{number}"), data, None)?);
     }
     Ok(secrets)
-}
-
-/// Returns the name of the object with the data of a pod's volume.
-pub(super) fn claim_name(pod: &str, number: usize) -> String {
-    format!("{pod}-{number}")
 }
 
 /// Returns the container that receives the files of libraries, if a volume has some. `program` is an image of this program.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use driver::data::Lifetimes;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::DeleteParams;
 use kube::{Api, ResourceExt as _};
@@ -22,7 +23,8 @@ impl PodTask {
     pub(super) async fn remove_objects(&self) {
         let Workload { spec, lifecycle, cluster, key, left, data, .. } = &*self.workload;
         loop {
-            let removed = if spec.pod.keeps_data() || !data.known().is_empty() {
+            let keeps_files = data.options().lifetimes == Lifetimes::Docker;
+            let removed = if keeps_files || spec.pod.keeps_data() || !data.known().is_empty() {
                 cluster.remove_objects(&spec.id, key).await
             } else {
                 cluster.remove_owner(key).await.map(|()| BTreeSet::new())

@@ -167,3 +167,63 @@ async fn usage_is_available_once_the_metrics_server_knows_the_pod() {
     };
     assert_eq!(usage.containers, [expected]);
 }
+
+/// Copies `/data` out of a container whose `tar` ends like this. Returns the status of the answer, and its stream.
+async fn copy_out(output: Vec<u8>, error: Option<&str>) -> (u16, Vec<u8>) {
+    let (provider, _) = Provider::running(web()).await;
+    let reading = async {
+        let action = PodAction::Read { container: "main".to_owned(), path: "/data".to_owned() };
+        let ((answer, mut stream), mut bytes) = (call(&provider, action, None).await.unwrap(), Vec::new());
+        stream.read_to_end(&mut bytes).await.unwrap();
+        (answer.status, bytes)
+    };
+    soon(async { tokio::join!(reading, async { provider.api.session().await.exit(&output, error).await }).0 }).await
+}
+
+fn archive_of(size: usize) -> Vec<u8> {
+    let (mut archive, mut header) = (tar::Builder::new(Vec::new()), tar::Header::new_gnu());
+    header.set_size(size as u64);
+    header.set_mode(0o644);
+    archive.append_data(&mut header, "data", &vec![1; size][..]).unwrap();
+    archive.into_inner().unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn copy_only_has_its_end_if_tar_has_read_all_files() {
+    let denied = Some("tar: ./data/key: Cannot open: Permission denied");
+    for size in [1, 1 << 20] {
+        assert_eq!(copy_out(archive_of(size), None).await, (200, [&b"copied\n"[..], &archive_of(size)].concat()));
+    }
+    assert_eq!(copy_out(archive_of(1), denied).await.0, 403);
+    let (status, bytes) = copy_out(archive_of(1 << 20), denied).await;
+    assert!(status == 200 && bytes.len() < 1 << 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn copy_names_a_missing_path_and_a_missing_tar() {
+    let missing = copy_out(vec![0; 10_240], Some("tar: ./data: Cannot stat: No such file or directory")).await;
+    assert_eq!(missing, (404, b"the container has no /data".to_vec()));
+    let (status, text) = copy_out(Vec::new(), Some("exec: \"tar\": executable file not found in $PATH")).await;
+    assert!(status == 501 && String::from_utf8(text).unwrap().contains("needs `tar`"));
+}
+
+#[tokio::test]
+async fn upload_ends_with_the_error_of_a_tar_that_has_stopped_reading() {
+    let (provider, _) = Provider::running(web()).await;
+    let writing = async {
+        let action = PodAction::Write { container: "main".to_owned(), path: "/data".to_owned() };
+        let (mut reader, mut writer) = tokio::io::split(call(&provider, action, None).await.unwrap().1);
+        tokio::spawn(async move { writer.write_all(&archive_of(8 << 20)).await });
+        let mut line = vec![0; 29];
+        reader.read_exact(&mut line).await.map(|_| line).unwrap()
+    };
+    let container = async {
+        let (mut folder, mut header) = (tar::Builder::new(Vec::new()), tar::Header::new_gnu());
+        header.set_entry_type(tar::EntryType::Directory);
+        header.set_size(0);
+        folder.append_data(&mut header, "data", std::io::empty()).unwrap();
+        provider.api.session().await.exit(&folder.into_inner().unwrap(), None).await;
+        provider.api.session().await.hang("tar: can't open 'data': Read-only file system").await
+    };
+    assert!(soon(async { tokio::join!(writing, container).0 }).await.starts_with(b"the destination is read-only\n"));
+}

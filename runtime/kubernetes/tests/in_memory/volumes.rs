@@ -2,19 +2,24 @@
 
 use std::time::Duration;
 
-use driver::data::{ContainerFiles, Deletion, PodOptions};
+use driver::data::{ContainerFiles, Deletion, PodOptions, VolumeAccess};
 use driver::pod::PodSpec;
-use driver::{CallError, Cause, Driver as _};
+use driver::{CallError, Cause, Driver as _, Status};
 use memory_cluster::Fault;
-use rear_proto::pod::{Bundle, File, Mount, Value, Volume, VolumeSource};
+use rear_proto::pod::{Bundle, File, Mount, Seed, SeedSource, Value, Volume, VolumeSource};
 use serde_json::json;
+use volume_sync::VolumeId;
 
-use crate::provider::{Provider, WEB, add_foreign_pod, beside, namespace, room, soon, web, with_volume};
+use crate::provider::{
+    PROGRAM, Provider, Setup, WEB, add_foreign_pod, beside, namespace, pass, room, soon, web, with_volume,
+};
 
-/// The claim of the first volume.
-const CLAIM: &str = "persistentvolumeclaims/web-0";
+/// The claim of the volume `data`.
+pub(crate) const CLAIM: &str = "persistentvolumeclaims/web.data";
+/// Its name in version 0.3.
+const NUMBERED_CLAIM: &str = "persistentvolumeclaims/web-0";
 
-fn database() -> PodSpec {
+pub(crate) fn database() -> PodSpec {
     with_volume(VolumeSource::Kept { size: 1 << 29 })
 }
 
@@ -32,8 +37,18 @@ async fn refresh(provider: &Provider, content: Option<&str>) -> Result<(), CallE
     provider.driver.refresh(WEB, volumes, content.map(|text| Bundle::new([0; 32], [text.into()]))).await
 }
 
-async fn stop_and_keep(provider: &Provider) -> Option<u64> {
+pub(crate) async fn stop_and_keep(provider: &Provider) -> Option<u64> {
     soon(provider.driver.stop_and_keep(WEB, Duration::ZERO)).await
+}
+
+/// Replaces a pod's claim with one of version 0.3, and returns its path.
+fn make_numbered(provider: &Provider, pod: &str) -> String {
+    let (claim, new) = (beside(pod, NUMBERED_CLAIM), provider.object(&beside(pod, CLAIM)));
+    let owners = provider.object(pod)["metadata"]["ownerReferences"].take();
+    provider.remove(&beside(pod, CLAIM));
+    let metadata = json!({"labels": new["metadata"]["labels"], "ownerReferences": owners});
+    provider.api.create(&claim, json!({"metadata": metadata, "spec": new["spec"]})).unwrap();
+    claim
 }
 
 #[tokio::test(start_paused = true)]
@@ -94,7 +109,7 @@ async fn failed_refresh_leaves_the_old_file() {
 #[tokio::test(start_paused = true)]
 async fn kept_volume_is_a_claim_of_its_size() {
     let (provider, pod) = Provider::running(database()).await;
-    assert_eq!(provider.object(&pod)["spec"]["volumes"][0]["persistentVolumeClaim"], json!({"claimName": "web-0"}));
+    assert_eq!(provider.object(&pod)["spec"]["volumes"][0]["persistentVolumeClaim"], json!({"claimName": "web.data"}));
     let expected = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "536870912"}}});
     assert_eq!(provider.object(&beside(&pod, CLAIM))["spec"], expected);
 }
@@ -129,7 +144,7 @@ async fn kept_data_goes_to_the_next_start_and_ends_with_an_ordinary_stop() {
     let (provider, pod) = Provider::running(database()).await;
     let claim = beside(&pod, CLAIM);
     let first = provider.uid(&claim);
-    assert_eq!(stop_and_keep(&provider).await, Some(0));
+    assert_eq!(stop_and_keep(&provider).await, Some(1 << 29));
     provider.until_gone(&beside(&pod, "services/web-names")).await;
     provider.run(database()).await;
     assert_eq!(provider.uid(&claim), first);
@@ -164,7 +179,7 @@ async fn data_is_kept_although_the_node_shuts_down_during_the_stop() {
 async fn data_of_an_earlier_run_is_kept_until_it_is_deleted() {
     let (mut provider, pod) = Provider::running(database()).await;
     provider.restart().await;
-    assert_eq!(stop_and_keep(&provider).await, Some(0));
+    assert_eq!(stop_and_keep(&provider).await, Some(1 << 29));
     provider.driver.remove_leftovers(&|_| false).await;
     assert!(provider.api.find(&pod).is_none() && provider.stays(&beside(&pod, CLAIM)));
     provider.driver.remove_leftovers(&|_| true).await;
@@ -209,12 +224,8 @@ async fn data_outlives_a_sweep_and_the_end_of_its_contract() {
 #[tokio::test(start_paused = true)]
 async fn claim_of_an_earlier_version_is_found_and_outlives_its_owner() {
     let (mut provider, pod) = Provider::running(database()).await;
-    let (claim, owners) = (beside(&pod, CLAIM), provider.object(&pod)["metadata"]["ownerReferences"].take());
     provider.restart().await;
-    provider.api.edit(&claim, |claim| {
-        claim["metadata"]["annotations"] = json!({});
-        claim["metadata"]["ownerReferences"] = owners;
-    });
+    let claim = make_numbered(&provider, &pod);
     assert_eq!(provider.driver.with_data().await, Ok([WEB.to_owned()].into()));
     let halted = soon(provider.driver.halt(WEB, Duration::ZERO, ContainerFiles::Remove)).await.unwrap();
     provider.until_gone(&beside(&pod, "services/web-names")).await;
@@ -248,13 +259,96 @@ async fn pod_that_expects_data_gets_no_new_claim() {
 
 #[tokio::test(start_paused = true)]
 async fn volume_keeps_its_claim_at_another_position() {
-    let (provider, _) = Provider::running(database()).await;
+    let (provider, pod) = Provider::running(database()).await;
+    stop_and_keep(&provider).await;
+    make_numbered(&provider, &pod);
+    provider.run(database()).await;
     let mut changed = database();
     changed.pod.volumes.insert(0, Volume { name: "cache".to_owned(), source: VolumeSource::Kept { size: 1 } });
     for _ in 0..2 {
         stop_and_keep(&provider).await;
         let pod = provider.object(&provider.run(changed.clone()).await);
         let claims = [0, 1].map(|number| &pod["spec"]["volumes"][number]["persistentVolumeClaim"]["claimName"]);
-        assert_eq!(claims, ["web-64", "web-0"]);
+        assert_eq!(claims, ["web.cache", "web-0"]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_claim_of_an_earlier_version_is_missed() {
+    let (provider, mut options) = (Provider::new().await, PodOptions::default());
+    options.volumes.insert("web-0".to_owned());
+    provider.driver.start_pod_with(database(), options).await.unwrap();
+    assert!(provider.back_off(WEB).await.text().contains("is missing"));
+}
+
+fn sized(size: u64) -> PodSpec {
+    with_volume(VolumeSource::Kept { size })
+}
+
+/// Returns a provider that has stopped a workload with a bound claim of 1000 bytes, and the path of that claim.
+async fn stopped() -> (Provider, String) {
+    let (provider, pod) = Provider::running(sized(1000)).await;
+    provider.api.edit(&beside(&pod, CLAIM), |claim| claim["spec"]["volumeName"] = json!("disk"));
+    stop_and_keep(&provider).await;
+    (provider, beside(&pod, CLAIM))
+}
+
+#[tokio::test(start_paused = true)]
+async fn claim_grows_but_never_shrinks() {
+    let (provider, claim) = stopped().await;
+    for size in [2000, 500] {
+        provider.run(sized(size)).await;
+        assert_eq!(provider.object(&claim)["spec"]["resources"]["requests"]["storage"], "2000");
+        stop_and_keep(&provider).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_starts_with_a_warning_if_its_claim_cannot_grow() {
+    let (provider, claim) = stopped().await;
+    let uid = provider.uid(&claim);
+    let _ = provider.fail(1, "PATCH", CLAIM, Fault::Explained(403, "only dynamically provisioned pvc can be resized"));
+    provider.run(sized(2000)).await;
+    assert!(provider.driver.data(WEB).unwrap().warnings[0].starts_with("volume 'data' still has a size of 1k"));
+    assert_eq!(provider.uid(&claim), uid);
+}
+
+#[tokio::test(start_paused = true)]
+async fn claim_that_gets_no_volume_has_its_own_reason() {
+    let provider = Provider::new().await;
+    add_foreign_pod(&provider.api, "large", "a", "4");
+    provider.start(database()).await;
+    let is_told = |status: &Status| format!("{status:?}").contains("no default storage class");
+    provider.until("it names the class", || provider.statuses(WEB).iter().any(is_told)).await;
+    let mut limits = provider.driver.volume_limits();
+    soon(limits.wait_for(|limits| limits.lacks_storage)).await.unwrap();
+    let class = json!({"metadata": {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}});
+    provider.api.create("/apis/storage.k8s.io/v1/storageclasses/standard", class).unwrap();
+    soon(limits.wait_for(|limits| !limits.lacks_storage)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn cluster_that_refuses_root_says_so() {
+    let provider = Setup::inside().start().await;
+    let _ = provider.fail(1, "POST", "/pods", Fault::Explained(403, "violates PodSecurity \"restricted:latest\""));
+    soon(provider.driver.volume_limits().wait_for(|limits| limits.refuses_root)).await.unwrap();
+    assert_eq!(provider.driver.volumes(WEB, VolumeAccess::Read).await.err(), Some(CallError::Unsupported));
+}
+
+#[tokio::test(start_paused = true)]
+async fn seeded_volume_is_a_folder_that_a_container_of_its_image_fills_first() {
+    let (provider, mut spec) = (Setup::inside().start().await, database());
+    let (volume, path) = ("data".to_owned(), "/var/db".to_owned());
+    spec.pod.seeds.push(Seed { volume: volume.clone(), from: SeedSource::Image });
+    spec.pod.containers[0].mounts = vec![Mount { volume, path, sub_path: None, read_only: false }];
+    let pod = provider.run(spec).await;
+    let spec = &provider.object(&pod)["spec"];
+    assert_eq!(spec["containers"][0]["volumeMounts"][0]["subPath"], VolumeId::of("data").to_string());
+    assert_eq!([0, 1].map(|number| &spec["initContainers"][number]["image"]), [PROGRAM, "web:1"]);
+    let end = json!({"terminated": {"exitCode": 0, "reason": "Completed", "message": "conflict: a"}});
+    let status = json!([{"name": "tombolo-volumes-0", "state": end, "image": "", "imageID": "", "ready": true, "restartCount": 0}]);
+    provider.api.edit(&pod, |pod| pod["status"]["initContainerStatuses"] = status);
+    pass(1).await;
+    let report = provider.driver.data(WEB).unwrap();
+    assert_eq!((report.usage["data"].size, &report.warnings[..]), (Some(1 << 29), &["conflict: a".to_owned()][..]));
 }

@@ -79,6 +79,23 @@ impl Session {
         TokioIo::new(self.upgrade.await.unwrap())
     }
 
+    /// Ends a command with this output. It fails if it has an error message.
+    pub async fn exit(self, output: &[u8], error: Option<&str>) {
+        let mut socket = WebSocketStream::from_raw_socket(self.bytes().await, Role::Server, None).await;
+        let status =
+            serde_json::json!({"status": error.map_or("Success", |_| "Failure"), "message": error}).to_string();
+        for (channel, bytes) in [(1, output), (3, status.as_bytes())] {
+            socket.send(Message::binary([&[channel], bytes].concat())).await.unwrap();
+        }
+    }
+
+    /// Prints an error, and returns the connection, from which nothing is read.
+    pub async fn hang(self, error: &str) -> impl Sized + use<> {
+        let mut socket = WebSocketStream::from_raw_socket(self.bytes().await, Role::Server, None).await;
+        socket.send(Message::binary([&[2], error.as_bytes()].concat())).await.unwrap();
+        socket
+    }
+
     /// Returns the first channel of a WebSocket: the forwarded port, or the input of a container. Dropping it closes the WebSocket.
     pub async fn channel(self) -> DuplexStream {
         let mut query = form_urlencoded::parse(self.uri.query().unwrap_or_default().as_bytes());

@@ -1,0 +1,144 @@
+//! Reports on the volumes of a pod while it exists.
+
+use std::time::Duration;
+
+use driver::clock::now;
+use driver::lifecycle::backing_off;
+use driver::{Cause, Reason, Status};
+use k8s_openapi::api::core::v1::Pod;
+use tokio::time::{sleep, timeout};
+
+use super::PodTask;
+use super::volumes::PodVolumes;
+use crate::errors::message;
+use crate::exec::is_running;
+use crate::volumes::layout::PlannedVolume;
+use crate::volumes::{first_files, report};
+use crate::workload::Workload;
+use crate::{program, status};
+
+/// How long a claim may wait for its volume before the customer hears of it. Owners try another provider after three such reports.
+const BIND_TIMEOUT: Duration = Duration::from_secs(45);
+/// Pause between two looks at a mounted file. Until the owner knows of a change, a failover would start from the submitted file.
+const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+/// Least pause between two measurements. Each is a command through the API server.
+const MEASURE_INTERVAL: Duration = Duration::from_secs(30);
+/// The pause after a measurement is this many times as long as it, so that large volumes take little processor time.
+const REST: u32 = 50;
+
+impl PodTask {
+    /// Tells the owner about the claims once a container of the customer's image has run. Until then they are empty, and must not
+    /// tie the workload to this provider.
+    pub(super) async fn report_volumes(&self, volumes: &PodVolumes, pod: &Pod) {
+        let Workload { cluster, data, lifecycle, logs, .. } = &*self.workload;
+        if !has_used_volumes(pod) {
+            return;
+        }
+        let (before, new) =
+            (data.report().unwrap_or_default(), report::of(&volumes.claims.lock(), cluster.can_prepare_volumes()));
+        let of_files = first_files::warnings(pod);
+        of_files.iter().filter(|text| !before.warnings.contains(text)).for_each(|text| logs.note(text));
+        data.note_conflicts([&volumes.warnings[..], &of_files].concat());
+        data.measured(new.bytes);
+        data.measured_volumes(new.usage);
+        data.found(new.volumes, lifecycle).await;
+        data.found_files(new.has_writable_files, lifecycle).await;
+    }
+
+    /// Reports claims that get no volume, and then measures the volumes for ever.
+    pub(super) async fn watch_volumes(&self, volumes: &PodVolumes) {
+        let Workload { spec, cluster, key, .. } = &*self.workload;
+        if volumes.layout.claims.is_empty() {
+            return std::future::pending().await;
+        }
+        self.until_bound(volumes).await;
+        // The volume of a worker holds no data of which the owner has a list.
+        if spec.pod.has_worker() || !cluster.can_prepare_volumes() {
+            return std::future::pending().await;
+        }
+        let (mut states, mut due) = (cluster.pods.follow(key), now());
+        loop {
+            let runs = |pod: &Pod| spec.pod.containers.iter().any(|it| is_running(pod, &it.name));
+            let state = states.wait_for(|pod| pod.as_deref().is_some_and(runs)).await.map(|pod| pod.clone());
+            let Ok(Some(pod)) = state else { return std::future::pending().await };
+            let began = now();
+            for volume in &volumes.layout.volumes {
+                self.look_at(volumes, volume, &pod, due <= began).await;
+            }
+            if due <= began {
+                due = now() + ((now() - began) * REST).clamp(MEASURE_INTERVAL, MEASURE_INTERVAL * 20);
+            }
+            self.report_volumes(volumes, &pod).await;
+            sleep(LOOK_INTERVAL).await;
+        }
+    }
+
+    async fn look_at(&self, volumes: &PodVolumes, volume: &PlannedVolume, pod: &Pod, is_due: bool) {
+        let Workload { spec, cluster, key, .. } = &*self.workload;
+        let is_unwritten = volumes.claims.lock().iter().any(|it| it.get(volume.id).is_some() && !it.is_persistent());
+        let is_needed =
+            if is_unwritten { cluster.is_written(key, pod, spec, volume).await == Some(true) } else { is_due };
+        if !is_needed {
+            return;
+        }
+        let bytes = cluster.measure(key, pod, volume).await;
+        let locks = cluster.volume_locks.of(&spec.id);
+        let _turn = locks.claims.lock().await;
+        // The owner may have deleted volumes that the pod doesn't mount.
+        let Ok(stored) = cluster.claims(&spec.id, key).await else { return };
+        let mut claims = stored.current;
+        for claim in &mut claims {
+            let known = volumes.claims.lock().iter().find(|it| it.uid == claim.uid).cloned();
+            for (id, known) in known.iter().flat_map(|it| it.volumes()) {
+                claim.contents.volumes.entry(id.to_string()).and_modify(|volume| volume.bytes = known.bytes);
+            }
+            if claim.get(volume.id).is_none() {
+                continue;
+            }
+            let entry = claim.entry(volume.id);
+            entry.bytes = bytes.unwrap_or(entry.bytes);
+            if std::mem::take(&mut entry.is_unwritten)
+                && let Err(error) = cluster.store_claim(&spec.id, claim).await
+            {
+                return tracing::warn!(id = spec.id, error = message(&error), "cannot mark a mounted file as changed");
+            }
+        }
+        *volumes.claims.lock() = claims;
+    }
+
+    /// While a provisioner works on a claim, its pod shows no problem, even if that never ends.
+    async fn until_bound(&self, volumes: &PodVolumes) {
+        let Workload { spec, cluster, key, lifecycle, logs, .. } = &*self.workload;
+        let (mut states, mut reported) = (cluster.pods.follow(key), None);
+        while timeout(BIND_TIMEOUT, states.wait_for(|pod| pod.as_deref().is_some_and(status::is_bound))).await.is_err()
+        {
+            let Ok(stored) = cluster.claims(&spec.id, key).await else { continue };
+            let is_waiting = |name: &String| stored.current.iter().any(|claim| claim.name == *name && !claim.is_bound);
+            let lacks_room = states.borrow().as_deref().is_some_and(status::is_unschedulable);
+            let text = match cluster.has_default_class().await {
+                _ if !volumes.layout.claims.iter().any(|claim| is_waiting(&claim.name)) => continue,
+                Ok(false) => "the provider's cluster has no default storage class, and no volume that suits the pod",
+                Ok(true) if !lacks_room => {
+                    "the provider's cluster has not created the pod's volume: its storage is slow, full or failing"
+                }
+                Ok(true) | Err(_) => continue,
+            };
+            let status = backing_off(Reason::new(Cause::NotStarted, text), BIND_TIMEOUT);
+            if reported.replace(status.clone()).is_none() {
+                logs.note(text);
+            }
+            lifecycle.report(Status::Starting).await;
+            lifecycle.report(status).await;
+        }
+        if reported.is_some_and(|status| status == lifecycle.status()) {
+            lifecycle.report(Status::Starting).await;
+        }
+    }
+}
+
+fn has_used_volumes(pod: &Pod) -> bool {
+    let all = pod.status.iter().flat_map(|it| it.init_container_statuses.iter().chain(&it.container_statuses));
+    let mut states =
+        all.flatten().filter(|it| it.name != program::INSTALLER).flat_map(|it| it.state.iter().chain(&it.last_state));
+    states.any(|state| state.running.is_some() || state.terminated.is_some())
+}

@@ -1,0 +1,110 @@
+//! What the storage classes and the policies of a cluster permit.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::PersistentVolume;
+use k8s_openapi::api::storage::v1::StorageClass;
+use kube::api::{ListParams, PostParams};
+use kube::{Api, Error, ResourceExt as _};
+use tokio::sync::watch;
+
+use super::helper;
+use super::quota::{is_passing, once_permitted};
+use crate::cluster::Cluster;
+use crate::errors::{code, message};
+use crate::namespaces::Security;
+
+/// The annotations of the class that claims get if they name none.
+const DEFAULT_CLASS: [&str; 2] =
+    ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
+/// Pause between two looks at the storage classes, so that an administrator soon sees the effect of a new one.
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+
+/// What a cluster is known not to do for the volumes of workloads.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VolumeLimits {
+    /// Whether no claim can get a volume: there is neither a default storage class nor a volume that needs none.
+    pub lacks_storage: bool,
+    /// Whether a policy refuses the containers that fill and copy volumes, which run as root.
+    pub refuses_root: bool,
+}
+
+/// Keeps the limits up to date until their receiver is dropped. The policy is only tried once, since that takes a namespace.
+pub(crate) async fn follow(cluster: Arc<Cluster>, limits: watch::Sender<VolumeLimits>) {
+    let mut refuses_root = None;
+    loop {
+        let looking = async {
+            let lacks_storage = cluster.lacks_storage().await?;
+            limits.send_if_modified(|it| std::mem::replace(&mut it.lacks_storage, lacks_storage) != lacks_storage);
+            if refuses_root.is_none() {
+                let refuses = *refuses_root.insert(Box::pin(cluster.try_root()).await?);
+                cluster.refuses_root.store(refuses, Ordering::Relaxed);
+                limits.send_if_modified(|it| std::mem::replace(&mut it.refuses_root, refuses) != refuses);
+            }
+            Ok(())
+        };
+        if let Err(error) = looking.await {
+            tracing::warn!(error = message(&error), "cannot find out which volumes the cluster supports");
+        }
+        if tokio::time::timeout(CHECK_INTERVAL, limits.closed()).await.is_ok() {
+            return;
+        }
+    }
+}
+
+impl Cluster {
+    /// Returns whether new claims get a storage class. Otherwise they depend on volumes that an administrator has made.
+    pub(crate) async fn has_default_class(&self) -> Result<bool, Error> {
+        match Api::<StorageClass>::all(self.client.clone()).list_metadata(&ListParams::default()).await {
+            Ok(classes) => Ok(classes.iter().any(|class| {
+                DEFAULT_CLASS.iter().any(|name| class.annotations().get(*name).is_some_and(|value| value == "true"))
+            })),
+            // Most clusters have one.
+            Err(error) if code(&error) == 403 => Ok(true),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns whether this program can run as root beside a workload's volumes, to fill and to copy them.
+    pub(crate) fn can_prepare_volumes(&self) -> bool {
+        self.has_own_image() && !self.refuses_root.load(Ordering::Relaxed)
+    }
+
+    /// A volume that a customer has already counts too: its workload must be able to return to it.
+    async fn lacks_storage(&self) -> Result<bool, Error> {
+        if self.has_default_class().await? {
+            return Ok(false);
+        }
+        let own: Vec<_> = self.contracts().await?.into_iter().map(|(namespace, _)| Some(namespace)).collect();
+        let volumes = Api::<PersistentVolume>::all(self.client.clone()).list(&ListParams::default()).await?;
+        Ok(!volumes.into_iter().filter_map(|volume| volume.spec).any(|volume| {
+            volume.storage_class_name.is_none_or(|name| name.is_empty())
+                || volume.claim_ref.is_some_and(|claim| own.contains(&claim.namespace))
+        }))
+    }
+
+    /// Asks the API server whether it would admit a helper, and returns whether it refuses.
+    async fn try_root(&self) -> Result<bool, Error> {
+        let Some(image) = self.own_image().await else { return Ok(false) };
+        let namespace = self.create_own("volume test", Security::Baseline).await?;
+        let (pod, pods) = (helper::pod(image, "volume-test".to_owned(), &[]), self.api(&namespace));
+        let dry_run = PostParams { dry_run: true, ..PostParams::default() };
+        let tried = once_permitted(|| pods.create(&dry_run, &pod)).await;
+        self.remove_namespace(&namespace).await?;
+        match tried {
+            Ok(_) => Ok(false),
+            Err(error) if matches!(code(&error), 400 | 403 | 422) && !is_passing(&error) => {
+                tracing::warn!(
+                    error = message(&error),
+                    "the cluster refuses the pods that fill and copy volumes, so compose services with volumes can't run here: \
+                     permit the Pod Security level `baseline` in this node's namespaces, and restart the node"
+                );
+                Ok(true)
+            }
+            Err(error) => Err(error),
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Makes a claim larger: in place if its class can expand volumes, and otherwise by copying it to a new claim.
+
+use std::sync::Arc;
+
+use volume_sync::Error;
+
+use super::helper::{failed, path_in};
+use super::inside::COPY;
+use super::quota::once_permitted;
+use crate::claims::Claim;
+use crate::cluster::Cluster;
+use crate::errors::{code, message};
+use crate::watching::Key;
+
+impl Cluster {
+    /// Expands a claim, and returns whether the cluster has agreed to that.
+    pub(crate) async fn expand(&self, claim: &Claim, size: u64) -> Result<bool, kube::Error> {
+        match once_permitted(|| self.expand_claim(claim, size)).await {
+            Err(error) if matches!(code(&error), 403 | 422) => {
+                tracing::info!(claim = claim.name, error = message(&error), "cannot expand a claim");
+                Ok(false)
+            }
+            result => result.map(|()| true),
+        }
+    }
+
+    /// Replaces a claim that no pod mounts with a larger copy. One change of the copy's annotation switches between the two, so an
+    /// interruption leaves one of them whole, and the other superseded. The caller holds the lock on the claims.
+    pub(crate) async fn copy_to_larger(
+        self: &Arc<Self>,
+        id: &str,
+        key: &Key,
+        old: &Claim,
+        size: u64,
+    ) -> Result<(), Error> {
+        let mut new = Claim::new(&key.1, old.volume.as_deref().unwrap_or_default(), size, false);
+        new.name = format!("{}.{size}", new.name);
+        new.contents = old.contents.clone();
+        (new.contents.replaces, new.contents.is_unfinished) = (Some(old.uid.clone()), true);
+        self.end_helpers(key, None).await.map_err(failed)?;
+        let mut new = once_permitted(|| self.create_claim(id, &key.0, &new)).await.map_err(failed)?;
+        let words = [COPY, &path_in(old, ""), &path_in(&new, "")];
+        let copying = async { self.create_helper((id, key), &[old, &new], &words).await?.finish().await };
+        if let Err(error) = copying.await {
+            self.delete_claim(&new).await.map_err(failed)?;
+            return Err(error);
+        }
+        new.contents.is_unfinished = false;
+        self.store_claim(id, &new).await.map_err(failed)?;
+        self.delete_claim(old).await.map_err(failed)
+    }
+}

@@ -1,0 +1,149 @@
+//! What this program does with files in pods. A running pod keeps its copy of the program when the node is upgraded, so the verbs
+//! that are run in customers' containers must keep their meaning.
+
+pub(crate) mod archives;
+pub(crate) mod preparing;
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fs;
+use std::io::{self, Write as _};
+use std::net::Ipv4Addr;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use kernel::Digest;
+use rear_proto::pod::MAX_BUNDLE;
+use rear_proto::wire::codec;
+use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
+use volume_sync::Folders;
+
+use self::preparing::copy_folder;
+
+/// The first argument with which this program calls [`serve_pod_files`].
+pub const COMMAND: &str = "pod-files";
+/// The folder in which this program's own containers see claims.
+pub(crate) const CLAIMS: &str = "/.tombolo/claims";
+/// The port of the loopback address on which a helper serves volumes.
+pub(crate) const PORT: u16 = 7070;
+
+/// `NUMBER`: carries out the instructions of this init container.
+pub(crate) const PREPARE: &str = "prepare";
+/// `FOLDERS`: serves them on one connection.
+pub(crate) const SERVE: &str = "serve";
+/// `FROM TO`: copies a folder.
+pub(crate) const COPY: &str = "copy";
+/// `FOLDER`: removes it.
+pub(crate) const REMOVE: &str = "remove";
+/// `FOLDER…`: reports those that still have their submitted files.
+pub(crate) const UNCHANGED: &str = "unchanged";
+/// `PATH`: prints its KiB, like `du`.
+pub(crate) const MEASURE: &str = "measure";
+/// `FILE`: prints its digest.
+pub(crate) const DIGEST: &str = "digest";
+/// `FOLDER NAME`: writes a tar archive.
+pub(crate) const PACK: &str = "pack";
+/// `FOLDER`: reads one.
+pub(crate) const UNPACK: &str = "unpack";
+
+/// Kubernetes shows this file in the status of a container that has ended.
+const MESSAGE: &str = "/dev/termination-log";
+/// How long a helper waits for its connection. After that, its node must be gone.
+const ACCEPT_TIMEOUT: Duration = Duration::from_secs(120);
+/// The unit of `st_blocks`.
+const SECTOR: u64 = 512;
+
+/// The program in a pod, with the arguments after [`COMMAND`].
+///
+/// # Errors
+/// If the arguments are wrong, or the work fails.
+pub fn serve_pod_files(arguments: &[OsString]) -> io::Result<()> {
+    let words: Vec<_> = arguments.iter().filter_map(|word| word.to_str()).collect();
+    match words[..] {
+        [MEASURE, path] => writeln!(io::stdout(), "{}", measure(path.as_ref())?.div_ceil(1 << 10)),
+        // No submitted file is that large.
+        [DIGEST, path] if fs::metadata(path)?.len() > MAX_BUNDLE as u64 => Ok(()),
+        [DIGEST, path] => writeln!(io::stdout(), "{}", Digest::of(&fs::read(path)?)),
+        [PACK, folder, name] => archives::pack(folder.as_ref(), name.as_ref(), io::stdout().lock()),
+        [UNPACK, folder] => {
+            let result = archives::unpack(io::stdin().lock(), folder.as_ref());
+            // Unread input would hold up the exit status.
+            if result.is_err() {
+                io::copy(&mut io::stdin(), &mut io::sink())?;
+            }
+            result
+        }
+        _ => {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            let result = runtime.block_on(async {
+                // The first process of a container ignores all signals for which it has no handler.
+                let mut stop = signal(SignalKind::terminate())?;
+                tokio::select! {
+                    result = run_container(&words) => result,
+                    _ = stop.recv() => Err(io::ErrorKind::Interrupted.into()),
+                }
+            });
+            runtime.shutdown_background();
+            let _ = fs::write(MESSAGE, result.as_ref().map_or_else(ToString::to_string, |lines| lines.join("\n")));
+            result.map(drop)
+        }
+    }
+}
+
+/// Does the whole work of a container, and returns the lines of its message.
+async fn run_container(words: &[&str]) -> io::Result<Vec<String>> {
+    let invalid = || io::Error::from(io::ErrorKind::InvalidInput);
+    match *words {
+        [PREPARE, number] => return preparing::run(number.parse().map_err(|_| invalid())?).await,
+        [UNCHANGED, ref folders @ ..] => {
+            let is_unchanged = |folder: &&&str| match pod_files::merge::is_changed(folder.as_ref()) {
+                Ok(is_changed) => !is_changed,
+                Err(error) => error.kind() == io::ErrorKind::NotFound,
+            };
+            return Ok(folders.iter().filter(is_unchanged).map(|folder| (*folder).to_owned()).collect());
+        }
+        [SERVE, folders] => {
+            serve(hex::decode(folders).ok().and_then(|it| codec::decode(&it).ok()).ok_or_else(invalid)?).await?;
+        }
+        [COPY, from, to] => copy_folder(from.as_ref(), to.as_ref()).await?,
+        [REMOVE, folder] if fs::exists(folder)? => fs::remove_dir_all(folder)?,
+        [REMOVE, _] => {}
+        _ => return Err(invalid()),
+    }
+    Ok(Vec::new())
+}
+
+/// Only the kubelet reaches the pod's loopback address, when it forwards the port.
+async fn serve(folders: Folders) -> io::Result<()> {
+    folders.roots.values().try_for_each(fs::create_dir_all)?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, PORT)).await?;
+    let stream = tokio::time::timeout(ACCEPT_TIMEOUT, listener.accept()).await??.0.into_std()?;
+    stream.set_nonblocking(false)?;
+    stream.set_nodelay(true)?;
+    Ok(tokio::task::spawn_blocking(move || folders.serve(&stream, &stream)).await?)
+}
+
+/// Returns the disk space of a file, or of all that this user can see in a folder.
+fn measure(path: &Path) -> io::Result<u64> {
+    let root = fs::metadata(path)?;
+    if !root.is_dir() {
+        return Ok(root.blocks() * SECTOR);
+    }
+    let (mut folders, mut linked, mut bytes) = (vec![fs::read_dir(path)?], BTreeSet::new(), 0);
+    while let Some(folder) = folders.last_mut() {
+        let Some(Ok(entry)) = folder.next() else {
+            folders.pop();
+            continue;
+        };
+        let Some(found) = entry.metadata().ok().filter(|found| found.dev() == root.dev()) else { continue };
+        if found.is_dir() {
+            folders.extend(fs::read_dir(entry.path()));
+        } else if found.nlink() > 1 && !linked.insert(found.ino()) {
+            continue;
+        }
+        bytes += found.blocks().max(1) * SECTOR;
+    }
+    Ok(bytes)
+}

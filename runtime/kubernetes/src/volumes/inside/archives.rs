@@ -1,0 +1,124 @@
+//! Stands in for `tar` in a customer's container, with the rights of that container's user.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
+
+use archive::{Kind, Unreadable};
+use tar::{Builder, EntryType, Header};
+
+/// Bytes that are read and written at once.
+const BUFFER: usize = 256 << 10;
+
+/// Writes an archive with the entry `name` of a folder, and everything below it.
+pub(crate) fn pack(folder: &Path, name: &Path, to: impl Write) -> io::Result<()> {
+    let mut archive = Builder::new(BufWriter::with_capacity(BUFFER, to));
+    let mut rest = vec![name.to_owned()];
+    while let Some(next) = rest.pop() {
+        let mut append = || {
+            let path = folder.join(&next);
+            let (found, mut header) = (fs::symlink_metadata(&path)?, Header::new_gnu());
+            header.set_metadata(&found);
+            if found.is_symlink() {
+                archive.append_link(&mut header, &next, fs::read_link(path)?)
+            } else if found.is_file() {
+                // The file may grow or shrink meanwhile.
+                archive.append_data(&mut header, &next, File::open(path)?.chain(io::repeat(0)).take(found.len()))
+            } else if found.is_dir() {
+                for entry in fs::read_dir(path)? {
+                    rest.push(next.join(entry?.file_name()));
+                }
+                archive.append_data(&mut header, &next, io::empty())
+            } else if header.entry_type() == EntryType::new(b' ') {
+                // Archives have no type for sockets.
+                Ok(())
+            } else {
+                archive.append_data(&mut header, &next, io::empty())
+            }
+        };
+        match append() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound && next != name => {}
+            result => result.map_err(|error| at(&next, &error))?,
+        }
+    }
+    archive.into_inner()?.flush()
+}
+
+/// Unpacks an archive that the node has checked.
+pub(crate) fn unpack(from: impl Read, folder: &Path) -> io::Result<()> {
+    struct Failure(io::Error);
+
+    impl From<Unreadable> for Failure {
+        fn from(error: Unreadable) -> Self {
+            Self(io::Error::other(error))
+        }
+    }
+
+    // Their permissions may forbid adding files, so they come last.
+    let mut new_folders = Vec::new();
+    let read = archive::read(BufReader::with_capacity(BUFFER, from), |entry| {
+        let (path, permissions) = (folder.join(&entry.path), Permissions::from_mode(entry.mode.unwrap_or(0o644)));
+        let mut write = || {
+            path.parent().map_or(Ok(()), fs::create_dir_all)?;
+            match &entry.kind {
+                Kind::Folder if path.is_dir() => {}
+                Kind::Folder => {
+                    fs::create_dir(&path)?;
+                    new_folders.push((path.clone(), permissions.clone()));
+                }
+                Kind::Symlink(target) => {
+                    let _ = fs::remove_file(&path);
+                    symlink(target, &path)?;
+                }
+                Kind::File => {
+                    // A program can't be overwritten while it runs, and a mounted file can't be removed.
+                    let _ = fs::remove_file(&path);
+                    let mut file = File::create(&path)?;
+                    io::copy(entry.content, &mut file)?;
+                    file.set_permissions(permissions.clone())?;
+                    file.set_modified(UNIX_EPOCH + Duration::from_secs(entry.modified.unwrap_or(0).unsigned_abs()))?;
+                }
+                Kind::HardLink(_) | Kind::Special | Kind::Outside => return Err(io::ErrorKind::InvalidData.into()),
+            }
+            Ok(())
+        };
+        write().map_err(|error| Failure(at(&entry.path, &error)))
+    });
+    read.map_err(|Failure(error)| error)?;
+    new_folders.into_iter().rev().try_for_each(|(path, permissions)| fs::set_permissions(path, permissions))
+}
+
+fn at(path: &Path, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+
+    #[test]
+    fn folder_arrives_with_its_links_and_permissions_but_without_sockets() {
+        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let site = from.path().join("site");
+        fs::create_dir(&site).unwrap();
+        fs::write(site.join("run"), "text").unwrap();
+        fs::set_permissions(site.join("run"), Permissions::from_mode(0o751)).unwrap();
+        symlink("run", site.join("link")).unwrap();
+        let _socket = UnixListener::bind(site.join("socket")).unwrap();
+        let mut archive = Vec::new();
+        pack(from.path(), "site".as_ref(), &mut archive).unwrap();
+        unpack(&archive[..], to.path()).unwrap();
+        let link = to.path().join("site/link");
+        assert!(link.is_symlink() && !to.path().join("site/socket").exists());
+        assert_eq!(fs::read_to_string(&link).unwrap(), "text");
+        assert_eq!(fs::metadata(link).unwrap().permissions().mode() & 0o777, 0o751);
+        assert!(unpack(&archive[..archive.len() - 1024], to.path()).is_err());
+        assert_eq!(pack(from.path(), "none".as_ref(), io::sink()).unwrap_err().kind(), io::ErrorKind::NotFound);
+    }
+}

@@ -1,0 +1,130 @@
+//! The work of the init containers that give volumes their first files. After an interruption, the next run completes it.
+
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use pod_files::Owner;
+use pod_files::merge::{self, Files, Record, Seed};
+use rear_proto::wire::codec;
+use serde::{Deserialize, Serialize};
+use volume_sync::{Progress, Transfer, VolumeId, Volumes};
+
+/// The folder with the parts of the instructions, which are named by their numbers.
+pub(crate) const INSTRUCTIONS: &str = "/.tombolo/instructions";
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Step {
+    /// The key of the volume.
+    pub(crate) key: String,
+    pub(crate) folder: String,
+    pub(crate) action: Action,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Action {
+    /// Lets all users write to the volume.
+    Open,
+    /// Gives an empty volume the files, the owner and the permissions of this folder.
+    CopyFromImage(String),
+    /// Merges submitted files into the volume.
+    Merge {
+        /// Their owner, as `USER[:GROUP]`.
+        user: String,
+        files: Files,
+        /// The name of a container that mounts the volume, and the path there.
+        mount: (String, String),
+        is_single_file: bool,
+    },
+}
+
+/// Carries out the steps of the init container with this number, and returns the warnings.
+pub(super) async fn run(number: usize) -> io::Result<Vec<String>> {
+    let parts = (0..).map_while(|part: u32| fs::read(format!("{INSTRUCTIONS}/{part}")).ok());
+    let all: Vec<Vec<Step>> = codec::decode(&parts.flatten().collect::<Vec<_>>()).map_err(io::Error::other)?;
+    let mut warnings = Vec::new();
+    for Step { key, folder, action } in all.into_iter().nth(number).ok_or(io::ErrorKind::InvalidInput)? {
+        let failed = |error| io::Error::other(format!("cannot copy the first files into volume '{key}': {error}"));
+        warnings.extend(action.apply(folder.as_ref()).await.map_err(failed)?);
+    }
+    Ok(warnings)
+}
+
+impl Action {
+    /// Returns a warning, if there is one.
+    async fn apply(self, folder: &Path) -> io::Result<Option<String>> {
+        fs::create_dir_all(folder)?;
+        match self {
+            // The kubelet marks the folders of a pod with a group.
+            Self::Open => {
+                fs::set_permissions(folder, Permissions::from_mode(fs::metadata(folder)?.permissions().mode() | 0o777))?
+            }
+            Self::CopyFromImage(path) if Path::new(&path).is_dir() && fs::read_dir(folder)?.next().is_none() => {
+                // A part of the files would count as data.
+                let staged = folder.with_extension("staged");
+                copy_folder(path.as_ref(), &staged).await?;
+                fs::rename(staged, folder)?;
+                File::open(folder.join(".."))?.sync_all()?;
+            }
+            Self::CopyFromImage(_) => {}
+            Self::Merge { user, files, mount: (container, path), is_single_file } => {
+                let owner = Owner::of(&user, &fs::read_to_string("/etc/passwd").unwrap_or_default());
+                let conflicts = Seed { volume: 0, owner, files, earlier: Record::new() }.merge(folder)?;
+                let mut texts = merge::describe((&container, &path), is_single_file, &conflicts).into_iter();
+                let more = if texts.len() > 1 { format!(" ({} files in all)", conflicts.len()) } else { String::new() };
+                return Ok(texts.next().map(|text| text + &more));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Makes a folder equal to another, and waits for the disk.
+pub(super) async fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    let (source, sink) = (&Volumes::folder(from), &Volumes::writable_folder(to));
+    let transfer =
+        Transfer { source, sink, volumes: &[(VolumeId::ONLY, VolumeId::ONLY)], progress: &Progress::default() };
+    transfer.run().await.map(drop).map_err(io::Error::other)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use std::os::unix::fs::MetadataExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_an_empty_volume_gets_the_files_and_the_permissions_of_the_image() {
+        let (image, claim) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        fs::write(image.path().join("a"), "image").unwrap();
+        fs::set_permissions(image.path(), Permissions::from_mode(0o710)).unwrap();
+        let volume = claim.path().join("volume");
+        fs::create_dir(volume.with_extension("staged")).unwrap();
+        fs::write(volume.with_extension("staged").join("interrupted"), "").unwrap();
+        let copy = || Action::CopyFromImage(image.path().to_str().unwrap().to_owned()).apply(&volume);
+        copy().await.unwrap();
+        assert_eq!(fs::metadata(&volume).unwrap().mode() & 0o777, 0o710);
+        assert_eq!([&volume, claim.path()].map(|it| fs::read_dir(it).unwrap().count()), [1, 1]);
+        fs::write(volume.join("a"), "data").unwrap();
+        copy().await.unwrap();
+        assert_eq!(fs::read_to_string(volume.join("a")).unwrap(), "data");
+    }
+
+    #[tokio::test]
+    async fn conflict_becomes_a_warning() {
+        let volume = tempfile::tempdir().unwrap();
+        let own = fs::metadata(&volume).unwrap();
+        let submit = |text: &str| {
+            let (user, mount) = (format!("{}:{}", own.uid(), own.gid()), ("web".to_owned(), "/srv".to_owned()));
+            let files = vec![("a".to_owned(), text.into(), 0o644)];
+            Action::Merge { user, files, mount, is_single_file: false }.apply(volume.path())
+        };
+        assert_eq!(submit("1").await.unwrap(), None);
+        fs::write(volume.path().join("a"), "2").unwrap();
+        assert!(submit("3").await.unwrap().unwrap().starts_with("conflict: 'web' keeps its own version of /srv/a;"));
+    }
+}

@@ -1,0 +1,24 @@
+//! What the owner of a workload and its provider learn about its claims.
+
+use driver::data::DataReport;
+use rear_proto::data::VolumeUsage;
+
+use crate::claims::Claim;
+
+/// Returns the report about these claims. The owner takes a list of volumes for a sign that it can copy them, so the report
+/// only has one if `can_copy`.
+pub(crate) fn of(claims: &[Claim], can_copy: bool) -> DataReport {
+    let mut report = DataReport::default();
+    report.has_writable_files = !claims.iter().all(Claim::is_persistent);
+    for claim in claims.iter().filter(|claim| claim.is_persistent()) {
+        report.volumes.insert(claim.name.clone());
+        // The cluster sets a claim's whole size aside, however full it is.
+        report.bytes = report.bytes.saturating_add(claim.size);
+        for (id, volume) in claim.volumes().filter(|_| can_copy) {
+            let mut usage = VolumeUsage::default();
+            (usage.bytes, usage.size) = (volume.bytes, volume.size);
+            report.usage.insert(volume.key.clone().unwrap_or_else(|| id.to_string()), usage);
+        }
+    }
+    report
+}

@@ -1,0 +1,274 @@
+//! Responds to the requests of one stream to a workload's volumes: admits them, and passes those about files to a helper.
+//!
+//! A cluster can't pause a pod, and the states of its containers arrive late. So a pause only succeeds while the workload has no
+//! pod that could run.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use driver::data::VolumeAccess;
+use driver::{CallError, Stream};
+use k8s_openapi::api::core::v1::Pod;
+use rear_proto::wire::codec;
+use tokio::io::DuplexStream;
+use tokio::time::timeout;
+use volume_sync::protocol::{IDLE_TIMEOUT, Reply, Request, Response};
+use volume_sync::{Error, Folders, Listing, VolumeId, VolumeInfo, frames};
+
+use super::changes::{Declared, claims_for, is_mounted};
+use super::helper::{Helper, failed, path_in};
+use super::inside::SERVE;
+use super::locks::Locks;
+use crate::claims::{Claim, Claims};
+use crate::cluster::Cluster;
+use crate::watching::Key;
+
+/// Room for one request with blocks, which arrives while the helper works on the last.
+const BUFFER: usize = 1 << 20;
+
+pub(crate) struct Session {
+    cluster: Arc<Cluster>,
+    id: String,
+    key: Key,
+    write_limit: Option<u64>,
+    locks: Arc<Locks>,
+    server: Option<Server>,
+    declared: Option<Declared>,
+    /// The count of writers when the stream asked for a pause.
+    standstill: Option<u64>,
+}
+
+/// A helper that serves volumes.
+struct Server {
+    helper: Helper,
+    stream: Box<dyn Stream + Sync>,
+    mounted: BTreeSet<VolumeId>,
+    /// The volumes that its next commit completes, and the count of writers that shows that nobody has taken them over.
+    prepared: (Vec<VolumeId>, u64),
+}
+
+impl Server {
+    async fn call(&mut self, request: &Request) -> Response {
+        let calling = async {
+            frames::send(&mut self.stream, request).await?;
+            frames::receive(&mut self.stream).await?
+        };
+        timeout(request.timeout(), calling).await.unwrap_or(Err(Error::Disconnected))
+    }
+}
+
+impl Session {
+    /// Returns the stream, and the future that serves it.
+    pub(crate) fn open(
+        cluster: &Arc<Cluster>,
+        id: &str,
+        access: VolumeAccess,
+    ) -> Result<(Box<dyn Stream>, impl Future<Output = ()> + use<>), CallError> {
+        if !cluster.can_prepare_volumes() {
+            return Err(CallError::Unsupported);
+        }
+        let locks = cluster.volume_locks.of(id);
+        let permit = Arc::clone(&locks.streams).try_acquire_owned().or(Err(CallError::Unavailable))?;
+        let session = Self {
+            cluster: Arc::clone(cluster),
+            id: id.to_owned(),
+            key: cluster.key_of(id),
+            write_limit: if let VolumeAccess::Write { limit } = access { Some(limit) } else { None },
+            locks,
+            server: None,
+            declared: None,
+            standstill: None,
+        };
+        let (near, far) = tokio::io::duplex(BUFFER);
+        Ok((Box::new(far), async move {
+            Box::pin(session.serve(near)).await;
+            drop(permit);
+        }))
+    }
+
+    async fn serve(mut self, mut stream: DuplexStream) {
+        while let Ok(Ok(request)) = timeout(IDLE_TIMEOUT, frames::receive(&mut stream)).await {
+            let response = self.respond(request).await;
+            let has_lost_helper = matches!(response, Err(Error::Disconnected));
+            if has_lost_helper || timeout(IDLE_TIMEOUT, frames::send(&mut stream, &response)).await != Ok(Ok(())) {
+                return;
+            }
+        }
+    }
+
+    async fn respond(&mut self, request: Request) -> Response {
+        match &request {
+            Request::KeepAlive => {}
+            Request::List => {
+                let listing = self.list().await?;
+                return Ok(if listing.is_running { Reply::Unpausable(listing) } else { Reply::Listing(listing) });
+            }
+            Request::Declare(volumes) => {
+                self.declared = Some(volumes.iter().map(|volume| (VolumeId::of(&volume.0), volume.clone())).collect());
+            }
+            Request::Delete(volume) => self.delete(*volume).await?,
+            Request::Pause => self.pause().await?,
+            Request::Resume if self.standstill.take().ok_or(Error::CannotPause)? == self.writers() => {}
+            Request::Resume => return Err(Error::Changed),
+            Request::Prepare(volumes) => self.prepare(volumes).await?,
+            Request::Commit => self.commit().await?,
+            Request::StartScan(volume, _) => {
+                let stored = self.claims().await?.current;
+                let found = stored.iter().find_map(|claim| claim.get(*volume)).ok_or(Error::NotFound)?;
+                if found.is_incomplete {
+                    return Err(Error::Incomplete);
+                }
+                return self.server().await?.call(&request).await;
+            }
+            Request::Scan
+            | Request::Read(_)
+            | Request::StartPass(_)
+            | Request::Offer(_)
+            | Request::Write(_)
+            | Request::EndPass => return self.server.as_mut().ok_or(Error::Protocol)?.call(&request).await,
+        }
+        Ok(Reply::Done)
+    }
+
+    async fn list(&mut self) -> Result<Listing, Error> {
+        let (stored, pod) = tokio::try_join!(self.claims(), self.pod())?;
+        let mut measured = Vec::new();
+        if stored.current.iter().any(has_data) {
+            let Reply::Listing(found) = self.server().await?.call(&Request::List).await? else {
+                return Err(Error::Protocol);
+            };
+            measured = found.volumes;
+        }
+        let mut listing = Listing { volumes: Vec::new(), is_running: pod.is_some() };
+        for claim in &stored.current {
+            for (id, volume) in claim.volumes().filter(|(_, volume)| has_data(claim) || volume.is_incomplete) {
+                let bytes = measured.iter().find(|found| found.id == id).map_or(volume.bytes, |found| found.bytes);
+                listing.volumes.push(VolumeInfo { id, bytes, is_incomplete: volume.is_incomplete });
+            }
+        }
+        Ok(listing)
+    }
+
+    async fn prepare(&mut self, volumes: &[(VolumeId, u64)]) -> Result<(), Error> {
+        let limit = self.write_limit.ok_or(Error::NoStorage)?;
+        self.list().await?.check_room(volumes, limit, u64::MAX)?;
+        let ids: Vec<_> = volumes.iter().map(|(id, _)| *id).collect();
+        if ids.is_empty() {
+            return Ok(());
+        }
+        let locks = Arc::clone(&self.locks);
+        let turn = locks.claims.lock().await;
+        let stored = self.claims().await?;
+        let claims = claims_for(&self.key.1, &stored.current, volumes, self.declared.as_ref(), limit)?;
+        self.check_unused(&claims, &ids).await?;
+        self.server.take_if(|server| !ids.iter().all(|id| server.mounted.contains(id)));
+        let writers = self.end_other_streams().await?;
+        self.cluster.begin_writing(&self.id, &self.key, &stored, &claims).await?;
+        drop(turn);
+        let server = self.server_with(&ids).await?;
+        server.prepared.0.clear();
+        server.call(&Request::Prepare(volumes.to_vec())).await?;
+        server.prepared = (ids, writers);
+        Ok(())
+    }
+
+    async fn commit(&mut self) -> Result<(), Error> {
+        let Some(server) = &mut self.server else { return Ok(()) };
+        server.call(&Request::Commit).await?;
+        let (prepared, writers) = std::mem::take(&mut server.prepared);
+        let _turn = self.locks.claims.lock().await;
+        // Another stream has begun to write them since the helper's answer.
+        if writers != self.locks.streams_that_write.load(Ordering::Relaxed) {
+            return Err(Error::Busy);
+        }
+        for mut claim in self.claims().await?.current {
+            let own: Vec<_> = prepared.iter().filter(|id| claim.get(**id).is_some()).collect();
+            own.iter().for_each(|id| claim.entry(**id).is_incomplete = false);
+            if !own.is_empty() {
+                self.cluster.store_claim(&self.id, &claim).await.map_err(failed)?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn delete(&mut self, volume: VolumeId) -> Result<(), Error> {
+        let locks = Arc::clone(&self.locks);
+        let _turn = locks.claims.lock().await;
+        let stored = self.claims().await?;
+        self.check_unused(&stored.current, &[volume]).await?;
+        self.server = None;
+        self.end_other_streams().await?;
+        self.cluster.delete_volume(&self.id, &self.key, stored, volume).await
+    }
+
+    async fn check_unused(&self, claims: &[Claim], ids: &[VolumeId]) -> Result<(), Error> {
+        let Some(pod) = self.pod().await? else { return Ok(()) };
+        let is_used = |claim: &Claim| ids.iter().any(|id| claim.get(*id).is_some() && is_mounted(&pod, claim, *id));
+        if claims.iter().any(is_used) { Err(Error::InUse) } else { Ok(()) }
+    }
+
+    /// Removes their helpers, so that none of them writes any more, or reads what this stream changes. Returns this stream's number
+    /// among those that write.
+    async fn end_other_streams(&self) -> Result<u64, Error> {
+        let number = self.locks.streams_that_write.fetch_add(1, Ordering::Relaxed) + 1;
+        let own = self.server.as_ref().map(|server| &server.helper);
+        self.cluster.end_helpers(&self.key, own).await.map_err(failed)?;
+        Ok(number)
+    }
+
+    async fn pause(&mut self) -> Result<(), Error> {
+        let _turn = self.locks.claims.lock().await;
+        self.standstill = self.pod().await?.is_none().then(|| self.writers());
+        self.standstill.map(drop).ok_or(Error::CannotPause)
+    }
+
+    fn writers(&self) -> u64 {
+        self.locks.pods.load(Ordering::Relaxed) + self.locks.streams_that_write.load(Ordering::Relaxed)
+    }
+
+    async fn server(&mut self) -> Result<&mut Server, Error> {
+        self.server_with(&[]).await
+    }
+
+    /// Starts a helper if there is none, with all claims that have data or get these volumes.
+    async fn server_with(&mut self, ids: &[VolumeId]) -> Result<&mut Server, Error> {
+        if self.server.is_none() {
+            let turn = self.locks.claims.lock().await;
+            let stored = self.claims().await?.current;
+            let is_needed = |claim: &&Claim| has_data(claim) || ids.iter().any(|id| claim.get(*id).is_some());
+            let claims: Vec<_> = stored.iter().filter(is_needed).collect();
+            let folders =
+                claims.iter().flat_map(|it| it.volumes().map(|(id, _)| (id, path_in(it, &it.folder(id)).into())));
+            let folders = Folders { roots: folders.collect(), write_limit: self.write_limit, settled_before: None };
+            let words = [SERVE, &hex::encode(codec::encode(&folders))];
+            let helper = self.cluster.create_helper((&self.id, &self.key), &claims, &words).await?;
+            drop(turn);
+            let (stream, mounted) = (helper.connect().await?, folders.roots.into_keys().collect());
+            self.server = Some(Server { helper, stream, mounted, prepared: Default::default() });
+        }
+        self.server.as_mut().ok_or(Error::Disconnected)
+    }
+
+    /// Returns the workload's claims. One that an earlier version has mounted counts as a single volume.
+    async fn claims(&self) -> Result<Claims, Error> {
+        let mut claims = self.cluster.claims(&self.id, &self.key).await.map_err(failed)?;
+        for claim in claims.current.iter_mut().filter(|claim| claim.contents.volumes.is_empty()) {
+            if let Some(name) = claim.volume.clone() {
+                claim.entry(VolumeId::of(&name)).key = Some(name.clone());
+            }
+        }
+        Ok(claims)
+    }
+
+    /// Returns the workload's pod, unless none of its containers can run again.
+    async fn pod(&self) -> Result<Option<Pod>, Error> {
+        let pod = self.cluster.api::<Pod>(&self.key.0).get_opt(&self.key.1).await.map_err(failed)?;
+        let phase = |pod: &Pod| pod.status.as_ref().and_then(|status| status.phase.clone());
+        Ok(pod.filter(|pod| !matches!(phase(pod).as_deref(), Some("Succeeded" | "Failed"))))
+    }
+}
+
+fn has_data(claim: &Claim) -> bool {
+    claim.is_bound && claim.is_persistent() && claim.volumes().next().is_some()
+}
