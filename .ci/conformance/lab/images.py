@@ -1,5 +1,6 @@
 """The images of the tests. They share one layer, and are configured like the official ones."""
 
+import gzip
 import hashlib
 import json
 import subprocess
@@ -36,7 +37,7 @@ def push(registry: str, folder: Path) -> None:
     """Builds the images in a folder, in the format of skopeo's transport `dir`, and pushes them as NAME:1."""
     folder.mkdir()
     archive = subprocess.check_output([Path(__file__).with_name("root")])
-    layer = store(folder, subprocess.check_output(["gzip", "-1"], input=archive), "image.rootfs.diff.tar.gzip")
+    layer = store(folder, gzip.compress(archive, compresslevel=1), "image.rootfs.diff.tar.gzip")
     files = {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(archive).hexdigest()}"]}
     platform = {"os": "linux", "architecture": run("dpkg", "--print-architecture")}
     for name, settings in IMAGES.items():

@@ -1,6 +1,7 @@
 """How a container starts, and the commands that work inside it."""
 
 import os
+import re
 
 import pytest
 from lab.commands import eventually, run
@@ -15,7 +16,7 @@ def test_an_image_serves_at_a_local_port(mira):
 
 def test_the_entrypoint_of_the_image_gets_the_command(mira):
     mira.submit("services: {main: {image: @greeter, command: [compose]}}")
-    assert eventually(lambda: mira("logs", "app")) == "hello compose"
+    assert eventually(lambda: re.findall("hello .*", mira("logs", "app"))) == ["hello compose"]
 
 
 def test_the_image_names_the_user(mira):
@@ -68,10 +69,16 @@ def test_cp_copies_a_folder_out_of_a_container(mira):
     assert os.readlink(mira.folder / "copy/link") == "large"
 
 
+@pytest.mark.differs(
+    "kubernetes",
+    "[Some workloads need `tar`](../guides/exec.md#copy-files) in their image.",
+    "Kubernetes has no call that copies files, so a program in the container must do it.",
+)
 def test_cp_needs_no_tar_in_the_image(mira):
+    """`cp` works with any image."""
     mira.submit(ONE)
     mira.sh("main", "rm /bin/tar")
-    mira("cp", "app:/srv/index.html", "page")
+    assert mira.attempt("cp", "app:/srv/index.html", "page").returncode == 0
     assert mira.read("page") == "welcome"
 
 

@@ -86,10 +86,10 @@ def test_depends_on_waits_for_the_healthcheck_of_the_image(mira):
             volumes: [./slow.sql:/first-scripts/slow.sql:ro]
           client:
             image: @tools
-            command: [sh, -c, "psql -h db -U postgres -Atc 'TABLE first' 2>&1; exec idle"]
+            command: [sh, -c, "psql -h db -U postgres -Atc 'TABLE first' >/seen 2>&1; exec idle"]
             depends_on: {db: {condition: service_healthy}}
     """)
-    assert eventually(lambda: mira("logs", "app", "client")) == "ready"
+    assert eventually(lambda: mira.sh("client", "cat /seen")) == "ready"
 
 
 def test_depends_on_waits_for_a_service_to_complete(mira):
@@ -102,10 +102,10 @@ def test_depends_on_waits_for_a_service_to_complete(mira):
             depends_on: {cache: {condition: service_healthy}}
           client:
             image: @tools
-            command: [sh, -c, "redis-cli -h cache --no-raw get state; exec idle"]
+            command: [sh, -c, "redis-cli -h cache --no-raw get state >/seen; exec idle"]
             depends_on: {prepare: {condition: service_completed_successfully}}
     """)
-    assert eventually(lambda: mira("logs", "app", "client")) == '"prepared"'
+    assert eventually(lambda: mira.sh("client", "cat /seen")) == '"prepared"'
 
 
 def test_another_customer_reaches_no_service(mira, borrow, lender):
