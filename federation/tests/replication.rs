@@ -1,8 +1,9 @@
 //! Partner links at the domain's other supernodes, and at the one that replaces a removed supernode.
 
-use crate::common::{ALPHA, BETA, Net, id, key, party};
+use crate::common::{ALPHA, BETA, DAY, Net, id, key, party};
 use federation::{Config, commands::OperatorCommand, interconnect::PartnerContact};
 use kernel::Span;
+use manager_messages::LoanPhase;
 use rear_proto::{
     Code, Extensions,
     membership::Role,
@@ -43,6 +44,28 @@ fn create_long_zone(net: &mut Net, number: u8) {
 
 fn share(net: &mut Net, number: u8, quota: Option<Quota>) {
     net.done(BETA, OperatorCommand::Share { zone: zone_id(number), partner: "alpha".to_owned(), quota });
+}
+
+#[test]
+fn every_supernode_knows_who_borrows_a_machine() {
+    let mut net = two_supernodes();
+    let phases = |net: &mut Net| {
+        net.advance(Span::secs(5));
+        [BETA, OTHER].map(|node| net.nodes[&node].partners[0].loan)
+    };
+    create_long_zone(&mut net, 1);
+    share(&mut net, 1, Some(Quota::whole()));
+    assert_eq!(phases(&mut net), [None; 2], "an ordinary zone is no loan");
+
+    let OperatorCommand::CreateZone(mut zone) = crate::partner_links::zone(2) else { unreachable!() };
+    (zone.info.id, zone.nodes) = (federation::loan_zone(&id(12)).parse().unwrap(), Nodes::Listed([id(12)].into()));
+    let (machine, to) = (zone.info.id.clone(), Some("alpha".to_owned()));
+    net.lend(BETA, OperatorCommand::Lend { zone, to: to.clone(), limit: Vec::new(), ttl: DAY }).unwrap();
+    assert_eq!(phases(&mut net), [Some(LoanPhase::Active); 2]);
+    net.operate(BETA, OperatorCommand::EndLoan { zone: machine, to }).unwrap();
+    assert_eq!(phases(&mut net), [Some(LoanPhase::Ended); 2]);
+    net.restart(OTHER);
+    assert_eq!(phases(&mut net), [Some(LoanPhase::Ended); 2]);
 }
 
 #[test]

@@ -120,14 +120,14 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
         };
     }
     if let Some(pool) = &args.pool {
-        return lend_to_pool(global, &mut node, &args, pool).await;
+        return Box::pin(lend_to_pool(global, &mut node, &args, pool)).await;
     }
     limit::check(&node.client()?, &body, args.yes).await?;
     if let Some(to) = args.to.as_ref().filter(|_| args.replace && !args.yes) {
         confirm_replacement(to)?;
     }
     // A machine that has a loan to move needs no preparation.
-    prepare(&mut node, &args, offers && (!args.replace || args.has_terms())).await?;
+    Box::pin(prepare(&mut node, &args, offers && (!args.replace || args.has_terms()))).await?;
     let response = node.client()?.post("/v1/loans", &body).await?;
     if global.json() {
         return terminal::print_json(&response);
