@@ -17,6 +17,7 @@ mod sources;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
+use daemon_api::schema::ClusterStatus;
 use daemon_files::config::{self, Config};
 use daemon_host::{
     host::AgentHandle,
@@ -100,6 +101,8 @@ pub(crate) struct Provider {
     is_configured: bool,
     /// Whether the cluster's network isolates pods from each other; `None` while that is not known.
     is_isolated: watch::Sender<Option<bool>>,
+    /// The same for the API, once the offers reflect it.
+    status: watch::Sender<ClusterStatus>,
     /// A file with the id of the cluster that has passed the test. With it, partners' pods continue at once after a restart.
     tested: PathBuf,
     /// Liqo in the cluster, if this node sells through it.
@@ -128,6 +131,7 @@ impl Provider {
             sources: maps.open(Prefix::SOURCES)?,
             is_isolated: watch::Sender::new((settings.isolates_pods || was_isolated).then_some(true)),
             is_configured: settings.isolates_pods,
+            status: watch::Sender::default(),
             tested,
         })
     }
@@ -136,6 +140,16 @@ impl Provider {
     pub(crate) fn places(&self, node: NodeId) -> Places {
         let (is_isolated, sources) = (self.is_isolated.subscribe(), self.sources.clone());
         Places { cluster: Arc::clone(&self.cluster), template: self.template.name.clone(), node, is_isolated, sources }
+    }
+}
+
+impl daemon_api::Cluster for Provider {
+    fn status(&self) -> ClusterStatus {
+        self.status.borrow().clone()
+    }
+
+    fn machine(&self, flavour: &kernel::FlavourId) -> Option<String> {
+        self.sources.get(flavour).map(|source| source.machine)
     }
 }
 
@@ -160,7 +174,7 @@ impl Seller {
 
     /// Tests whether the network isolates pods, unless the operator has said so.
     async fn test_network(&self) {
-        let Provider { cluster, is_isolated, tested, is_configured, .. } = &self.provider;
+        let Provider { cluster, is_isolated, tested, is_configured, status, .. } = &self.provider;
         if *is_configured {
             return;
         }
@@ -169,7 +183,9 @@ impl Seller {
             let result = cluster.isolates_pods(SERVE_NETWORK_TEST).await;
             let known = *is_isolated.borrow();
             // A test without a result changes nothing.
-            is_isolated.send_replace(Some(result.as_ref().copied().unwrap_or(known == Some(true))));
+            let is_proven = result.as_ref().copied().unwrap_or(known == Some(true));
+            status.send_modify(|it| (it.problem, it.remedy) = (!is_proven).then(|| obstacle(&result)).unzip());
+            is_isolated.send_replace(Some(is_proven));
             match result {
                 Ok(true) => {
                     tracing::info!("the cluster enforces NetworkPolicies: its capacity is offered to partners, too");
@@ -195,4 +211,20 @@ impl Seller {
             pause = (pause * 2).min(MAX_TEST_INTERVAL);
         }
     }
+}
+
+/// Returns why a test keeps partners out, and the remedy.
+fn obstacle(result: &Result<bool, ClusterError>) -> (String, String) {
+    let (problem, remedy) = match result {
+        Ok(_) => (
+            "the cluster does not enforce NetworkPolicies, so guests could reach your network".to_owned(),
+            "install a network plugin that enforces them, such as Calico or Cilium, and restart the node",
+        ),
+        Err(error) => (
+            format!("the test for NetworkPolicies has no result ({error})"),
+            "restart the node to test again; if you know that the cluster enforces them, set isolatesPods=true in the \
+             Helm chart, or runtime.isolates-pods = true",
+        ),
+    };
+    (problem, remedy.to_owned())
 }

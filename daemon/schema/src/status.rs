@@ -80,6 +80,9 @@ pub struct Status {
     /// A description of how Docker or Podman isolates other domains' containers, once `engine` is `ready`.
     #[serde(default)]
     pub isolation: Option<String>,
+    /// The state of the Kubernetes cluster, if the node offers one.
+    #[serde(default)]
+    pub cluster: Option<ClusterStatus>,
     /// When other domains can use this machine, and which of them are using it.
     #[serde(default)]
     pub lending: Option<LendingStatus>,
@@ -99,6 +102,26 @@ impl Status {
     /// Returns whether the node is being drained.
     pub fn is_drained(&self) -> bool {
         self.warnings.iter().any(|warning| warning.kind == federation::WarningKind::Draining.name())
+    }
+}
+
+/// Whether partners can use a Kubernetes cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterStatus {
+    /// Whether the cluster's network is known to isolate pods, which partners need; `null` until the node has tested this and
+    /// made its offers.
+    pub isolates_pods: Option<bool>,
+    /// Why `isolatesPods` is false.
+    pub problem: Option<String>,
+    /// What the operator can do about that.
+    pub remedy: Option<String>,
+}
+
+impl ClusterStatus {
+    /// Returns whether the offers for partners are still to come.
+    pub const fn is_testing(&self) -> bool {
+        self.isolates_pods.is_none()
     }
 }
 
