@@ -92,8 +92,8 @@ impl Target {
             Ok((_, stream)) => Ok(stream),
             Err(refusal) if refusal.code() == Code::UnsupportedVersion => Err(Refusal::new(
                 Code::UnsupportedVersion,
-                "the provider is a Kubernetes cluster or runs an earlier version of Tombolo, so it can't copy files: \
-                 use `tombolo exec` with `tar` or `cat`",
+                "the provider runs an earlier version of Tombolo, so it can't copy files: use `tombolo exec` with `tar` \
+                 or `cat`",
             )),
             Err(refusal) => Err(refusal),
         }

@@ -265,11 +265,11 @@ fn reason(message: &str) -> Refused {
     if message.contains("executable file") && message.contains("not found") {
         let text = "the provider is a Kubernetes cluster, where `cp` needs `tar` in this container's image: add it to the image, or \
             use `tombolo exec` with `cat`";
-        (501, text.to_owned())
+        (400, text.to_owned())
     } else if let Some(line) = denied {
         let file = line.trim_start_matches("tar: ").trim_start_matches("tombolo: ");
         (
-            403,
+            400,
             format!(
                 "in a Kubernetes cluster, `cp` only has the rights of the container's user: {}",
                 file.escape_debug()

@@ -20,18 +20,16 @@ use rear_proto::pod::{Container, Value};
 use self::container::container;
 pub(super) use self::volumes::changed_files;
 use self::volumes::{mount_claims, receiver};
+use super::docker_resolver;
 use super::image_config::ImageConfigs;
 use super::names::Resolution;
 use super::program;
 use super::version::ClusterVersion;
 use super::volumes::first_files;
-use super::volumes::layout::Layout;
+use super::volumes::layout::{Layout, MAX_SECRET};
 
 /// Resolvers wait for a minute with these options. The C library permits no more attempts.
 const PATIENT_RESOLVER: [(&str, &str); 2] = [("attempts", "5"), ("timeout", "12")];
-/// Most bytes of all values in one Secret, as API servers accept them.
-const MAX_SECRET: usize = 1 << 20;
-
 /// The objects of a pod, without owner and labels.
 #[derive(Debug, Default)]
 pub(super) struct Objects {
@@ -87,7 +85,7 @@ impl Objects {
                 host_aliases: Some(resolution.hosts).filter(|hosts| !hosts.is_empty()),
                 dns_policy: Some("None".to_owned()),
                 dns_config: Some(PodDNSConfig {
-                    nameservers: Some(vec![resolution.name_server]),
+                    nameservers: Some(vec![resolution.name_server.clone()]),
                     // The name server doesn't answer while the pod behind a name is starting.
                     options: spec.pod.all_ports.then(|| PATIENT_RESOLVER.map(option).into()),
                     searches: None,
@@ -111,9 +109,12 @@ impl Objects {
             status: None,
         };
         let pod = objects.pod.spec.get_or_insert_default();
-        mount_claims(pod, layout);
-        for (name, key, part) in first_files::add(pod, (spec, name), layout, images, MAX_SECRET)? {
+        mount_claims(pod, spec, layout);
+        for (name, key, part) in first_files::add(pod, (spec, name), layout, images)? {
             objects.secrets.push(secret(name, [(key, part)].into(), None)?);
+        }
+        if let Some(image) = program.filter(|_| layout.is_prepared && version >= ClusterVersion::SIDECARS) {
+            docker_resolver::add(pod, spec, image, &resolution.name_server);
         }
         let disk = spec.storage_share().max(LEAST_DISK).saturating_add(program::install(pod, program)?);
         if let Some(first) = pod.containers.first_mut().and_then(|it| it.resources.as_mut()) {

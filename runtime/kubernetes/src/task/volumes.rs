@@ -71,17 +71,17 @@ impl PodTask {
         if warnings.is_some() {
             layout = plan(&self.stored_claims().await?);
         }
-        // Without a class, these claims would wait for ever. The pod has never asked for them.
+        // The pod has never asked for these claims. Without a class they would wait for ever, and without first files be useless.
         let is_optional = |claim: &Claim, is_declared: bool| {
             !is_declared && claim.uid.is_empty() && !data.known().contains(&claim.name)
         };
         let wants_more = layout.claims.iter().enumerate().any(|(index, it)| is_optional(it, layout.is_declared(index)));
-        let lacks_class = wants_more && !cluster.has_default_class().await.map_err(refusal)?;
-        if lacks_class {
+        let is_limited = !can_prepare || wants_more && !cluster.has_default_class().await.map_err(refusal)?;
+        if is_limited {
             layout.retain(|claim, is_declared| !is_optional(claim, is_declared));
         }
         if keeps_files && !self.workload.has_noted_files.swap(true, Ordering::Relaxed) {
-            let more = if lacks_class || !can_prepare {
+            let more = if is_limited {
                 ". This cluster can't keep an image's VOLUME either, and mounts single files read-only"
             } else if spec.pod.all_containers().any(|it| images.of(it).is_none()) {
                 ". So is a VOLUME in an image that the provider's node can't read: declare a volume for it"

@@ -1,12 +1,15 @@
 //! The init containers that give volumes their first files. Each has one of the customer's images, since only there can this program
 //! read that image's files and users. Secrets carry their instructions.
 
+use std::collections::BTreeSet;
+
 use driver::pod::{PodSpec, content};
 use k8s_openapi::api::core::v1::{
     Container, EnvVar, Pod, PodSpec as PodObjectSpec, ProjectedVolumeSource, ResourceRequirements, SecretProjection,
     Volume, VolumeMount, VolumeProjection,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use pod_files::merge::Files;
 use pod_files::user;
 use rear_proto::pod::{Container as Asked, File, SeedSource, VolumeSource};
 use rear_proto::wire::codec;
@@ -14,7 +17,7 @@ use rear_proto::wire::codec;
 use super::helper::as_root;
 use super::inside::preparing::{Action, INSTRUCTIONS, Step};
 use super::inside::{CLAIMS, COMMAND, PREPARE};
-use super::layout::{Layout, Origin, PlannedVolume};
+use super::layout::{Layout, MAX_SECRET, Origin, PlannedVolume};
 use crate::image_config::ImageConfigs;
 use crate::program;
 
@@ -35,23 +38,33 @@ pub(crate) fn add(
     (spec, name): (&PodSpec, &str),
     layout: &Layout,
     images: &ImageConfigs,
-    most_bytes: usize,
 ) -> Result<Vec<(String, String, Vec<u8>)>, String> {
     let (mut preparers, mut instructions) = (Vec::<Container>::new(), Vec::<Vec<Step>>::new());
+    let mut written = BTreeSet::new();
     for asked in spec.pod.all_containers().filter(|_| layout.is_prepared) {
         let mut all = pod.init_containers.iter().flatten().chain(&pod.containers);
         let Some(like) = all.find(|it| it.name == asked.name) else { continue };
+        let mut work = Vec::new();
         for volume in &layout.volumes {
             let Some(action) = action(spec, layout, volume, asked, images)? else { continue };
+            let folder = layout.claim_of(volume).folder(volume.id);
+            work.push((layout.source_of(volume), Step { key: volume.key.clone(), folder, action }));
+        }
+        for volume in spec.pod.volumes.iter().filter(|it| asked.mounts.iter().any(|mount| mount.volume == it.name)) {
+            let Some(files) = layout.large_files(spec, volume).filter(|_| written.insert(&volume.name)) else {
+                continue;
+            };
+            let (key, action) = (volume.name.clone(), Action::Write(read(spec, files)?));
+            work.push((key.clone(), Step { key, folder: String::new(), action }));
+        }
+        for (source, step) in work {
             let number = preparers.iter().position(|it| it.image == like.image).unwrap_or_else(|| {
                 preparers.push(preparer(spec, like, preparers.len()));
                 instructions.push(Vec::new());
                 preparers.len() - 1
             });
-            let source = layout.source_of(volume);
             let mount_path = format!("{CLAIMS}/{source}");
-            let folder = format!("{mount_path}/{}", layout.claim_of(volume).folder(volume.id));
-            instructions[number].push(Step { key: volume.key.clone(), folder, action });
+            instructions[number].push(Step { folder: format!("{mount_path}/{}", step.folder), ..step });
             let mounts = preparers[number].volume_mounts.get_or_insert_default();
             if mounts.iter().all(|mount| mount.name != source) {
                 mounts.push(VolumeMount { name: source, mount_path, ..VolumeMount::default() });
@@ -66,7 +79,7 @@ pub(crate) fn add(
     pod.init_containers.get_or_insert_default().splice(0..0, preparers);
     let bytes = codec::encode(&instructions);
     let part = |(number, part): (usize, &[u8])| (format!("{name}.files-{number}"), number.to_string(), part.to_vec());
-    let parts: Vec<_> = bytes.chunks(most_bytes).enumerate().map(part).collect();
+    let parts: Vec<_> = bytes.chunks(MAX_SECRET).enumerate().map(part).collect();
     let sources = parts.iter().map(|(name, ..)| VolumeProjection {
         secret: Some(SecretProjection { name: name.clone(), ..SecretProjection::default() }),
         ..VolumeProjection::default()
@@ -87,10 +100,9 @@ fn action(
     let Some(position) = volume.paths.iter().position(|(name, _)| *name == container.name) else { return Ok(None) };
     let (path, has_folders) = (volume.paths[position].1.clone(), layout.claim_of(volume).contents.has_folders);
     let merge = |files: &[File], is_single_file| {
-        let read = |file: &File| Ok((file.path.clone(), content(spec, &file.content)?, file.mode));
         Ok::<_, String>(Action::Merge {
             user: user(container).or_else(|| Some(images.of(container)?.user.clone())).unwrap_or_default(),
-            files: files.iter().map(read).collect::<Result<_, String>>()?,
+            files: read(spec, files)?,
             mount: (container.name.clone(), path.clone()),
             is_single_file,
         })
@@ -110,6 +122,10 @@ fn action(
         None if position == 0 && has_folders => Some(Action::Open),
         Some(SeedSource::Files(_)) | None => None,
     })
+}
+
+fn read(spec: &PodSpec, files: &[File]) -> Result<Files, String> {
+    files.iter().map(|file| Ok((file.path.clone(), content(spec, &file.content)?, file.mode))).collect()
 }
 
 /// Returns an init container with the image of another. It runs alone, so it may use all resources of the pod.

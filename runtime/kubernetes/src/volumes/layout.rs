@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use driver::data::{DataOptions, Lifetimes};
-use driver::pod::{LEAST_DISK, PodSpec};
+use driver::pod::{LEAST_DISK, PodSpec, content};
 use pod_files::keys::{file_key, image_key, written_files};
-use rear_proto::pod::{Container, MAX_VOLUMES, VolumeSource};
+use rear_proto::pod::{Container, File, MAX_VOLUMES, Volume, VolumeSource};
 use volume_sync::VolumeId;
 
 use crate::claims::Claim;
 use crate::image_config::ImageConfigs;
 
+/// Most bytes of all values in one Secret, as API servers accept them.
+pub(crate) const MAX_SECRET: usize = 1 << 20;
 /// The size of the claim for a single mounted file.
 const FILE_BYTES: u64 = LEAST_DISK;
 
@@ -81,6 +83,14 @@ impl Layout {
         self.volumes.iter().any(|volume| volume.claim == claim && matches!(volume.origin, Origin::Declared(_)))
     }
 
+    /// Returns the files of a read-only volume if they exceed a Secret, so that an init container writes them instead.
+    pub(crate) fn large_files<'a>(&self, spec: &PodSpec, volume: &'a Volume) -> Option<&'a [File]> {
+        let VolumeSource::Files { files } = &volume.source else { return None };
+        let bytes =
+            || files.iter().filter_map(|file| content(spec, &file.content).ok()).map(|it| it.len()).sum::<usize>();
+        (self.is_prepared && self.volume(&file_key(&volume.name)).is_none() && bytes() > MAX_SECRET).then_some(files)
+    }
+
     /// Leaves out the claims that `is_kept` refuses, with their volumes.
     pub(crate) fn retain(&mut self, is_kept: impl Fn(&Claim, bool) -> bool) {
         for index in (0..self.claims.len()).rev() {
@@ -114,7 +124,7 @@ impl Planner<'_> {
                     let key = mount.sub_path.as_ref().map_or_else(|| name.clone(), |path| format!("{name}/{path}"));
                     self.add(&mut layout, key, origin(), size, Some((container, &mount.path)), claim);
                 }
-            } else if keeps_files && is_prepared && written.contains(&**name) {
+            } else if keeps_files && written.contains(&**name) {
                 for (container, mount) in mounts {
                     let (key, path) = (file_key(name), Some((container, &mount.path)));
                     let claim = self.own_claim(&key);
@@ -122,7 +132,7 @@ impl Planner<'_> {
                 }
             }
         }
-        let containers = pod.all_containers().filter(|_| keeps_files && is_prepared);
+        let containers = pod.all_containers().filter(|_| keeps_files);
         let paths: Vec<_> = containers.flat_map(|it| self.image_paths(it).map(move |path| (&it.name, path))).collect();
         for (container, path) in &paths {
             let (key, size) = (image_key(container, path), (self.allowance() / paths.len() as u64).max(LEAST_DISK));
@@ -220,14 +230,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn volume_of_an_image_stays_mounted_while_the_image_cannot_be_read() {
+    fn volume_of_an_image_stays_mounted_while_the_image_can_be_neither_read_nor_copied() {
         let spec = sample(Pod::single(Container { name: "db".to_owned(), ..Container::default() }));
         let (mut options, mut claim) = (DataOptions::default(), Claim::new("db", "any", 1, true));
         options.lifetimes = Lifetimes::Docker;
         claim.entry(VolumeId::of("db:/data")).key = Some("db:/data".to_owned());
         let (images, known) = (&ImageConfigs::default(), &BTreeSet::new());
         let layout =
-            Planner { spec: &spec, pod: "db", options, images, stored: &[claim], known, can_prepare: true }.plan();
+            Planner { spec: &spec, pod: "db", options, images, stored: &[claim], known, can_prepare: false }.plan();
         assert_eq!(layout.claims[0].name, "db.any");
         assert_eq!(layout.volumes[0].paths, [("db".to_owned(), "/data".to_owned())]);
     }

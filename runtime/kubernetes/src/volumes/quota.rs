@@ -89,7 +89,7 @@ fn of_helper(limit: &str) -> Option<Quantity> {
     HELPER.into_iter().find(|(name, _)| limit.strip_prefix("limits.") == Some(name)).map(|(_, amount)| amount)
 }
 
-pub(super) fn amount(quantity: Quantity) -> Amount {
+pub(crate) fn amount(quantity: Quantity) -> Amount {
     let millis = quantity.to_millis();
     Amount(if millis.is_multiple_of(1000) || millis == u64::MAX {
         quantity.to_units().to_string()

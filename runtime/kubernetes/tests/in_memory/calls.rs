@@ -194,7 +194,7 @@ async fn copy_only_has_its_end_if_tar_has_read_all_files() {
     for size in [1, 1 << 20] {
         assert_eq!(copy_out(archive_of(size), None).await, (200, [&b"copied\n"[..], &archive_of(size)].concat()));
     }
-    assert_eq!(copy_out(archive_of(1), denied).await.0, 403);
+    assert_eq!(copy_out(archive_of(1), denied).await.0, 400);
     let (status, bytes) = copy_out(archive_of(1 << 20), denied).await;
     assert!(status == 200 && bytes.len() < 1 << 20);
 }
@@ -204,7 +204,7 @@ async fn copy_names_a_missing_path_and_a_missing_tar() {
     let missing = copy_out(vec![0; 10_240], Some("tar: ./data: Cannot stat: No such file or directory")).await;
     assert_eq!(missing, (404, b"the container has no /data".to_vec()));
     let (status, text) = copy_out(Vec::new(), Some("exec: \"tar\": executable file not found in $PATH")).await;
-    assert!(status == 501 && String::from_utf8(text).unwrap().contains("needs `tar`"));
+    assert!(status == 400 && String::from_utf8(text).unwrap().contains("needs `tar`"));
 }
 
 #[tokio::test]

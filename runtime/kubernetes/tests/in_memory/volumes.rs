@@ -336,6 +336,19 @@ async fn cluster_that_refuses_root_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn files_of_a_compose_service_may_exceed_a_secret() {
+    let (provider, mut spec) = (Setup::inside().start().await, database());
+    spec.pod.seeds.push(Seed { volume: "data".to_owned(), from: SeedSource::Image });
+    spec.pod.volumes.push(Volume { name: "site".to_owned(), source: file(Value::Text("x".repeat(3 << 19))) });
+    spec.pod.containers[0].mounts =
+        vec![Mount { volume: "site".to_owned(), path: "/srv".to_owned(), sub_path: None, read_only: false }];
+    let spec = &provider.object(&provider.run(spec).await)["spec"];
+    assert_eq!(spec["volumes"][0], json!({"name": "site", "emptyDir": {}}));
+    assert_eq!(spec["volumes"][2]["projected"]["sources"].as_array().unwrap().len(), 2);
+    assert_eq!(spec["containers"][0]["volumeMounts"][0]["readOnly"], true);
+}
+
+#[tokio::test(start_paused = true)]
 async fn seeded_volume_is_a_folder_that_a_container_of_its_image_fills_first() {
     let (provider, mut spec) = (Setup::inside().start().await, database());
     let (volume, path) = ("data".to_owned(), "/var/db".to_owned());

@@ -28,6 +28,8 @@ pub(crate) enum Action {
     Open,
     /// Gives an empty volume the files, the owner and the permissions of this folder.
     CopyFromImage(String),
+    /// Writes files that containers only read.
+    Write(Files),
     /// Merges submitted files into the volume.
     Merge {
         /// Their owner, as `USER[:GROUP]`.
@@ -68,6 +70,14 @@ impl Action {
                 File::open(folder.join(".."))?.sync_all()?;
             }
             Self::CopyFromImage(_) => {}
+            Self::Write(files) => {
+                for (path, content, mode) in files {
+                    let path = folder.join(path);
+                    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+                    fs::write(&path, content)?;
+                    fs::set_permissions(path, Permissions::from_mode(mode & 0o777))?;
+                }
+            }
             Self::Merge { user, files, mount: (container, path), is_single_file } => {
                 let owner = Owner::of(&user, &fs::read_to_string("/etc/passwd").unwrap_or_default());
                 let conflicts = Seed { volume: 0, owner, files, earlier: Record::new() }.merge(folder)?;
