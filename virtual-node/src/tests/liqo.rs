@@ -29,8 +29,15 @@ async fn peered() -> Cluster {
 }
 
 fn offload(cluster: &Cluster, pod: &str) {
+    offload_with(cluster, pod, |_| ());
+}
+
+fn offload_with(cluster: &Cluster, pod: &str, change: impl FnOnce(&mut Value)) {
     let toleration = json!({"key": TAINT, "operator": "Exists", "effect": "NoExecute"});
-    cluster.create_with(pod, |pod| pod["spec"]["tolerations"].as_array_mut().unwrap().push(toleration));
+    cluster.create_with(pod, |pod| {
+        pod["spec"]["tolerations"].as_array_mut().unwrap().push(toleration);
+        change(&mut pod["spec"]);
+    });
 }
 
 /// Waits for the only slice, and returns its path.
@@ -57,6 +64,7 @@ async fn running() -> (Cluster, String, String) {
     offload(&cluster, "web");
     let slice = slice(&cluster).await;
     let node = make_node(&cluster, &slice).await;
+    Kubelet::start(cluster.api.clone()).run(&format!("{PODS}/web"), true);
     (cluster, slice, node)
 }
 
@@ -231,4 +239,46 @@ async fn pod_gets_a_node_of_this_program_and_the_reason_if_liqo_cannot_run_it() 
     cluster.create("web");
     cluster.until_running("web").await;
     assert!(cluster.has_event("web", "Liqo doesn't offload the pod shop/web"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_that_the_quota_would_refuse_or_keep_counting_gets_a_node_of_this_program() {
+    type Change = fn(&mut Value);
+    let cases: [(Change, &str); 4] = [
+        (|pod| pod["restartPolicy"] = json!("Never"), "runs to completion"),
+        (|pod| pod["restartPolicy"] = json!("OnFailure"), "runs to completion"),
+        (|pod| pod["containers"][0]["resources"]["requests"]["cpu"] = json!("400m"), "its container 'main'"),
+        (|pod| pod["initContainers"] = json!([{"name": "setup", "image": "web:1"}]), "its container 'setup'"),
+    ];
+    for (change, reason) in cases {
+        let cluster = peered().await;
+        offload_with(&cluster, "web", change);
+        cluster.until("the pod has the reason", || cluster.has_event("web", reason)).await;
+        assert_eq!(purchases(&cluster), 0, "{reason}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_that_liqo_never_starts_does_not_keep_its_contract() {
+    let cluster = peered().await;
+    offload_with(&cluster, "web", |pod| pod["containers"][0]["resources"]["limits"]["memory"] = json!("67108864"));
+    let slice = slice(&cluster).await;
+    make_node(&cluster, &slice).await;
+    let _kubelet = Kubelet::start(cluster.api.clone());
+    until_ended(&cluster, &slice).await;
+    assert!(cluster.has_event("web", "Liqo has not started the pod") && cluster.pod("web").is_none());
+    offload(&cluster, "next");
+    cluster.until("Liqo gets no second try", || cluster.has_event("next", "did not start one of its pods")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_pod_closes_its_node_but_the_other_pods_run_on() {
+    let (cluster, slice, node) = running().await;
+    let _kubelet = Kubelet::start(cluster.api.clone());
+    offload_with(&cluster, "job", |pod| pod["nodeName"] = json!(node.rsplit('/').next()));
+    cluster.until_gone(&format!("{PODS}/job")).await;
+    assert_eq!(cluster.api.find(&node).unwrap()["spec"]["unschedulable"], true);
+    for path in [slice, format!("{PODS}/web")] {
+        assert!(cluster.api.find(&path).unwrap()["metadata"]["deletionTimestamp"].is_null());
+    }
 }

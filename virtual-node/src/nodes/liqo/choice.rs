@@ -5,7 +5,7 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Error, ResourceExt as _, api::DynamicObject};
 use kubernetes::{
-    liqo::{ClusterId, Obstacle, TAINT, new_slice, own_cluster, tenant_namespace},
+    liqo::{ClusterId, Obstacle, TAINT, new_slice, own_cluster, refused_container, tenant_namespace},
     with_timeout,
 };
 
@@ -18,13 +18,23 @@ pub(super) enum Reason {
     NoPods,
     #[error("Liqo doesn't offload the pod {0}: run `liqoctl offload namespace`, and create the pod again")]
     NotOffloaded(String),
+    #[error("the pod {0} runs to completion, and Liqo's quota would keep counting it until it is deleted")]
+    Completes(String),
+    #[error(
+        "Liqo's quota would refuse the pod {0}: to use Liqo, give its container '{1}' requests for cpu and memory, and \
+         limits that equal its requests"
+    )]
+    Refused(String, String),
     #[error("contracts with GPUs don't use Liqo")]
     Gpus,
     #[error("this node finds no Liqo in its cluster: run `tombolo doctor`")]
     NoLiqo,
     #[error("Liqo has not peered this cluster with the provider's cluster {0}: run `liqoctl peer`")]
     NotPeered(ClusterId),
-    #[error("Liqo did not create a node for the last contract with this provider: run `liqoctl info peer`")]
+    #[error(
+        "Liqo did not create a node for the last contract with this provider, or did not start one of its pods: run \
+         `liqoctl info peer`"
+    )]
     HasFailed,
     #[error(transparent)]
     Provider(#[from] Obstacle),
@@ -43,9 +53,7 @@ pub(super) async fn choose(
     pods: &[&Arc<Pod>],
 ) -> Result<DynamicObject, Reason> {
     let contract = claim.contract.filter(|_| !pods.is_empty()).ok_or(Reason::NoPods)?;
-    if let Some(pod) = pods.iter().find(|pod| !is_offloaded(pod)) {
-        return Err(Reason::NotOffloaded(format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any())));
-    }
+    pods.iter().try_for_each(|pod| check(pod))?;
     if !claim.resources.gpu.is_zero() {
         return Err(Reason::Gpus);
     }
@@ -61,6 +69,16 @@ pub(super) async fn choose(
         Some(tenant) => Ok(new_slice(&contract, &claim.resources, &own, &provider, &tenant)),
         None => Err(Reason::NotPeered(provider)),
     }
+}
+
+/// Checks that Liqo would run a pod, and give its room to the next one.
+fn check(pod: &Pod) -> Result<(), Reason> {
+    let name = format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any());
+    let Some(spec) = pod.spec.as_ref().filter(|_| is_offloaded(pod)) else { return Err(Reason::NotOffloaded(name)) };
+    if spec.restart_policy.as_deref().is_some_and(|policy| policy != "Always") {
+        return Err(Reason::Completes(name));
+    }
+    refused_container(spec).map_or(Ok(()), |container| Err(Reason::Refused(name, container.name.clone())))
 }
 
 /// Returns whether the scheduler may bind a pod to Liqo's nodes.

@@ -29,7 +29,9 @@ use crate::{
 const DENIAL_TIMEOUT: Span = Span::secs(20);
 /// How long a slice may lack a node that is ready. Liqo starts a pod for each node, whose image it may have to pull.
 const NODE_TIMEOUT: Span = Span::secs(300);
-/// How long new contracts don't use Liqo with a provider for which it has made no node: the buyer pays for each attempt.
+/// How long a pod on a ready node may lack the status of its containers. Liqo reports none for a pod that the provider refuses.
+const STATUS_TIMEOUT: Span = Span::secs(120);
+/// How long new contracts don't use Liqo with a provider at which it has failed: the buyer pays for each attempt.
 const FAILURE_PAUSE: Span = Span::secs(600);
 /// How long the pods of a node may take to end: those of a lost provider never do.
 const DRAIN_GRACE: Span = Span::secs(90);
@@ -68,7 +70,7 @@ pub(super) struct LiqoManager {
     /// How long a node without pods stays.
     idle: Span,
     claims: BTreeMap<IntentId, State>,
-    /// When a slice was last given up before it had a node, by the tenant namespace of its provider.
+    /// When Liqo last failed to make a node or to start a pod, by the tenant namespace of the provider.
     failures: BTreeMap<Option<String>, Time>,
 }
 
@@ -82,6 +84,8 @@ struct State {
     unready_since: Option<Time>,
     denied_since: Option<Time>,
     idle_since: Option<Time>,
+    /// Since when each pod without a status has been on its ready node, by the pod's uid.
+    unreported_since: BTreeMap<Option<String>, Time>,
     /// Since when its pods have to leave.
     ends_since: Option<Time>,
 }
@@ -109,7 +113,7 @@ impl LiqoManager {
         self.claims.contains_key(claim)
     }
 
-    /// Returns whether Liqo has lately made no node for the provider of this slice.
+    /// Returns whether Liqo has lately failed at the provider of this slice.
     pub(super) fn has_failed(&self, slice: &DynamicObject) -> bool {
         self.failures.contains_key(&slice.namespace())
     }
@@ -171,7 +175,12 @@ impl LiqoManager {
                 state.end(now, parts, &mut out);
             } else {
                 out.extend(state.wanted.clone().map(Step::CreateSlice));
-                state.keep(now, self.idle, parts, &mut out);
+                let (refused, others) = state.split_refused(now, parts);
+                if let Some((slice, node)) = slice.zip(parts.node).filter(|_| !refused.is_empty()) {
+                    self.failures.insert(slice.namespace(), now);
+                    turn_away(node, refused, &mut out);
+                }
+                state.keep(now, self.idle, Parts { pods: &others, ..parts }, &mut out);
             }
         }
         out
@@ -196,6 +205,19 @@ impl State {
                 )
             }),
         }
+    }
+
+    /// Returns the pods that Liqo has not started in time, and the others. The scheduler doesn't know Liqo's quota, and binds any
+    /// pod that seems to fit.
+    fn split_refused(&mut self, now: Time, Parts { node, pods, .. }: Parts<'_>) -> (Vec<Arc<Pod>>, Vec<Arc<Pod>>) {
+        let is_unreported = |pod: &&Arc<Pod>| {
+            let has_status = pod.status.as_ref().is_some_and(|status| status.container_statuses.is_some());
+            !has_status && uses_node(pod) && node.is_some_and(is_ready)
+        };
+        let since = |pod: &Arc<Pod>| (pod.uid(), self.unreported_since.get(&pod.uid()).copied().unwrap_or(now));
+        self.unreported_since = pods.iter().filter(is_unreported).map(since).collect();
+        let is_overdue = |since: &Time| now.since(*since) >= STATUS_TIMEOUT;
+        pods.iter().cloned().partition(|pod| self.unreported_since.get(&pod.uid()).is_some_and(is_overdue))
     }
 
     /// Labels the node of an open claim, and deletes its slice after some time without pods.
@@ -241,6 +263,19 @@ impl State {
 
     fn awaits_pods(&self, now: Time) -> bool {
         self.ready_at.is_none_or(|time| now.since(time) < SCHEDULING_TIMEOUT)
+    }
+}
+
+/// Evicts refused pods, once their replacements can't get the same node. Its other pods run on.
+fn turn_away(node: &Node, refused: Vec<Arc<Pod>>, out: &mut Vec<Step>) {
+    if !is_cordoned(node) || is_cordoned_as_idle(node) {
+        return out.push(Step::Act(Action::Cordon { node: node.name_any(), is_idle: false }));
+    }
+    for pod in refused.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
+        let reason = format!(
+            "Liqo has not started the pod within {STATUS_TIMEOUT}, so it is evicted: its FailedReflection events tell why"
+        );
+        out.extend([Action::Warn { pod: Arc::clone(&pod), reason }, Action::EvictPod(pod)].map(Step::Act));
     }
 }
 
