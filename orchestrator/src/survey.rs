@@ -75,6 +75,8 @@ enum Obstacle {
     Closed(String),
     OverLimit(Shortage),
     TooSmall(Shortage),
+    /// The same for a cluster, whose offer grows when its own pods end.
+    TooSmallNow(Shortage),
     Unmet(Unmet),
     /// Its rules for dividing an offer allow no such share.
     Indivisible,
@@ -87,7 +89,7 @@ impl Obstacle {
         match self {
             Self::Full { .. } | Self::StorageInUse | Self::Closed(_) => 0,
             Self::OverLimit(_) => 1,
-            Self::TooSmall(_) => 2,
+            Self::TooSmall(_) | Self::TooSmallNow(_) => 2,
             Self::NoOffer(Access::Offline | Access::Draining | Access::Suspended) => 3,
             Self::Unmet(Unmet { is_ability: true, .. }) => 4,
             Self::NoOffer(Access::Open | Access::Unshared | Access::Unknown) => 5,
@@ -113,6 +115,11 @@ impl Obstacle {
             ),
             Self::TooSmall(Shortage { resource, wanted, available }) => format!(
                 "the job can never fit on {name}: a task needs {}, but the offer has {} in total",
+                amount(*resource, *wanted),
+                amount(*resource, *available)
+            ),
+            Self::TooSmallNow(Shortage { resource, wanted, available }) => format!(
+                "a task needs {}, but the cluster of {name} offers only {} on a machine right now",
                 amount(*resource, *wanted),
                 amount(*resource, *available)
             ),
@@ -151,7 +158,8 @@ impl Offer {
         let fit = selector.fit(&idle, self.round_trip_ms);
         let need = fit.as_ref().map_or_else(|| selector.need(), |fit| fit.partition);
         self.limit.map_or(Ok(()), |limit| limit.holds(&need)).map_err(Obstacle::OverLimit)?;
-        idle.base.holds(&need).map_err(Obstacle::TooSmall)?;
+        let too_small = if idle.properties.is_from_cluster() { Obstacle::TooSmallNow } else { Obstacle::TooSmall };
+        idle.base.holds(&need).map_err(too_small)?;
         fit.map(|_| need).ok_or(Obstacle::Indivisible)
     }
 
