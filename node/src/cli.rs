@@ -175,6 +175,12 @@ enum Command {
         /// USER or USER:GROUP
         name: String,
     },
+    /// Answer at the address of Docker's name server; the daemon starts this in a pod
+    #[command(name = "forward-names", hide = true)]
+    ForwardNames {
+        /// The pod's own name server
+        server: std::net::IpAddr,
+    },
     /// Receive the files of a library; the daemon starts this in a pod
     #[command(name = "receive-files", hide = true)]
     ReceiveFiles {
@@ -519,6 +525,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::ServeRelay => Ok(runtime::serve_relay().await?),
         Command::InstallProgram => Ok(runtime::install_program()?),
         Command::FindUser { name } => Ok(runtime::find_user(&name)?),
+        Command::ForwardNames { server } => Ok(runtime::forward_names(server).await?),
         Command::ReceiveFiles { folder } => Ok(runtime::receive_files(std::io::stdin().lock(), &folder)?),
         Command::ServeImages { target } => Ok(runtime::serve_images(target).await?),
         Command::ServeNetworkTest { target } => Ok(runtime::serve_network_test(target).await?),

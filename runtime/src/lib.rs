@@ -35,7 +35,8 @@ pub use gpus::{Problem as GpuProblem, Survey as MachineGpus};
 pub use kubernetes::{
     ClusterAccess, ClusterError, Displacement, Gpu, GpuObstacle, GpuPool, GpuSurvey, Kubernetes, KubernetesConfig,
     Machine, POD_FILES, Placeholder, PriorityClasses, RelayConfig, Right, UnusableGpus, VolumeLimits, find_user,
-    install_program, liqo, receive_files, requested, serve_images, serve_network_test, serve_pod_files, serve_relay,
+    forward_names, install_program, liqo, receive_files, requested, serve_images, serve_network_test, serve_pod_files,
+    serve_relay,
 };
 pub use wasm_driver::{
     Cache, CacheError, CacheLimits, CompilerProcess, Config, Customers, InUse, Kind, NotAComponent, OpenError, Wasm,

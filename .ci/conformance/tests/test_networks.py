@@ -22,6 +22,7 @@ ASK = """
     client.sendto(b"hello", ("echo", 5353))
     print(client.recv(100).decode())
 """
+PROXY = "server { listen 80; resolver 127.0.0.11; set $name web; location / { proxy_pass http://$name; } }"
 DATAGRAMS = """
     services:
       echo: {image: @tools, command: python3 /echo.py, init: true, ports: [5353/udp], volumes: [./echo.py:/echo.py:ro]}
@@ -55,6 +56,19 @@ def test_a_name_follows_its_service_through_a_restart(mira):
     eventually(lambda: page(mira, "web"))
     mira.restart("web")
     assert eventually(lambda: page(mira, "web")) == "welcome"
+
+
+def test_nginx_follows_a_service_with_docker_s_name_server(mira):
+    mira.write("proxy.conf", PROXY)
+    mira.submit("""
+        services:
+          web: {image: @nginx}
+          proxy: {image: @nginx, volumes: [./proxy.conf:/etc/nginx/conf.d/default.conf:ro]}
+          client: {image: @tools}
+    """)
+    assert eventually(lambda: page(mira, "proxy")) == "welcome"
+    mira.restart("web")
+    assert eventually(lambda: page(mira, "proxy")) == "welcome"
 
 
 def test_services_exchange_datagrams(mira):

@@ -20,7 +20,7 @@
 //! | `liqo.rs`, `liqo/` | contracts whose pods Liqo runs |
 //! | `names.rs`, `output.rs` | names of other workloads as Services; output of containers |
 //! | `name_service.rs`, `service_slots.rs` | one of these Services; their number |
-//! | `name_server.rs`, `neighbours.rs` | the name server of a pod; the pods that it reaches on all ports |
+//! | `name_server.rs`, `docker_resolver.rs`, `neighbours.rs` | the name server of a pod; Docker's address for it; the pods that it reaches on all ports |
 //! | `report.rs`, `calls.rs`, `usage.rs` | for customers: the state of their containers; commands, logs and ports; their usage |
 //! | `endpoint.rs`, `connections.rs` | the address at which pods reach this node; connections with them |
 //! | `relay.rs`, `relay_pod.rs` | connections through a pod of this program, for a node outside the cluster; that pod |
@@ -42,6 +42,7 @@ mod connections;
 mod copies;
 mod copying;
 mod displacement;
+mod docker_resolver;
 mod endpoint;
 mod endpoint_slices;
 mod errors;
@@ -86,6 +87,7 @@ pub use self::access::ClusterAccess;
 pub use self::config::{ClusterError, KubernetesConfig, PriorityClasses, RelayConfig};
 pub use self::copies::{CopiedRows, Copies};
 pub use self::displacement::Displacement;
+pub use self::docker_resolver::forward_names;
 pub use self::endpoint_slices::{address_type, endpoint_slices, slice_labels};
 pub use self::errors::{unless_missing, with_timeout};
 pub use self::files::receive_files;

@@ -110,7 +110,11 @@ impl PodTask {
         let folders = library::folders(&spec.id, library::references(&spec.pod), &*self.library).await?;
         let images = PodImages::new(spec, &*self.library, self.images.as_ref()).await?;
         let keeps_files = data.options().lifetimes == Lifetimes::Docker;
-        let configs = ImageConfigs::read(spec, &*self.library, |it| keeps_files || it.worker || it.image_check).await?;
+        let configs = ImageConfigs::read(spec, &*self.library, |it| keeps_files || it.worker || it.image_check).await;
+        // A pod from before a restart of this node runs on without its registry.
+        let runs =
+            || cluster.pods.find(key).is_some_and(|pod| Cluster::is_same(&pod, spec) && !status::has_ended(&pod));
+        let configs = configs.or_else(|ended| if runs() { Ok(ImageConfigs::default()) } else { Err(ended) })?;
         let created = cluster.create_contract(&key.0, contract_of(&spec.id), &spec.within, &spec.place).await;
         created.map_err(|error| self.refusal(&error))?;
         let owner = cluster.create_owner(key).await.map_err(|error| self.refusal(&error))?;

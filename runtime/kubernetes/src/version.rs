@@ -10,6 +10,8 @@ pub struct ClusterVersion {
 }
 
 impl ClusterVersion {
+    /// The first version that runs sidecars.
+    pub(super) const SIDECARS: Self = Self { minor: 29 };
     /// The first version in which containers can wait before their stop without a program for that.
     pub(super) const SLEEP: Self = Self { minor: 30 };
     /// The first version with the stable objects of dynamic resource allocation.
