@@ -215,7 +215,7 @@ impl Capacity {
             Some(NoticeCause::Pause)
         } else if self.guests.last_call(guest.notice).is_some_and(|at| at <= now) {
             Some(NoticeCause::Hours)
-        } else if is_storage_only(&allocation.resources) {
+        } else if guest.is_collector && is_storage_only(&allocation.resources) {
             Some(NoticeCause::Owner)
         } else {
             allocation.devices.iter().any(|gpu| self.is_used_outside(gpu)).then_some(NoticeCause::OutsideUse)

@@ -131,3 +131,27 @@ fn full_machine_admits_a_few_collectors_for_a_limited_time() {
     n.start_slot(5, MIRA, part);
     assert_eq!([n.pass(1798), n.pass(1)], ["", "Notice(5,Owner)"]);
 }
+
+#[test]
+fn probe_for_more_storage_is_no_collector_and_gets_no_notice() {
+    let mut config = config();
+    config.offers[0].base.storage = kernel::Quantity::bytes(1 << 30);
+    let mut n = Node::new(config);
+    let granted = n.tell(ToRear::Reserve {
+        holder: None,
+        excess: None,
+        allocation: allocation(1),
+        buyer: node(MIRA),
+        flavour: n.edge(),
+        partition: Resources { storage: kernel::Quantity::bytes(1 << 20), ..Resources::default() },
+        ceiling: rate("9EUR/h"),
+        is_probe: true,
+        workload: None,
+        name: allocation(1),
+        customer: Box::new(Customer::Foreign),
+        domain: DomainKey([MIRA; 32]),
+        standby: None,
+        trace: Trace::None,
+    });
+    assert_eq!([granted, n.pass(1)], [GRANTED, ""]);
+}
