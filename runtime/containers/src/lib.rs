@@ -81,6 +81,7 @@ mod parts;
 mod planning;
 mod platforms;
 mod pod_folder;
+mod podman;
 mod pressure;
 mod priority;
 mod probes;

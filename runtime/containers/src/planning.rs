@@ -119,10 +119,10 @@ impl Planner<'_> {
             let started_at = found.state.and_then(|state| time(state.started_at.as_deref()));
             let is_there =
                 matches!(earlier, Earlier::Running(since) if started_at > since || parts.running.contains(&name));
-            let own_check = || image.check.clone().filter(|_| container.image_check);
+            let own_check = if container.image_check { engine.check_of(&image).await.map_err(lost)? } else { None };
             members.push(Arc::new(Member {
                 container: Container {
-                    readiness_probe: container.readiness_probe.clone().or_else(own_check),
+                    readiness_probe: container.readiness_probe.clone().or(own_check),
                     ..container.clone()
                 },
                 is_adopted: AtomicBool::new(is_there),

@@ -3,18 +3,11 @@
 //! A weight only counts among sibling control groups, so the container's group moves to the top of the hierarchy. The engine makes
 //! all changes, and only to the groups of this node's containers.
 
-use std::io;
-
 use bollard::errors::Error;
 use bollard::models::{ContainerUpdateBody, HostConfig};
-use bytes::Bytes;
 use driver::spec::Limits;
-use http_body_util::Full;
-use hyper::Request;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use hyper::Method;
 use serde_json::json;
-use tokio::net::UnixStream;
 
 use super::cgroups;
 use super::engine::Engine;
@@ -97,19 +90,8 @@ impl Engine {
         }
         let change =
             json!({ "cpu": { "shares": cpu_shares }, "blockIO": blkio_weight.map(|it| json!({ "weight": it })) });
-        let updated = tokio::time::timeout(self.docker.timeout(), self.update_in_podman(name, change.to_string()));
-        Ok(updated.await.map_err(|_| Error::RequestTimeoutError)??)
-    }
-
-    /// Podman 4 has this call only in its own API.
-    async fn update_in_podman(&self, name: &str, resources: String) -> io::Result<()> {
-        let stream = UnixStream::connect(self.socket().ok_or(io::ErrorKind::NotConnected)?).await?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        tokio::spawn(connection);
-        let request = Request::post(format!("/v4.3.0/libpod/containers/{name}/update")).header("host", "localhost");
-        let request = request.body(Full::new(Bytes::from(resources))).map_err(io::Error::other)?;
-        let status = sender.send_request(request).await.map_err(io::Error::other)?.status();
-        if status.is_success() { Ok(()) } else { Err(io::Error::other(format!("Podman responded with {status}"))) }
+        // Podman 4 has this call only in its own API.
+        self.call_podman(Method::POST, &format!("containers/{name}/update"), change.to_string()).await.map(drop)
     }
 }
 
