@@ -129,7 +129,10 @@ impl Objects {
         if patch["metadata"]["uid"].is_string() && patch["metadata"]["uid"] != object["metadata"]["uid"] {
             return Err(409);
         }
-        if let Some(changed) = patch["status"]["conditions"].as_array_mut().filter(|_| is_strategic) {
+        // Indexing would add the field as `null`, which removes the object's conditions.
+        if let Some(changed) =
+            patch.pointer_mut("/status/conditions").and_then(Value::as_array_mut).filter(|_| is_strategic)
+        {
             let known = object["status"]["conditions"].as_array().cloned().unwrap_or_default();
             let stays = |known: &Value| !changed.iter().any(|it| it["type"] == known["type"]);
             let staying: Vec<_> = known.into_iter().filter(stays).collect();
