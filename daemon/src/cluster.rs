@@ -7,7 +7,9 @@
 //! | `federations.rs` | the domain's federations as objects of the cluster |
 //! | `liqo.rs` | the contracts whose pods Liqo runs |
 //! | `placeholders.rs` | the machine of each contract; the capacity of contracts that run nothing yet |
+//! | `displacements.rs` | the contracts that have lost their room |
 
+mod displacements;
 mod federations;
 mod liqo;
 mod offers;
@@ -166,6 +168,7 @@ impl Seller {
         tokio::join!(
             self.offer_machines(),
             self.keep_placeholders(),
+            self.report_displacements(),
             self.test_network(),
             self.copy_federations(),
             self.serve_liqo(),

@@ -62,8 +62,6 @@ pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernete
                 .chain(cluster.carries_udp().then_some(UDP))
                 .collect()
         }
-        Some(cluster) if cluster.receives_files() => &[library::FILES],
-        Some(_) => &[],
     };
     config.vfabric.runtimes.extend(words.iter().map(|word| (*word).to_owned()));
     config.offer.iter_mut().for_each(|offer| add_runtimes(offer, words));
@@ -223,7 +221,11 @@ pub(crate) async fn connect_cluster(
         clock,
         network,
     };
-    let cluster = Kubernetes::connect(settings, events).await?;
+    let mut classes = runtime::PriorityClasses::default();
+    classes.guest = some(&config.kube_guest_class);
+    classes.firm = some(&config.kube_firm_class);
+    classes.reclaim = some(&config.kube_reclaim_class);
+    let cluster = Kubernetes::connect(settings, events).await?.with_priority_classes(classes);
     cluster.limit_services(usize::try_from(config.kube_services).unwrap_or(usize::MAX));
     Ok(cluster)
 }
