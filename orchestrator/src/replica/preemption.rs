@@ -40,7 +40,12 @@ impl Replica {
     }
 
     fn stays_with_files(&self) -> bool {
-        self.policy.stays_with_files(self.has_siblings) && self.container_files().is_some()
+        self.policy.stays_with_files(self.has_siblings) && self.container_files().is_some() && !self.loses_files()
+    }
+
+    /// Returns whether all its files end with its container. A cluster only keeps the mounted files that it may write.
+    fn loses_files(&self) -> bool {
+        self.data.is_some_and(|data| data.cluster.is_some() && !data.has_writable_files)
     }
 
     /// Returns whether a preemption has tied it to its container's files.
@@ -129,11 +134,17 @@ impl ReplicaSet {
         } else if replica.policy.stays_with_files(replica.has_siblings) {
             // Until it has started, nobody knows whether its image has a volume.
             replica.run().filter(|run| run.status != Status::Starting)?;
-            return Some(format!(
-                "the lender can take the machine back with {notice} of notice. The workload then stops until the machine is \
-                 available again, and keeps its files. If the workload doesn't need its files, set {} to let it move instead",
-                replica.ephemeral_key()
-            ));
+            if !replica.loses_files() {
+                let is_in_cluster = replica.data.is_some_and(|data| data.cluster.is_some());
+                let files = if is_in_cluster { "mounted files" } else { "files" };
+                return Some(format!(
+                    "the lender can take the machine back with {notice} of notice. The workload then stops until the machine \
+                     is available again, and keeps its {files}. If the workload doesn't need its files, set {} to let it move \
+                     instead",
+                    replica.ephemeral_key()
+                ));
+            }
+            ". The workload then moves, and loses the files that it has written".to_owned()
         } else if replica.policy.data.keeps_files() {
             ". The workload's replicas then move, and lose the files that they have written".to_owned()
         } else {

@@ -3,7 +3,10 @@
 
 use kernel::{Quantity, Span};
 use manager_messages::DataPlace;
-use rear_proto::{Code, Refusal};
+use rear_proto::{
+    Code, Refusal,
+    selector::{Field, Filter, WordTest},
+};
 
 use super::revision::UpdateKind;
 use crate::{
@@ -99,7 +102,12 @@ impl Versions<'_> {
     /// Returns whether `next` asks anything of its provider that `replica` doesn't.
     pub(super) fn needs_more(&self, replica: &Replica, next: &Replica) -> bool {
         let [old, new] = [replica, next].map(|it| selector(it.workload(), &self.old.intent().place, &[]));
-        let mut words = new.filters.iter().filter(|it| matches!(it, rear_proto::selector::Filter::Word(..)));
+        let is_in_cluster = replica.data().is_some_and(|data| data.cluster.is_some());
+        let mut words = new.filters.iter().filter(|it| match it {
+            // Only clusters list what they lack.
+            Filter::Word(Field::Runtime, WordTest::NotIn(_)) => is_in_cluster,
+            other => matches!(other, Filter::Word(..)),
+        });
         old.need().holds(&new.need()).is_err() || words.any(|word| !old.filters.contains(word))
     }
 

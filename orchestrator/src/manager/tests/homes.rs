@@ -21,7 +21,7 @@ fn two_services() -> Intent {
 }
 
 /// Gives a request a place in the cluster with this number.
-fn place_in_cluster(harness: &mut Harness, request: u64, number: u8) -> Vec<Effect> {
+pub(super) fn place_in_cluster(harness: &mut Harness, request: u64, number: u8) -> Vec<Effect> {
     send(harness, ToOrchestrator::LookedUp { request: RequestId(request), local: None });
     send(harness, ToOrchestrator::InCluster { request: RequestId(request), cluster: cluster(number) });
     sell(harness, request, number)

@@ -94,3 +94,12 @@ fn a_move_reports_that_the_files_stay_behind() {
     let events = format!("{:?}", Vec::from_iter(harness.manager.events(&ID)));
     assert!(events.contains("without the files"), "{events}");
 }
+
+#[test]
+fn a_container_in_a_cluster_has_no_files_to_wait_for() {
+    let mut harness = Harness::new();
+    harness.submit_intent(service());
+    super::homes::place_in_cluster(&mut harness, 1, 5);
+    status(&mut harness, 1, Status::Running);
+    assert_eq!(give_notice(&mut harness), ["look up 2"]);
+}
