@@ -184,7 +184,8 @@ pub struct DuplicateNode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Warning {
     /// `removed`, `duplicate-key`, `issuers`, `certificate`, `clock`, `replication`, `disk`, `draining`, `connections`, `ports`,
-    /// `supernodes`, `partners`, `access`, `intents`, `schedules`, `silence`, `data`, `repaired`, `engine` or `gpus`.
+    /// `supernodes`, `partners`, `access`, `proposals`, `intents`, `schedules`, `silence`, `data`, `repaired`, `engine` or
+    /// `gpus`.
     pub kind: EnumValue,
     /// The problem.
     pub text: String,

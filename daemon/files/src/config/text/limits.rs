@@ -17,7 +17,7 @@ const NO_LIMITS: &[(&str, &str)] = &[
     (
         "runtime",
         "reach scratch registries shared-images oci-runtime sudo containers docker-stats cdi-dirs check-gpus-every kube-context
-         count-outside-use always-lent-cores
+         count-outside-use always-lent-cores kube-guest-class kube-firm-class kube-reclaim-class
          reaches-pods isolates-pods kube-image kube-image-port kube-role kube-service time-sliced-for-partners liqo liqo-namespace",
     ),
     ("virtual-nodes", "enabled delay idle port service-ports fluidos kube-role liqo"),
