@@ -26,6 +26,7 @@ mod guests;
 mod habits;
 mod help;
 mod in_place;
+mod in_pod;
 mod intents;
 mod job;
 mod job_state;
@@ -163,42 +164,8 @@ enum Command {
         #[arg(last = true)]
         command: Vec<String>,
     },
-    /// Connect a cluster's pods with a daemon elsewhere; the daemon starts this in a pod
-    #[command(name = "serve-relay", hide = true)]
-    ServeRelay,
-    /// Copy this program to a volume; the daemon starts this in a pod
-    #[command(name = "install-program", hide = true)]
-    InstallProgram,
-    /// Report the ids of a user of this container's image; the daemon starts this in a pod
-    #[command(name = "find-user", hide = true)]
-    FindUser {
-        /// USER or USER:GROUP
-        name: String,
-    },
-    /// Answer at the address of Docker's name server; the daemon starts this in a pod
-    #[command(name = "forward-names", hide = true)]
-    ForwardNames {
-        /// The pod's own name server
-        server: std::net::IpAddr,
-    },
-    /// Receive the files of a library; the daemon starts this in a pod
-    #[command(name = "receive-files", hide = true)]
-    ReceiveFiles {
-        /// The folder for them
-        folder: PathBuf,
-    },
-    /// Connect the machines of a cluster with the images of libraries; the daemon starts this in pods
-    #[command(name = "serve-images", hide = true)]
-    ServeImages {
-        /// The address of the daemon
-        target: std::net::SocketAddr,
-    },
-    /// Tell each client whether this program can connect to an address; the daemon starts this in a pod
-    #[command(name = "serve-network-test", hide = true)]
-    ServeNetworkTest {
-        /// The address
-        target: std::net::SocketAddr,
-    },
+    #[command(flatten)]
+    InPod(in_pod::PodCommand),
     /// Serve a page; the demonstration runs this in its containers
     #[command(name = "serve-tier", hide = true)]
     ServeTier,
@@ -522,13 +489,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Run(args) => node::run(&global, args, None).await,
         // `main` runs it.
         Command::ReadTables { .. } | Command::ServeSockets { .. } | Command::RunTasks { .. } => Ok(()),
-        Command::ServeRelay => Ok(runtime::serve_relay().await?),
-        Command::InstallProgram => Ok(runtime::install_program()?),
-        Command::FindUser { name } => Ok(runtime::find_user(&name)?),
-        Command::ForwardNames { server } => Ok(runtime::forward_names(server).await?),
-        Command::ReceiveFiles { folder } => Ok(runtime::receive_files(std::io::stdin().lock(), &folder)?),
-        Command::ServeImages { target } => Ok(runtime::serve_images(target).await?),
-        Command::ServeNetworkTest { target } => Ok(runtime::serve_network_test(target).await?),
+        Command::InPod(command) => in_pod::run(command).await,
         Command::ServeTier => crate::demo::tier::serve().await,
         Command::Node(NodeCommand::Run(args)) => node::run(&global, args, Some(Role::Node)).await,
         Command::Node(NodeCommand::Start) => background::start_command(&global).await,

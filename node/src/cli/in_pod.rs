@@ -1,0 +1,61 @@
+//! The hidden commands that the daemon starts in the pods of a cluster.
+
+use std::{
+    net::{IpAddr, SocketAddr},
+    path::PathBuf,
+};
+
+use clap::Subcommand;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum PodCommand {
+    /// Connect a cluster's pods with a daemon elsewhere
+    #[command(name = "serve-relay", hide = true)]
+    ServeRelay,
+    /// Copy this program to a volume
+    #[command(name = "install-program", hide = true)]
+    InstallProgram,
+    /// Report the ids of a user of this container's image
+    #[command(name = "find-user", hide = true)]
+    FindUser {
+        /// USER or USER:GROUP
+        name: String,
+    },
+    /// Answer at the address of Docker's name server
+    #[command(name = "forward-names", hide = true)]
+    ForwardNames {
+        /// The pod's own name server
+        server: IpAddr,
+    },
+    /// Receive the files of a library
+    #[command(name = "receive-files", hide = true)]
+    ReceiveFiles {
+        /// The folder for them
+        folder: PathBuf,
+    },
+    /// Connect the machines of a cluster with the images of libraries
+    #[command(name = "serve-images", hide = true)]
+    ServeImages {
+        /// The address of the daemon
+        target: SocketAddr,
+    },
+    /// Tell each client whether this program can connect to an address
+    #[command(name = "serve-network-test", hide = true)]
+    ServeNetworkTest {
+        /// The address
+        target: SocketAddr,
+    },
+}
+
+pub(super) async fn run(command: PodCommand) -> anyhow::Result<()> {
+    match command {
+        PodCommand::ServeRelay => runtime::serve_relay().await?,
+        PodCommand::InstallProgram => runtime::install_program()?,
+        PodCommand::FindUser { name } => runtime::find_user(&name)?,
+        PodCommand::ForwardNames { server } => runtime::forward_names(server).await?,
+        PodCommand::ReceiveFiles { folder } => runtime::receive_files(std::io::stdin().lock(), &folder)?,
+        PodCommand::ServeImages { target } => runtime::serve_images(target).await?,
+        PodCommand::ServeNetworkTest { target } => runtime::serve_network_test(target).await?,
+    }
+    Ok(())
+}
