@@ -23,7 +23,7 @@ pub(super) struct Settings {
     /// The same without the overrides.
     in_file: Box<Config>,
     pub(super) overrides: Overrides,
-    is_read_only: bool,
+    pub(super) is_read_only: bool,
     text: String,
     /// The names of the changed settings.
     pub(super) changes: Vec<String>,

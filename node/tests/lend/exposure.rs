@@ -1,17 +1,20 @@
 //! Loans at a node whose configuration also exposes its offers.
 
+use std::{fs, os::unix::fs::PermissionsExt as _};
+
 use tombolo::sandbox::Sandbox;
 
 use super::{Machine, until};
 use crate::support::{self, offer, page, refused, rows, text, without_wait};
 
-/// Returns a node that exposes four cores to these partners.
+/// Returns a node that exposes four cores to these partners in a read-only configuration, like that of the chart.
 async fn lender(sandbox: &Sandbox, partners: &str) -> Machine {
     let mut ben = Machine::new(sandbox, "ben");
-    ben.run(&["init", "--domain", "ben", "--no-offer", "--runtime", "wasm"]).await;
+    ben.run(&["init", "--domain", "ben", "--role", "supernode", "--no-offer", "--runtime", "wasm"]).await;
     ben.0.use_loopback().unwrap();
     let rule = format!("[transport]\nmap-ports = false\n[[discovery.expose]]\npartners = {partners}");
     ben.0.configure(&format!("{rule}\n{}", offer("4", "1Gi", 10))).unwrap();
+    fs::set_permissions(ben.0.dir().join("config.toml"), fs::Permissions::from_mode(0o444)).unwrap();
     ben.run(&["node", "start"]).await;
     ben
 }

@@ -108,11 +108,19 @@ pub(super) async fn offer_machine(settings: &mut Settings, data: &DataDir, clien
         let offers = machine.offers(&programs.runtimes, &programs.gpus);
         settings.change("offer", |text| with_offers(text, &offers))?;
     }
-    if engine.is_ok() && !runs_containers(&config) {
-        let runtimes = extended(&config.vfabric.runtimes, &[RUNTIME.to_owned()]);
-        settings.change("runtimes", |text| with_containers(&with_setting(text, "vfabric", "runtimes", runtimes)?))?;
+    if engine.is_err() || runs_containers(&config) {
+        return Ok(());
     }
-    Ok(())
+    if settings.is_read_only {
+        terminal::eprint_line(&format!(
+            "note: borrowers can't run containers, because {} is read-only. To allow them, add \"{RUNTIME}\" to `runtimes` in \
+             [vfabric] and in each offer at the file's source, and restart the node",
+            settings.path.display()
+        ));
+        return Ok(());
+    }
+    let runtimes = extended(&config.vfabric.runtimes, &[RUNTIME.to_owned()]);
+    settings.change("runtimes", |text| with_containers(&with_setting(text, "vfabric", "runtimes", runtimes)?))
 }
 
 /// Returns a list with the new entries that it lacks; with [`NONE`] among them, only the new ones.
