@@ -115,7 +115,7 @@ impl Manager {
 
 fn no_network(name: &str) -> Refusal {
     let text = format!(
-        "this domain belongs to no network '{}': `tombolo federation show` lists the networks of its federations",
+        "there is no network '{}' with this domain as a member: `tombolo federation show` lists the networks",
         name.escape_debug()
     );
     Refusal::new(Code::NotFound, text)

@@ -91,7 +91,7 @@ pub(crate) fn pre_stop(lifecycle: &Lifecycle, at: &At) -> Option<PreStop> {
     at.refuse_if(
         post_start.is_some(),
         "postStart",
-        "not supported: run the command before the program, or in a sidecar",
+        "not supported: run the hook's command in the container's entrypoint, or in a sidecar",
     );
     at.note_if(stop_signal.is_some(), "stopSignal", "left out: the image's stop signal is used");
     let LifecycleHandler { exec, http_get, sleep, tcp_socket } = pre_stop.as_ref()?;
