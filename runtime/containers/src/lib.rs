@@ -298,7 +298,7 @@ impl Containers {
         self
     }
 
-    /// Gives no pod more time to stop, also when it ends by a limit or a probe.
+    /// Caps the grace period of every pod, even if a limit or a probe stops it.
     #[must_use]
     pub fn with_longest_grace(self, longest_grace: Duration) -> Self {
         Self { longest_grace, ..self }

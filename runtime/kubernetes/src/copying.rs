@@ -69,7 +69,7 @@ impl Workload {
                     stream.write_all(&held[..sendable]).await?;
                     held.drain(..sendable);
                 }
-                // `tar` goes on after a file that it can't read. Without its end, the archive can't pass for a whole one.
+                // `tar` skips unreadable files. Withholding the end marker shows that the archive is incomplete.
                 match packed(command).await {
                     Ok(()) => stream.write_all(&held).await,
                     Err(text) => {

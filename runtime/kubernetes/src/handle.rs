@@ -109,7 +109,7 @@ impl Kubernetes {
         })
     }
 
-    /// Gives no pod more time to stop, also when the cluster ends it for a limit or a probe.
+    /// Caps the grace period of every pod, even if the cluster stops it because of a limit or a probe.
     #[must_use]
     pub fn with_longest_grace(self, longest_grace: Duration) -> Self {
         Self { longest_grace, ..self }

@@ -159,7 +159,7 @@ fn sales(world: &World, managers: &Managers, to: NodeNo) -> impl Iterator<Item =
 
 /// Checks that all joins and removals have taken effect, and that exactly the members have each other's zones.
 pub(super) fn check_quiet(world: &World) -> Checked {
-    // If a domain has gone for good, a vote that needs it may stay open.
+    // A vote may stay open if it needs a domain that is permanently offline.
     let Some(pool) = world.pool().filter(|it| it.labs.iter().all(|lab| !world.is_gone(lab.node))) else {
         return Ok(());
     };
