@@ -83,11 +83,11 @@ impl ClockProblem {
         let (text, remedy) = match clock {
             WrongClock::Own(count, all) => (
                 format!("this node's clock is {by} {off} the clocks of {count} of {all} connected nodes"),
-                "synchronize it, for example with NTP",
+                "synchronise it, for example with NTP",
             ),
             WrongClock::Either(node) => (
                 format!("this node's clock is {by} {off} the clock of node {}", node.short()),
-                "synchronize whichever clock is wrong, for example with NTP",
+                "synchronise whichever clock is wrong, for example with NTP",
             ),
             WrongClock::Other(node) => (
                 format!(
@@ -95,7 +95,7 @@ impl ClockProblem {
                      between the two are refused",
                     node.short()
                 ),
-                "synchronize the clock of that node, for example with NTP",
+                "synchronise the clock of that node, for example with NTP",
             ),
         };
         Warning::new(WarningKind::Clock, text, remedy)

@@ -95,9 +95,9 @@ pub(crate) fn partner_warning(addresses: &[String]) -> Option<String> {
     if addresses.iter().map(|address| Reach::of_address(address)).max() != Some(Reach::Site) {
         return warning(addresses);
     }
-    let text = "this node only has addresses in its own network or VPN. For a machine elsewhere, forward the node's port at the \
-                router and add --address HOST, unless that machine can be reached itself: then `join` there prints a line \
-                for you";
+    let text = "this node only has addresses in its own network or VPN. To invite a machine elsewhere, forward the \
+         node's port at the router and add --address HOST. This is optional if that machine is reachable from here: \
+         `tombolo join` then prints a command there for you to run here";
     Some(text.to_owned())
 }
 

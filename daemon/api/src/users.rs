@@ -24,7 +24,9 @@ pub(crate) async fn list(state: State) -> Answer<Vec<User>> {
 pub(crate) async fn limit(state: State, Path(name): Path<String>, Json(change): Json<AmountsBody>) -> Answer<User> {
     let name: UserName = parsed(&name)?;
     if change.pods.is_some() {
-        return Err(Problem::malformed("a user's pods can't be limited: set cpu, memory, gpu or storage"));
+        return Err(Problem::malformed(
+            "the number of pods can't be limited for a user: set cpu, memory, gpu or storage",
+        ));
     }
     // Of two changes at the same time, the second one must see the first.
     let _turn = state.0.applying.lock().await;

@@ -49,8 +49,8 @@ impl Manager {
         token: &PartnerToken,
     ) -> Result<Option<(Digest, InvitationRecord)>, Refusal> {
         let Some(me) = self.own_domain().filter(|me| is_reply(&token.secret, me)) else { return Ok(None) };
-        let text = "this line replies to an invitation that has expired, or that you have replaced or withdrawn: send the current \
-                    invitation, or a new one from `tombolo lend`, and run the reply to that";
+        let text = "this command replies to an invitation that has expired, or that you have replaced or withdrawn: \
+             send the current invitation, or a new one from `tombolo lend`, and run the command that you get back";
         self.invitations.replied(&me, &token.secret, now).map(Some).ok_or_else(|| Refusal::new(Code::Expired, text))
     }
 
@@ -201,7 +201,8 @@ impl Manager {
         let name = name.unwrap_or_else(|| invitation.name.clone());
         if let Some(known) = known.filter(|known| *known != name) {
             let text = format!(
-                "your domain is already a partner, through another invitation: ask for one with the name '{known}'"
+                "your domain is already a partner, through another invitation: ask for an invitation with the name \
+                 '{known}'"
             );
             return Err(Refusal::new(Code::Closed, text));
         }

@@ -321,7 +321,9 @@ fn refused(refusal: &Refusal, token: &PartnerToken, is_planned: bool) -> Refusal
                     "cannot reach {domain} at {address}: check that it is running and can be reached there, and try again"
                 )
             }
-            None => format!("cannot reach {domain}, which has not named any address: ask for a new invitation"),
+            None => {
+                format!("cannot reach {domain}, because its invitation contains no address: ask for a new invitation")
+            }
         },
         Code::Overloaded | Code::TooLarge | Code::Malformed => {
             format!("domain {domain} has not accepted the request: {reason}")

@@ -19,7 +19,11 @@ impl Manager {
         let refusal = |text: String| Refusal::new(Code::Malformed, text);
         let domain = self.own_trust()?.domain();
         if token.domain.key != domain.key || token.issuer.node == self.me {
-            return Err(refusal(format!("the token isn't from another node of domain {}: ask for one", domain.name)));
+            return Err(refusal(format!(
+                "the token isn't from another node of domain {}: ask the domain's administrator for a token from \
+                 `tombolo domain invite`",
+                domain.name
+            )));
         }
         if token.role != self.role {
             let role = self.role.name();

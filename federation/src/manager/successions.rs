@@ -86,8 +86,8 @@ impl Manager {
         let link = self.interconnect().link(&old).filter(|_| self.partners.get_live(&old).is_some());
         let Some(link) = link.filter(|it| it.quotas().contains_key(zone)) else {
             let text = format!(
-                "this machine was never lent to {name}, so there is no loan to move: if `tombolo loans` lists another machine, add \
-                 --node with its name"
+                "this machine was never lent to {name}, so there is no loan to move: if `tombolo loans` shows the \
+                 loan on another machine, add --node with that machine's name"
             );
             return Err(Refusal::new(Code::NotFound, text));
         };

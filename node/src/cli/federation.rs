@@ -278,7 +278,7 @@ fn show(shown: &Federation) -> anyhow::Result<()> {
         terminal::print_line(&description.cell())?;
     }
     if shown.is_pool {
-        terminal::print_line("a pool: its founder invites new members, and all members become partners by themselves")?;
+        terminal::print_line("a pool: its founder invites new members, and all members become partners automatically")?;
     }
     let closed = if shown.closed == Some(true) { "members only" } else { "any domain" };
     let term = shown.least_term.filter(|term| *term != Span::ZERO);

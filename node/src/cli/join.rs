@@ -105,7 +105,7 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
     }
     let name = partner.name.cell();
     let text = match token_kind.as_deref() {
-        Some("reply") => Some(format!("{name}, which has now joined by your invitation")),
+        Some("reply") => Some(format!("{name}, which has now joined using your invitation")),
         Some("reconnection") => Some(format!("{name}, which is connected again")),
         _ => None,
     };
@@ -116,7 +116,7 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
     }
     ensure!(
         !args.lend,
-        "this is no invitation to a pool, so nothing was lent: to lend to {name}, run `tombolo lend --to {name}`"
+        "this is not an invitation to a pool, so nothing was lent: to lend to {name}, run `tombolo lend --to {name}`"
     );
     Ok(())
 }

@@ -156,8 +156,8 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
     let lends = args.to.is_none() || is_new && !args.no_offer && (has_offer || args.has_terms());
     if !lends && args.has_terms() && node.can_be_supernode() {
         let text = format!(
-            "an invitation to a pool has no terms of its own: set those for all members with `tombolo lend --pool {name}`, \
-             or for one that has joined with `tombolo lend --to NAME`"
+            "an invitation to a pool has no terms of its own: set the terms for all members with `tombolo lend \
+             --pool {name}`, or for a member that has joined with `tombolo lend --to NAME`"
         );
         return Err(WrongUsage(text).into());
     }
@@ -189,8 +189,8 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
     let PoolInvitation { token, reconnection, was_invited, is_partner, warning, .. } = response::read(&invited)?;
     if is_partner && token.is_some() {
         terminal::eprint_line(&format!(
-            "note: {to} is already your partner, so only that domain can use this invitation. For a new key, choose another \
-             name, or first run `tombolo partner remove {to} --force-local`"
+            "note: {to} is already your partner, so only that domain can use this invitation. If the partner has a \
+             new key, choose another name, or first run `tombolo partner remove {to} --force-local`"
         ));
     }
     let line = invitation::Line { to, token, reconnection, was_invited, warning };

@@ -130,7 +130,7 @@ pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<(
         bail!("{}: {}", name.cell(), failure.cell());
     }
     if !domains.contains(&args.to) {
-        bail!("{}: another command has replaced the move to {}", name.cell(), args.to.cell());
+        bail!("{}: the move to {} was overridden by another command", name.cell(), args.to.cell());
     }
     terminal::eprint_line(
         "note: if your file sets `where`, update it too, or the next `submit` may move the application back",

@@ -159,7 +159,7 @@ impl Target<'_> {
                 }
             }
         }
-        Err((400, format!("{text} leads through too many links")))
+        Err((400, format!("{text} goes through too many symbolic links")))
     }
 
     /// Returns a folder with the mounts of its container, and the most bytes that may be copied there.

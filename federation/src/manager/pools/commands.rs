@@ -106,9 +106,13 @@ impl Manager {
         let text = match &pool.founder {
             Some(_) if pool.is_founder && self.is_issuer() => return Ok(()),
             Some(_) if pool.is_founder => format!("run this command on the node that founded pool {name}"),
-            Some(founder) => format!("only {founder}, the founder of pool {name}, invites new members: ask there"),
+            Some(founder) => format!(
+                "only {founder}, the founder of pool {name}, invites new members: ask its operator to send the \
+                 invitation"
+            ),
             None => format!(
-                "the founder has left pool {name}, so its members vote on each new one: see `tombolo federation propose --help`"
+                "the founder has left pool {name}, so new members must be admitted by a vote: see `tombolo \
+                 federation propose --help`"
             ),
         };
         Err(Refusal::new(Code::Closed, text))

@@ -243,7 +243,7 @@ fn partner(listed: &ListedPartner) -> Check {
         let remedy = format!("run `tombolo partner ping {}` to try again", partner.name);
         // The trouble of a partner that uses HTTP names its own remedy.
         let remedy = if partner.supernodes.is_empty() {
-            format!("fix that problem, or ask its operator; {remedy}")
+            format!("fix that problem, or ask the partner's operator to fix it; then {remedy}")
         } else {
             remedy
         };

@@ -36,7 +36,7 @@ pub(super) fn of_daemon(gpus: &[Gpu]) -> impl Iterator<Item = Check> {
             "to offer them, write `gpu = {count}` under [offer.characteristics] in config.toml, and restart the \
              node; each GPU model needs an offer of its own that sets `gpuModel`"
         );
-        Check::warning("gpu-offers", format!("no offer has {count} × {model}"), remedy)
+        Check::warning("gpu-offers", format!("no offer includes {count} × {model}"), remedy)
     });
     let is_unread = |gpu: &Gpu| {
         gpu.vendor.as_deref() == Some(Vendor::Nvidia.name())

@@ -82,8 +82,8 @@ impl AvailabilityArgs {
         }
         if is_first && self.notice.is_none() && !node.can_be_supernode() {
             terminal::eprint_line(&format!(
-                "note: this machine now has a notice of {DEFAULT_NOTICE} for borrowers to leave, even if your \
-                 supernode has already lent the machine: pass --notice none to never preempt borrowers"
+                "note: borrowers now get a notice of {DEFAULT_NOTICE} to leave when you need this machine, even if \
+                 your supernode has already lent the machine: pass --notice none to never preempt borrowers"
             ));
         }
         Ok(())

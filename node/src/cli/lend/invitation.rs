@@ -50,7 +50,10 @@ impl Line {
             }
             (None, Some(Reconnection { token, connected: true })) if has_new_address => (
                 token,
-                format!("{to} is connected, and learns the address by itself. If it gets lost, send it this command:"),
+                format!(
+                    "{to} is connected, and will learn the new address automatically. If it can't reconnect, send it \
+                     this command:"
+                ),
             ),
             (None, _) => return Ok(()),
         };

@@ -76,7 +76,7 @@ fn end_for_pool(global: &Global, pool: &str, contracts: usize, borrowers: &[Stri
     let others = match borrowers {
         [] => String::new(),
         _ => format!(
-            "\nthe machine is still lent to {} by name: --to NAME ends such a loan",
+            "\nthe machine is still lent to {} individually: end each loan with `tombolo lend --stop --to NAME`",
             borrowers.join(", ").cell()
         ),
     };

@@ -127,7 +127,7 @@ pub(super) fn availability(lending: Option<&LendingStatus>, offers: &[Flavour]) 
         (Some(notice), true) => format!("within {notice} when you need it, except for offers with a price"),
         (None, true) => format!("{firm}, because paid workloads can't be preempted"),
         (None, false) if offers().any(|offer| offer.properties.additional.contains_key(rear::FIRM_PROPERTY)) => {
-            format!("{firm}, because the offers are firm, as they always are with Liqo")
+            format!("{firm}, because the offers are firm (they can't be preempted), as is always the case with Liqo")
         }
         (None, false) if chosen.is_some() => {
             format!("{firm}; with rear.keep-data = 0s, preemption would delete their data")
@@ -189,7 +189,7 @@ fn amount(resource: Resource, amounts: &Resources) -> String {
 /// Describes a limit, and says where the machine offers less.
 fn limit(limits: &Limits, offered: Option<&Resources>) -> String {
     if limits.is_empty() {
-        return "none; --cpu, --memory, --gpu and --storage lend less".to_owned();
+        return "none; use --cpu, --memory, --gpu or --storage to set one".to_owned();
     }
     let short = Resource::ALL.into_iter().filter_map(|resource| {
         (offered?.of(resource) < *limits.get(resource.name())?).then_some(amount(resource, offered?))

@@ -62,7 +62,7 @@ fn print_table(receipts: &[Receipt], name: impl Fn(&ReceiptSide) -> String) -> a
         for Direction { name: direction, agreed, counted: [own, theirs], differs } in directions(receipt)? {
             if is_superseded {
                 notes.push(format!(
-                    "{month}, {direction}: on {signed}, {partner} had already signed {}",
+                    "{month}, {direction}: on {signed}, {partner} had already signed a receipt for {}",
                     summary(agreed)
                 ));
                 continue;

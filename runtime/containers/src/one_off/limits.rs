@@ -81,7 +81,7 @@ async fn watch_disk(Workload { engine, spec, .. }: &Workload, name: &str) -> Str
         if engine.disk_use(name).await.is_ok_and(|bytes| bytes > room) {
             let remedy = if has_room { "raise `disk` in `x-tombolo`" } else { "the provider's disk is nearly full" };
             return format!(
-                "the one-off container wrote more than the {} MiB that its service has left: {remedy}",
+                "the one-off container wrote more than the {} MiB of disk space that its service has left: {remedy}",
                 room >> 20
             );
         }

@@ -24,7 +24,7 @@ use crate::{output, report};
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a pod waits for capacity on the machine whose capacity was sold.
 const PLACEHOLDER_TIMEOUT: Duration = Duration::from_secs(10);
-const PREEMPTED: &str = "the cluster has preempted its pod, because its owner needs the machine";
+const PREEMPTED: &str = "the cluster has preempted the workload's pod, because the cluster's owner needs the machine";
 
 impl PodTask {
     /// Reports the pod's status until it ends. Never returns for a preempted guest that could run again: its contract is about to end.

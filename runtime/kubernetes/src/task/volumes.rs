@@ -84,7 +84,8 @@ impl PodTask {
             let more = if is_limited {
                 ". This cluster can't keep an image's VOLUME either, and mounts single files read-only"
             } else if spec.pod.all_containers().any(|it| images.of(it).is_none()) {
-                ". So is a VOLUME in an image that the provider's node can't read: declare a volume for it"
+                ". Files in an image's VOLUME are also lost if the provider can't read the image's configuration: \
+                 declare a volume for that path"
             } else {
                 ""
             };
@@ -224,7 +225,7 @@ impl PodTask {
         }
         let uid_of = |name: &str| stored.current.iter().find(|it| it.name == name).map_or("", |it| &it.uid);
         if layout.claims.iter().any(|claim| claim.uid != uid_of(&claim.name)) {
-            return Err(not_started("one of its volumes was created or deleted during its start"));
+            return Err(not_started("one of its volumes was created or deleted while the workload was starting"));
         }
         let new: Vec<_> = layout.claims.iter().filter(|claim| claim.uid.is_empty()).collect();
         if !new.is_empty() {

@@ -273,7 +273,8 @@ fn turn_away(node: &Node, refused: Vec<Arc<Pod>>, out: &mut Vec<Step>) {
     }
     for pod in refused.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
         let reason = format!(
-            "Liqo has not started the pod within {STATUS_TIMEOUT}, so it is evicted: its FailedReflection events tell why"
+            "Liqo has not started the pod within {STATUS_TIMEOUT}, so the pod is evicted: see its FailedReflection \
+             events for the reason"
         );
         out.extend([Action::Warn { pod: Arc::clone(&pod), reason }, Action::EvictPod(pod)].map(Step::Act));
     }

@@ -39,7 +39,10 @@ impl Follower<'_> {
             } else {
                 "an older version of Tombolo ran the task, so check the output for repeated or missing lines".to_owned()
             };
-            self.progress.note(&self.job, &format!("the output differs from that of the task's last run; {remedy}"));
+            self.progress.note(
+                &self.job,
+                &format!("the output printed so far differs from that of the task's last run; {remedy}"),
+            );
             self.has_stale_output = true;
         }
         Ok(())

@@ -47,7 +47,7 @@ pub(super) async fn run(number: usize) -> io::Result<Vec<String>> {
     let all: Vec<Vec<Step>> = codec::decode(&parts.flatten().collect::<Vec<_>>()).map_err(io::Error::other)?;
     let mut warnings = Vec::new();
     for Step { key, folder, action } in all.into_iter().nth(number).ok_or(io::ErrorKind::InvalidInput)? {
-        let failed = |error| io::Error::other(format!("cannot copy the first files into volume '{key}': {error}"));
+        let failed = |error| io::Error::other(format!("cannot copy the initial files into volume '{key}': {error}"));
         warnings.extend(action.apply(folder.as_ref()).await.map_err(failed)?);
     }
     Ok(warnings)
