@@ -20,6 +20,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
 use super::access::ClusterAccess;
+use super::allowances::Allowances;
 use super::config::{KubernetesConfig, PriorityClasses};
 use super::displacement::Displacements;
 use super::endpoint::{Endpoint, OwnPod};
@@ -85,6 +86,7 @@ pub(super) struct Cluster {
     /// The machine whose capacity each contract has bought.
     pub(super) sold_machines: watch::Sender<BTreeMap<String, Option<String>>>,
     pub(super) volume_locks: VolumeLocks,
+    pub(super) allowances: Allowances,
     /// Whether a policy is known to refuse pods that run as root.
     pub(super) refuses_root: AtomicBool,
     pub(super) priority_classes: OnceLock<PriorityClasses>,
@@ -150,6 +152,7 @@ impl Cluster {
             holding: tokio::sync::Mutex::default(),
             sold_machines: watch::Sender::default(),
             volume_locks: VolumeLocks::default(),
+            allowances: Allowances::default(),
             refuses_root: AtomicBool::new(false),
             priority_classes: OnceLock::new(),
             displacements: Displacements::default(),

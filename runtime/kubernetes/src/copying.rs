@@ -179,7 +179,9 @@ impl Target<'_> {
         let mount = mounts.iter().find(|mount| Path::new(&mount.mount_path) == to.mount());
         let is_claim = mount.and_then(|it| source(&it.name)).is_some_and(|it| it.persistent_volume_claim.is_some());
         // The kubelet would end the pod for exceeding its limit, whereas a claim just fills up.
-        (to, if is_claim { u64::MAX } else { self.workload.spec.storage_share().max(LEAST_DISK) })
+        let Workload { spec, cluster, key, .. } = self.workload;
+        let room = spec.storage_share().saturating_add(cluster.allowances.of(key)).max(LEAST_DISK);
+        (to, if is_claim { u64::MAX } else { room })
     }
 }
 

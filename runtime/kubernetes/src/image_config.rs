@@ -23,7 +23,11 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The configurations that this node could read, by the references of their images.
 #[derive(Debug, Default)]
-pub(super) struct ImageConfigs(BTreeMap<String, ImageConfig>);
+pub(super) struct ImageConfigs {
+    configs: BTreeMap<String, ImageConfig>,
+    /// The `VOLUME`s that an inspection has found in the other images.
+    pub(super) inspected: BTreeMap<String, Vec<String>>,
+}
 
 impl ImageConfigs {
     /// Reads the configurations for the containers that need them.
@@ -57,12 +61,12 @@ impl ImageConfigs {
                 }
             }
         }
-        Ok(Self(configs))
+        Ok(Self { configs, inspected: BTreeMap::new() })
     }
 
     /// Returns the configuration of a container's image; `None` if it is unknown.
     pub(super) fn of(&self, container: &Container) -> Option<&ImageConfig> {
-        self.0.get(&container.image)
+        self.configs.get(&container.image)
     }
 }
 

@@ -11,6 +11,7 @@
 //! | `access.rs`, `cluster.rs`, `errors.rs`, `watching.rs` | access to the API server; calls to it and their errors; the states of all pods |
 //! | `watched.rs`, `copies.rs` | objects of one kind with all changes; copies of this node's tables, for `kubectl get` |
 //! | `claims.rs`, `volumes.rs`, `volumes/` | the claims of workloads; the persistent volumes in them |
+//! | `allowances.rs` | the disk space that pods may use beyond their contracts |
 //! | `copying.rs`, `exec.rs` | copies files from and into containers; this node's commands there |
 //! | `namespaces.rs`, `isolation.rs` | the namespaces of contracts; a test whether the cluster isolates their pods |
 //! | `machine.rs`, `capacity.rs` | a machine and the requests of a pod; the free capacity of all machines |
@@ -26,12 +27,14 @@
 //! | `relay.rs`, `relay_pod.rs` | connections through a pod of this program, for a node outside the cluster; that pod |
 //! | `files.rs`, `images.rs`, `images/` | files and images from the libraries of customers |
 //! | `program.rs`, `image_config.rs`, `users.rs` | this program in a container of any image; the configuration of an image; its users |
+//! | `inspection.rs` | a short-lived pod that looks into an image |
 //! | `endpoint_slices.rs`, `version.rs` | the endpoints of Services; the version of the cluster |
 //! | `addresses.rs` | the addresses of this node's Service |
 //! | `rights.rs` | the rights of this program's account, and autoscalers beside it, for `tombolo doctor` |
 
 mod access;
 mod addresses;
+mod allowances;
 mod amount;
 mod calls;
 mod capacity;
@@ -52,6 +55,7 @@ mod gpus;
 mod handle;
 mod image_config;
 mod images;
+mod inspection;
 mod isolation;
 pub mod liqo;
 mod machine;

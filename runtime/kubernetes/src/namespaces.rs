@@ -63,11 +63,12 @@ impl Cluster {
         hard.insert("requests.storage".to_owned(), Quantity(within.storage.to_units().to_string()));
         // Earlier versions gave each pod without a request all storage. Such pods run on, and must leave room for the others.
         let has_all = |limit: &u64| *limit > LEAST_DISK && *limit == within.storage.to_units();
-        let limits = self.pods.disk_limits(name).into_iter().filter(has_all);
+        let limits = self.pods.reserved_disk(name).into_iter().filter(has_all);
         let disk = limits.fold(contract_disk_bytes(within, self.pods.count(name)), u64::saturating_add);
         let has_program = self.endpoint.borrow().as_ref().is_some_and(|it| it.pod.is_some());
         let copies = if has_program { within.pods.to_units().max(self.pods.count(name)) } else { 0 };
         let disk = disk.saturating_add(copies.saturating_mul(super::program::bytes()));
+        let disk = disk.saturating_add(self.allowances.of_namespace(name));
         hard.insert("limits.ephemeral-storage".to_owned(), Quantity(disk.to_string()));
         hard.extend(self.gpu_quota(within, place));
         let spec = Some(ResourceQuotaSpec { hard: Some(hard), ..ResourceQuotaSpec::default() });

@@ -2,9 +2,9 @@
 
 mod disk;
 mod follow;
+mod inspections;
 mod removal;
 mod room;
-mod users;
 mod volume_use;
 mod volumes;
 
@@ -37,6 +37,7 @@ use super::service_slots::NO_SERVICES;
 use super::status::{self, Meaning};
 use super::users::Ids;
 use super::volumes::quota::once_permitted;
+use super::watching::disk_of;
 use super::workload::Workload;
 
 /// Time after the grace period in which a machine reports the end of a pod, if the machine still runs.
@@ -54,6 +55,8 @@ pub(super) struct PodTask {
     pub(super) search: Mutex<Search>,
     /// The ids behind the user names, by the names of their containers.
     pub(super) users: Mutex<BTreeMap<String, Ids>>,
+    /// The `VOLUME`s of the images that it has inspected.
+    pub(super) image_volumes: Mutex<BTreeMap<String, Vec<String>>>,
 }
 
 impl PodTask {
@@ -69,6 +72,7 @@ impl PodTask {
             return lifecycle.report(Status::Stopped).await;
         }
         self.remove_pod().await;
+        cluster.allowances.forget(key);
         if let Some(status) = ended {
             lifecycle.report(status).await;
             lifecycle.stop_requested().await;
@@ -114,7 +118,9 @@ impl PodTask {
         // A pod from before a restart of this node runs on without its registry.
         let runs =
             || cluster.pods.find(key).is_some_and(|pod| Cluster::is_same(&pod, spec) && !status::has_ended(&pod));
-        let configs = configs.or_else(|ended| if runs() { Ok(ImageConfigs::default()) } else { Err(ended) })?;
+        let mut configs = configs.or_else(|ended| if runs() { Ok(ImageConfigs::default()) } else { Err(ended) })?;
+        configs.inspected.clone_from(&self.image_volumes.lock());
+        cluster.allowances.grant(key, spec, &data.options());
         let created = cluster.create_contract(&key.0, contract_of(&spec.id), &spec.within, &spec.place).await;
         created.map_err(|error| self.refusal(&error))?;
         let owner = cluster.create_owner(key).await.map_err(|error| self.refusal(&error))?;
@@ -132,7 +138,9 @@ impl PodTask {
             Objects::of(spec, &key.1, resolution, cluster.version, program.as_deref(), (&configs, &volumes.layout));
         let mut objects = objects.map_err(Ended::Final)?;
         images.rename(&mut objects.pod);
-        Box::pin(self.create(objects, &mut volumes, owner, shares_services)).await?;
+        if !Box::pin(self.create(objects, &mut volumes, &configs, owner, shares_services)).await? {
+            return Ok(Status::Starting);
+        }
         tokio::select! {
             ended = self.follow(&volumes) => ended,
             () = Box::pin(self.watch_volumes(&volumes)) => unreachable!("it watches for ever"),
@@ -141,14 +149,15 @@ impl PodTask {
         }
     }
 
-    /// Creates the pod, unless it runs already, from before a restart of this node.
+    /// Creates the pod, unless it runs already, from before a restart of this node. Returns `false` if it must be planned again.
     async fn create(
         &self,
         mut objects: Objects,
         volumes: &mut PodVolumes,
+        images: &ImageConfigs,
         owner: OwnerReference,
         shares_services: bool,
-    ) -> Result<(), Ended> {
+    ) -> Result<bool, Ended> {
         let Workload { spec, cluster, key, data, .. } = &*self.workload;
         let (digest, refusal) = (spec.digest(), |error| self.refusal(&error));
         let pods = cluster.api::<Pod>(&key.0);
@@ -162,8 +171,9 @@ impl PodTask {
         if let Some(pod) = found {
             if Cluster::is_same(&pod, spec) && !is_replaced(&pod) {
                 self.adopt_claims(volumes, &pod).await?;
+                cluster.allowances.adopt(key, disk_of(&pod).map_or(0, |(_, allowance)| allowance));
                 cluster.pods.set(key, Some(pod));
-                return Ok(());
+                return Ok(true);
             }
             self.remove_pod().await;
         }
@@ -180,6 +190,9 @@ impl PodTask {
             cluster.replace::<Secret>(&key.0, secret).await.map_err(refusal)?;
         }
         pod.metadata.owner_references = owners;
+        if Box::pin(self.find_image_volumes(&mut pod, images)).await? {
+            return Ok(false);
+        }
         self.set_users(&mut pod).await?;
         pod.metadata.annotations = Some(Cluster::annotations(&spec.id, &digest, &spec.place));
         if shares_services {
@@ -192,8 +205,9 @@ impl PodTask {
         Box::pin(self.provide_claims(volumes)).await?;
         locks.pods.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         let create = || Box::pin(cluster.create_pod(&key.0, pod.clone(), priority));
-        // The quota counts the helper that has filled the claims for a moment after its end.
-        let created = if volumes.layout.claims.is_empty() { create().await } else { once_permitted(create).await };
+        // The quota counts a pod that has filled the claims or inspected an image for a moment after its end.
+        let is_first = volumes.layout.claims.is_empty() && images.inspected.is_empty() && self.users.lock().is_empty();
+        let created = if is_first { create().await } else { once_permitted(create).await };
         let created = created.map_err(refusal)?;
         let has_sidecars = created.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
         let has_sidecars = has_sidecars.filter(|init| init.restart_policy.is_some()).count();
@@ -204,7 +218,7 @@ impl PodTask {
             ));
         }
         cluster.pods.add(key, created);
-        Ok(())
+        Ok(true)
     }
 
     /// The reason for an error of the API server.

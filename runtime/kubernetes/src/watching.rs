@@ -16,10 +16,13 @@ use tokio::sync::watch;
 pub(super) type Key = (String, String);
 type Seen = watch::Sender<Option<Arc<Pod>>>;
 
-/// Returns the limit of a pod on the disk, which its first container has.
-fn disk_limit(pod: &Pod) -> Option<u64> {
-    let limits = pod.spec.as_ref()?.containers.first()?.resources.as_ref()?.limits.as_ref()?;
-    Some(super::machine::resources(limits).storage.to_units())
+/// Returns the disk space that a pod has reserved, and its allowance on top of that. Its first container has both.
+pub(super) fn disk_of(pod: &Pod) -> Option<(u64, u64)> {
+    let amounts = pod.spec.as_ref()?.containers.first()?.resources.as_ref()?;
+    let bytes = |amounts| super::machine::resources(amounts).storage.to_units();
+    let limit = bytes(amounts.limits.as_ref()?);
+    let reserved = amounts.requests.as_ref().map(bytes).filter(|bytes| *bytes > 0).unwrap_or(limit);
+    Some((reserved, limit.saturating_sub(reserved)))
 }
 
 /// The latest known state of each pod.
@@ -53,9 +56,9 @@ impl Pods {
         self.0.lock().keys().filter(|key| key.0 == namespace).count() as u64
     }
 
-    /// Returns the most bytes that each pod of a namespace may write.
-    pub(super) fn disk_limits(&self, namespace: &str) -> Vec<u64> {
-        let of = |(_, seen): (&Key, &Seen)| seen.borrow().as_deref().and_then(disk_limit);
+    /// Returns the disk space that each pod of a namespace has reserved.
+    pub(super) fn reserved_disk(&self, namespace: &str) -> Vec<u64> {
+        let of = |(_, seen): (&Key, &Seen)| seen.borrow().as_deref().and_then(disk_of).map(|(reserved, _)| reserved);
         self.0.lock().iter().filter(|(key, _)| key.0 == namespace).filter_map(of).collect()
     }
 

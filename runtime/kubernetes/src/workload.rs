@@ -1,7 +1,7 @@
 //! The state of one workload.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -29,8 +29,8 @@ pub(super) struct Workload {
     /// The state of its containers, for the customer.
     pub(super) report: watch::Sender<PodReport>,
     pub(super) data: PodData,
-    /// Whether its log says which files a cluster loses.
-    pub(super) has_noted_files: AtomicBool,
+    /// The limit on files outside of volumes that its log has last named.
+    pub(super) noted_disk: AtomicU64,
     /// Whether it has had its one chance to copy claims to larger ones.
     pub(super) has_tried_copy: AtomicBool,
     /// The claims that its task has left; unset if that has not removed everything else.

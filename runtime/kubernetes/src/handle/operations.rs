@@ -77,7 +77,7 @@ impl Driver for Kubernetes {
             grace: pod.grace().min(self.longest_grace),
             spec: Arc::new(pod),
             left: OnceLock::new(),
-            has_noted_files: false.into(),
+            noted_disk: 0.into(),
             has_tried_copy: false.into(),
         });
         self.workloads.insert(&id, &workload)?;
@@ -93,6 +93,7 @@ impl Driver for Kubernetes {
             images,
             backoff,
             users: Default::default(),
+            image_volumes: Default::default(),
             search,
         };
         let (workloads, contracts) = (Arc::clone(&self.workloads), Arc::clone(&self.contracts));

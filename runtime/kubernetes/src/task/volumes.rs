@@ -9,12 +9,12 @@ use driver::lifecycle::Ended;
 use driver::{Cause, Reason};
 use k8s_openapi::api::core::v1::Pod;
 use kernel::Quantity;
-use rear_proto::pod::VolumeSource;
+use rear_proto::pod::{Container, VolumeSource};
 
 use super::PodTask;
 use crate::claims::{Claim, Claims};
 use crate::image_config::ImageConfigs;
-use crate::volumes::layout::{Layout, Planner};
+use crate::volumes::layout::{Layout, Origin, PlannedVolume, Planner};
 use crate::volumes::quota::once_permitted;
 use crate::volumes::report;
 use crate::workload::Workload;
@@ -30,7 +30,7 @@ pub(super) struct PodVolumes {
     pub(super) layout: Layout,
     /// All claims of the workload, with the latest measurements.
     pub(super) claims: parking_lot::Mutex<Vec<Claim>>,
-    /// About volumes that are smaller than the pod declares.
+    /// About volumes that it lacks, or that are smaller than it declares.
     pub(super) warnings: Vec<String>,
 }
 
@@ -38,10 +38,33 @@ fn not_started(text: &str) -> Ended {
     Ended::Failure(Reason::new(Cause::NotStarted, text))
 }
 
+/// Returns the warning about a volume that gets no claim.
+fn without_claim(volume: &PlannedVolume) -> Option<String> {
+    let (_, path) = volume.paths.first()?;
+    Some(match volume.origin {
+        Origin::File(_) => format!("{path} is read-only, because the provider's cluster has no volume for it"),
+        Origin::Image | Origin::Declared(_) => format!(
+            "the files in {path} will be lost at the next restart, because the provider's cluster has no volume for them: save \
+             them with `tombolo cp`, and declare a volume for that path"
+        ),
+    })
+}
+
+/// Returns the warning about a container whose image's configuration is unknown.
+fn unread_image(container: &Container, layout: &Layout) -> String {
+    let mut kept = layout.volumes.iter().filter(|it| it.origin == Origin::Image).flat_map(|it| &it.paths);
+    let effect = if kept.any(|(name, _)| *name == container.name) {
+        "ignores its HEALTHCHECK: declare the check yourself if you need it"
+    } else {
+        "ignores its HEALTHCHECK, and may lose the files in its VOLUMEs: declare those that you need yourself"
+    };
+    format!("the provider can't read the configuration of image '{}', so it {effect}", container.image)
+}
+
 impl PodTask {
     /// Decides where the volumes of the next pod are, after growing those that are too small.
     pub(super) async fn plan_volumes(&self, images: &ImageConfigs) -> Result<PodVolumes, Ended> {
-        let Workload { spec, cluster, key, data, logs, .. } = &*self.workload;
+        let Workload { spec, cluster, key, data, .. } = &*self.workload;
         let (options, refusal) = (data.options(), |error| self.refusal(&error));
         let keeps_files = options.lifetimes == Lifetimes::Docker;
         if !keeps_files && !spec.pod.keeps_data() {
@@ -77,24 +100,14 @@ impl PodTask {
         };
         let wants_more = layout.claims.iter().enumerate().any(|(index, it)| is_optional(it, layout.is_declared(index)));
         let is_limited = !can_prepare || wants_more && !cluster.has_default_class().await.map_err(refusal)?;
+        let mut warnings = warnings.unwrap_or_default();
         if is_limited {
-            layout.retain(|claim, is_declared| !is_optional(claim, is_declared));
+            let dropped = layout.retain(|claim, is_declared| !is_optional(claim, is_declared));
+            warnings.extend(dropped.iter().filter_map(without_claim));
         }
-        if keeps_files && !self.workload.has_noted_files.swap(true, Ordering::Relaxed) {
-            let more = if is_limited {
-                ". This cluster can't keep an image's VOLUME either, and mounts single files read-only"
-            } else if spec.pod.all_containers().any(|it| images.of(it).is_none()) {
-                ". Files in an image's VOLUME are also lost if the provider can't read the image's configuration: \
-                 declare a volume for that path"
-            } else {
-                ""
-            };
-            logs.note(&format!(
-                "its provider is a Kubernetes cluster: `disk` doesn't raise the size limit for files outside of volumes, and they \
-                 are lost at each restart{more}"
-            ));
-        }
-        Ok(PodVolumes { layout, claims: parking_lot::Mutex::default(), warnings: warnings.unwrap_or_default() })
+        let unread = spec.pod.all_containers().filter(|it| keeps_files && images.of(it).is_none());
+        warnings.extend(unread.map(|it| unread_image(it, &layout)));
+        Ok(PodVolumes { layout, claims: parking_lot::Mutex::default(), warnings })
     }
 
     async fn stored_claims(&self) -> Result<Claims, Ended> {
@@ -190,7 +203,8 @@ impl PodTask {
     pub(super) async fn adopt_claims(&self, volumes: &mut PodVolumes, pod: &Pod) -> Result<(), Ended> {
         let sources = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
         let mounted: Vec<_> = sources.filter_map(|it| Some(&it.persistent_volume_claim.as_ref()?.claim_name)).collect();
-        volumes.layout.retain(|claim, _| mounted.contains(&&claim.name));
+        let dropped = volumes.layout.retain(|claim, _| mounted.contains(&&claim.name));
+        volumes.warnings.extend(dropped.iter().filter_map(without_claim));
         if volumes.layout.claims.is_empty() && self.workload.data.known().is_empty() {
             return Ok(());
         }

@@ -2,6 +2,7 @@
 //! that are run in customers' containers must keep their meaning.
 
 pub(crate) mod archives;
+mod mounts;
 pub(crate) mod preparing;
 
 use std::collections::BTreeSet;
@@ -39,6 +40,8 @@ pub(crate) const COPY: &str = "copy";
 pub(crate) const REMOVE: &str = "remove";
 /// `FOLDER…`: reports those that still have their submitted files.
 pub(crate) const UNCHANGED: &str = "unchanged";
+/// Reports the paths of the `VOLUME`s in this container's image.
+pub(crate) const IMAGE_VOLUMES: &str = "image-volumes";
 /// `PATH`: prints its KiB, like `du`.
 pub(crate) const MEASURE: &str = "measure";
 /// `FILE`: prints its digest.
@@ -104,6 +107,7 @@ async fn run_container(words: &[&str]) -> io::Result<Vec<String>> {
             };
             return Ok(folders.iter().filter(is_unchanged).map(|folder| (*folder).to_owned()).collect());
         }
+        [IMAGE_VOLUMES] => return Ok(mounts::image_volumes(&fs::read_to_string("/proc/self/mountinfo")?)),
         [SERVE, folders] => {
             serve(hex::decode(folders).ok().and_then(|it| codec::decode(&it).ok()).ok_or_else(invalid)?).await?;
         }

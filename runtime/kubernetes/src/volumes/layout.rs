@@ -1,6 +1,7 @@
 //! Decides which claim and which folder each persistent volume of a pod gets. Volumes have the same keys as with Docker.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use driver::data::{DataOptions, Lifetimes};
 use driver::pod::{LEAST_DISK, PodSpec, content};
@@ -8,6 +9,7 @@ use pod_files::keys::{file_key, image_key, written_files};
 use rear_proto::pod::{Container, File, MAX_VOLUMES, Volume, VolumeSource};
 use volume_sync::VolumeId;
 
+use crate::allowances::spare_budget;
 use crate::claims::Claim;
 use crate::image_config::ImageConfigs;
 
@@ -91,15 +93,17 @@ impl Layout {
         (self.is_prepared && self.volume(&file_key(&volume.name)).is_none() && bytes() > MAX_SECRET).then_some(files)
     }
 
-    /// Leaves out the claims that `is_kept` refuses, with their volumes.
-    pub(crate) fn retain(&mut self, is_kept: impl Fn(&Claim, bool) -> bool) {
+    /// Leaves out the claims that `is_kept` refuses, and returns their volumes.
+    pub(crate) fn retain(&mut self, is_kept: impl Fn(&Claim, bool) -> bool) -> Vec<PlannedVolume> {
+        let mut dropped = Vec::new();
         for index in (0..self.claims.len()).rev() {
             if !is_kept(&self.claims[index], self.is_declared(index)) {
                 self.claims.remove(index);
-                self.volumes.retain(|volume| volume.claim != index);
+                dropped.extend(self.volumes.extract_if(.., |volume| volume.claim == index));
                 self.volumes.iter_mut().filter(|volume| volume.claim > index).for_each(|volume| volume.claim -= 1);
             }
         }
+        dropped
     }
 }
 
@@ -144,9 +148,7 @@ impl Planner<'_> {
 
     /// Returns the bytes that the volumes of the pod's images share.
     fn allowance(&self) -> u64 {
-        let taken = |stopped: u64| stopped.saturating_add(self.spec.limits.storage_bytes);
-        let left = self.options.budget.map_or(u64::MAX, |budget| budget.limit.saturating_sub(taken(budget.stopped)));
-        self.options.allowance.min(left)
+        self.options.allowance.min(spare_budget(self.spec, &self.options))
     }
 
     /// Returns the paths of the volumes in a container's image that no mount covers. While the image can't be read, those that
@@ -154,9 +156,14 @@ impl Planner<'_> {
     fn image_paths(&self, container: &Container) -> impl Iterator<Item = String> {
         let keys = self.stored.iter().flat_map(Claim::volumes).filter_map(|(_, volume)| volume.key.as_deref());
         let prefix = image_key(&container.name, "");
-        let stored = || keys.filter_map(|key| key.strip_prefix(&prefix)).map(str::to_owned).collect();
-        let mut paths: Vec<_> =
-            self.images.of(container).map_or_else(stored, |it| it.volumes.iter().cloned().collect());
+        let found = self.images.inspected.get(&container.image).into_iter().flatten().cloned();
+        let declared = self.images.of(container).map(|it| &it.volumes);
+        // An inspection drops a final slash, so the stored spelling comes first.
+        let is_declared =
+            |path: &&str| declared.is_none_or(|all| all.iter().any(|it| Path::new(it) == Path::new(path)));
+        let stored = keys.filter_map(|key| key.strip_prefix(&prefix)).filter(is_declared).map(str::to_owned);
+        let new: Vec<_> = declared.map_or_else(|| found.collect(), |all| all.iter().cloned().collect());
+        let mut paths: Vec<_> = stored.chain(new).collect();
         let mut taken: BTreeSet<_> =
             container.mounts.iter().map(|it| it.path.trim_end_matches('/').to_owned()).collect();
         paths.retain(|path| taken.insert(path.trim_end_matches('/').to_owned()));

@@ -1,7 +1,10 @@
 //! The namespaces of contracts: their limits and policies, and their end.
 
-use driver::{Cause, Status};
+use driver::data::PodOptions;
+use driver::pod::LEAST_DISK;
+use driver::{Cause, Driver as _, Status};
 use memory_cluster::{Fault, NAMESPACES};
+use rear_proto::data::StorageBudget;
 use serde_json::json;
 
 use crate::provider::{Provider, Setup, WEB, beside, namespace, room, web, web_with, workload};
@@ -208,4 +211,19 @@ async fn node_takes_its_role_in_a_namespace_and_waits_for_the_rights() {
     assert_eq!([&binding["roleRef"]["kind"], &binding["roleRef"]["name"]], ["ClusterRole", "tombolo-contract"]);
     // The binding exists now.
     provider.run(workload("shop/cache")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn allowances_raise_the_limits_of_pods_within_the_budget_of_their_customer() {
+    let (provider, mut options) = (Provider::new().await, PodOptions::default());
+    options.data.allowance = 4 << 30;
+    options.data.budget = Some(StorageBudget::new(kernel::Key([1; 16]), 10 << 30, 0));
+    for (id, allowance) in [("a/web", 4 << 30), ("b/web", 3 << 30), ("c/web", 3_u64 << 29)] {
+        let mut spec = workload(id);
+        spec.within.storage = kernel::Quantity::ZERO;
+        provider.driver.start_pod_with(spec, options.clone()).await.unwrap();
+        let amounts = &provider.object(&provider.scheduled(id).await)["spec"]["containers"][0]["resources"];
+        assert_eq!(amounts["limits"]["ephemeral-storage"], allowance.to_string());
+        assert_eq!(amounts["requests"]["ephemeral-storage"], LEAST_DISK.to_string());
+    }
 }

@@ -1,11 +1,12 @@
-//! Pods that run the node's own program: the workers of jobs, and those that look up user names.
+//! Pods that run the node's own program: the workers of jobs, and those that inspect images.
 
-use driver::Status;
+use driver::data::{Lifetimes, PodOptions};
 use driver::pod::PodSpec;
+use driver::{Driver as _, Status};
 use kernel::{Quantity, Resources};
 use serde_json::{Value, json};
 
-use crate::provider::{PROGRAM, Setup, WEB, beside, web_with};
+use crate::provider::{PROGRAM, Provider, Setup, WEB, beside, web_with};
 
 #[tokio::test(start_paused = true)]
 async fn worker_runs_the_command_of_its_container_and_has_time_to_hand_over_its_result() {
@@ -56,10 +57,7 @@ async fn user_name_becomes_the_ids_that_the_image_reports() {
     for report in ["33:34", ""] {
         let provider = Setup::inside().start().await;
         provider.start(web_with(|spec| spec.pod.containers[0].user_name = Some("www".to_owned()))).await;
-        let is_finder =
-            |path: &String| path.ends_with("/web.user") && provider.object(path)["spec"]["nodeName"].is_string();
-        let finder =
-            provider.wait("a pod looks", || provider.api.paths(memory_cluster::PODS).into_iter().find(is_finder)).await;
+        let finder = inspector(&provider).await;
         provider.kubelet.end(&finder, json!({"exitCode": 0, "message": report}));
         if report.is_empty() {
             let Status::Failed { reason } = provider.end(WEB).await else { panic!() };
@@ -68,6 +66,32 @@ async fn user_name_becomes_the_ids_that_the_image_reports() {
             let security = &provider.object(&provider.scheduled(WEB).await)["spec"]["containers"][0]["securityContext"];
             assert_eq!([&security["runAsUser"], &security["runAsGroup"]], [33, 34]);
         }
-        provider.until_gone(&beside(&finder, "pods/web.user")).await;
+        provider.until_gone(&finder).await;
+    }
+}
+
+async fn inspector(provider: &Provider) -> String {
+    let is_one =
+        |path: &String| path.contains("/web.inspect-") && provider.object(path)["spec"]["nodeName"].is_string();
+    provider.wait("a pod looks", || provider.api.paths(memory_cluster::PODS).into_iter().find(is_one)).await
+}
+
+#[tokio::test]
+async fn volume_of_an_image_from_an_unreachable_registry_gets_a_claim_or_a_warning() {
+    for has_class in [true, false] {
+        let (provider, mut options) = (Setup::inside().start().await, PodOptions::default());
+        let annotations = json!({"storageclass.kubernetes.io/is-default-class": has_class.to_string()});
+        let class = json!({"metadata": {"annotations": annotations}});
+        provider.api.create("/apis/storage.k8s.io/v1/storageclasses/standard", class).unwrap();
+        options.data.lifetimes = Lifetimes::Docker;
+        let spec = web_with(|spec| spec.pod.containers[0].image = "127.0.0.1:1/db".to_owned());
+        provider.driver.start_pod_with(spec, options).await.unwrap();
+        provider.kubelet.end(&inspector(&provider).await, json!({"exitCode": 0, "message": "/var/db"}));
+        let pod = provider.scheduled(WEB).await;
+        provider.kubelet.run(&pod, true);
+        provider.until_status(WEB, &Status::Running).await;
+        let is_mounted = provider.object(&pod)["spec"]["containers"][0]["volumeMounts"][0]["mountPath"] == "/var/db";
+        let is_warned = provider.driver.data(WEB).unwrap().warnings[0].contains("/var/db will be lost");
+        assert_eq!((is_mounted, is_warned), (has_class, !has_class));
     }
 }

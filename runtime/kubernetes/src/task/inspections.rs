@@ -1,0 +1,57 @@
+//! Learns from a pod's images what Kubernetes doesn't tell: the ids of their users, and their `VOLUME`s.
+
+use driver::data::Lifetimes;
+use driver::lifecycle::Ended;
+use k8s_openapi::api::core::v1::{Container, Pod};
+
+use super::PodTask;
+use crate::image_config::ImageConfigs;
+use crate::users::Ids;
+use crate::volumes::inside::{COMMAND, IMAGE_VOLUMES};
+use crate::workload::Workload;
+
+impl PodTask {
+    /// Looks for `VOLUME`s in the images whose configurations are unknown. Returns whether it has inspected any, so that the pod
+    /// must be planned again. Their registry may be back by then, too.
+    pub(super) async fn find_image_volumes(&self, pod: &mut Pod, images: &ImageConfigs) -> Result<bool, Ended> {
+        let Workload { spec, cluster, key, data, .. } = &*self.workload;
+        if data.options().lifetimes != Lifetimes::Docker || !cluster.has_own_image() {
+            return Ok(false);
+        }
+        for container in spec.pod.all_containers().filter(|it| images.of(it).is_none()) {
+            let is_new = !self.image_volumes.lock().contains_key(&container.image);
+            let Some(made) = find(pod, &container.name).filter(|_| is_new).cloned() else { continue };
+            let report = match cluster.inspect(key, pod, &made, &[COMMAND, IMAGE_VOLUMES]).await {
+                // The pod itself may still run, or will fail with a better reason.
+                Err(Ended::Final(_)) => String::new(),
+                report => report?,
+            };
+            self.image_volumes.lock().insert(container.image.clone(), report.lines().map(str::to_owned).collect());
+        }
+        Ok(*self.image_volumes.lock() != images.inspected)
+    }
+
+    /// Completes a pod that doesn't exist yet. The ids are remembered, because the quota may refuse the pod for a moment.
+    pub(super) async fn set_users(&self, pod: &mut Pod) -> Result<(), Ended> {
+        let Workload { spec, cluster, key, .. } = &*self.workload;
+        for container in spec.pod.all_containers() {
+            let Some(user) = &container.user_name else { continue };
+            let Some(made) = find(pod, &container.name).cloned() else { continue };
+            let known = self.users.lock().get(&container.name).copied();
+            let ids @ Ids(user, group) = match known {
+                Some(ids) => ids,
+                None => cluster.find_user(key, pod, &made, user).await?,
+            };
+            self.users.lock().insert(container.name.clone(), ids);
+            if let Some(security) = find(pod, &container.name).and_then(|it| it.security_context.as_mut()) {
+                (security.run_as_user, security.run_as_group) = (Some(user.into()), Some(group.into()));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn find<'a>(pod: &'a mut Pod, name: &str) -> Option<&'a mut Container> {
+    let spec = pod.spec.as_mut()?;
+    spec.init_containers.iter_mut().flatten().chain(&mut spec.containers).find(|it| it.name == name)
+}

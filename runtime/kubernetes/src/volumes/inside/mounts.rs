@@ -1,0 +1,33 @@
+//! Finds the `VOLUME`s of an image among the mounts of one of its containers.
+
+/// The length of the ids after which containerd and Docker name the folders of such volumes.
+const ID_LENGTH: usize = 64;
+
+/// Returns their paths, from the text of `/proc/self/mountinfo`. CRI-O doesn't mount them.
+pub(super) fn image_volumes(mounts: &str) -> Vec<String> {
+    let is_id = |name: &str| name.len() == ID_LENGTH && name.bytes().all(|it| it.is_ascii_hexdigit());
+    let path = |line: &str| {
+        let mut fields = line.split(' ').skip(3);
+        let (source, path) = (fields.next()?, fields.next()?);
+        let name = source.rsplit_once("/volumes/")?.1.trim_end_matches("/_data");
+        is_id(name).then(|| path.replace("\\040", " ").replace("\\134", "\\"))
+    };
+    mounts.lines().filter_map(path).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_volumes_of_the_runtime_count() {
+        let id = "a".repeat(ID_LENGTH);
+        let mounts = format!(
+            "1 0 0:1 / / rw - overlay overlay rw\n\
+             2 1 8:1 /var/lib/containerd/io.containerd.grpc.v1.cri/containers/{id}/volumes/{id} /data rw - ext4 /dev/a rw\n\
+             3 1 8:1 /var/lib/docker/volumes/{id}/_data /my\\040files rw - ext4 /dev/a rw\n\
+             4 1 8:1 /var/lib/kubelet/pods/1/volumes/kubernetes.io~empty-dir/own /.tombolo/bin ro - ext4 /dev/a rw\n"
+        );
+        assert_eq!(image_volumes(&mounts), ["/data", "/my files"]);
+    }
+}
