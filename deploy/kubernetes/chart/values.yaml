@@ -11,7 +11,7 @@ name: ""
 # Only supernodes have partners.
 role: supernode
 
-# The part of each machine that is never offered.
+# The part of each machine that is never offered, as a whole percentage.
 keep: 20%
 # The price of one core with 1 GiB of memory.
 price:

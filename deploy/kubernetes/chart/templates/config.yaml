@@ -34,7 +34,7 @@ data:
     kube-role = "{{ .Release.Name }}-contract"
     kube-service = "{{ .Release.Name }}"
     keep-percent = {{ .Values.keep | toString | trimSuffix "%" | int }}
-    isolates-pods = {{ .Values.isolatesPods }}
+    isolates-pods = {{ has (toString .Values.isolatesPods) (list "true" "1") }}
     {{- if .Values.timeSlicedForPartners }}
     time-sliced-for-partners = true
     {{- end }}
