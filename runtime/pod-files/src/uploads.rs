@@ -4,6 +4,7 @@
 //! gets a new archive with only folders, files and symbolic links, which belong to the container's user.
 
 use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::mem::ManuallyDrop;
 use std::path::{Path, PathBuf};
 
 use archive::{Kind, Unreadable};
@@ -89,7 +90,9 @@ impl Destination {
 
 /// Writes the archive for the engine, and returns the number of its entries, which take at most `room` bytes.
 pub fn rewrite(from: impl Read, to: impl Write, destination: &Destination, room: u64) -> Result<u64, Refused> {
-    let mut rewritten = Builder::new(BufWriter::with_capacity(BUFFER, to));
+    let mut to = BufWriter::with_capacity(BUFFER, to);
+    // A builder writes the end marker when it is dropped. After a failure, those zeros would pass for the rest of a file.
+    let mut rewritten = ManuallyDrop::new(Builder::new(&mut to));
     let mut entries = 0;
     let mut used = 0_u64;
     let mut previous = PathBuf::new();
@@ -128,7 +131,8 @@ pub fn rewrite(from: impl Read, to: impl Write, destination: &Destination, room:
         }
         Ok(())
     })?;
-    rewritten.into_inner()?.flush()?;
+    rewritten.finish()?;
+    to.flush()?;
     Ok(entries)
 }
 
@@ -155,6 +159,13 @@ mod tests {
         let mounts = [("/data".into(), true), ("/srv/models".into(), false)];
         let (mut new, to) = (Vec::new(), Destination::new(folder.into(), true, mounts.into_iter(), Owner(7, 8)));
         rewrite(bytes, &mut new, &to, 1 << 20).map(|_| new).map_err(|refused| refused.to_string())
+    }
+
+    #[test]
+    fn interrupted_file_is_not_completed_with_zeros() {
+        let (mut new, to) = (Vec::new(), Destination::new("/".into(), true, [].into_iter(), Owner(7, 8)));
+        assert!(rewrite(&archive(&[("a", EntryType::Regular, 100)])[..550], &mut new, &to, 1 << 20).is_err());
+        assert!(new.len() <= 550);
     }
 
     #[test]

@@ -1,16 +1,19 @@
 //! Stands in for `tar` in a customer's container, with the rights of that container's user.
 
 use std::fs::{self, File, Permissions};
-use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufReader, BufWriter, Read, Seek as _, Write};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use archive::{Kind, Unreadable};
 use tar::{Builder, EntryType, Header};
+use tempfile::{NamedTempFile, PersistError};
 
 /// Bytes that are read and written at once.
 const BUFFER: usize = 256 << 10;
+/// The start of the name of a file until it is complete.
+const STAGED: &str = ".tombolo-";
 
 /// Writes an archive with the entry `name` of a folder, and everything below it.
 pub(crate) fn pack(folder: &Path, name: &Path, to: impl Write) -> io::Result<()> {
@@ -73,12 +76,8 @@ pub(crate) fn unpack(from: impl Read, folder: &Path) -> io::Result<()> {
                     symlink(target, &path)?;
                 }
                 Kind::File => {
-                    // A program can't be overwritten while it runs, and a mounted file can't be removed.
-                    let _ = fs::remove_file(&path);
-                    let mut file = File::create(&path)?;
-                    io::copy(entry.content, &mut file)?;
-                    file.set_permissions(permissions.clone())?;
-                    file.set_modified(UNIX_EPOCH + Duration::from_secs(entry.modified.unwrap_or(0).unsigned_abs()))?;
+                    let modified = UNIX_EPOCH + Duration::from_secs(entry.modified.unwrap_or(0).unsigned_abs());
+                    write_file(&path, entry.content, permissions.clone(), modified)?;
                 }
                 Kind::HardLink(_) | Kind::Special | Kind::Outside => return Err(io::ErrorKind::InvalidData.into()),
             }
@@ -88,6 +87,25 @@ pub(crate) fn unpack(from: impl Read, folder: &Path) -> io::Result<()> {
     });
     read.map_err(|Failure(error)| error)?;
     new_folders.into_iter().rev().try_for_each(|(path, permissions)| fs::set_permissions(path, permissions))
+}
+
+/// Replaces a file once all of its content has arrived.
+fn write_file(path: &Path, content: &mut dyn Read, permissions: Permissions, modified: SystemTime) -> io::Result<()> {
+    let beside = NamedTempFile::with_prefix_in(STAGED, path.parent().unwrap_or(path));
+    // A container may be unable to write anything but this file. Shared memory is always writable.
+    let elsewhere = |error| {
+        if path.is_file() { NamedTempFile::new().or_else(|_| NamedTempFile::new_in("/dev/shm")) } else { Err(error) }
+    };
+    let mut staged = beside.or_else(elsewhere)?;
+    io::copy(content, &mut staged)?;
+    staged.as_file().set_permissions(permissions)?;
+    staged.as_file().set_modified(modified)?;
+    // A mounted file can't be replaced, and neither can one in another user's folder.
+    if let Err(PersistError { mut file, .. }) = staged.persist(path) {
+        file.rewind()?;
+        io::copy(&mut file, &mut File::create(path)?)?;
+    }
+    Ok(())
 }
 
 fn at(path: &Path, error: &io::Error) -> io::Error {
@@ -101,6 +119,17 @@ mod tests {
     use std::os::unix::net::UnixListener;
 
     use super::*;
+
+    #[test]
+    fn interrupted_copy_leaves_the_old_file() {
+        let (folder, mut archive) = (tempfile::tempdir().unwrap(), Vec::new());
+        let file = folder.path().join("db");
+        fs::write(&file, [1; 8192]).unwrap();
+        pack(folder.path(), "db".as_ref(), &mut archive).unwrap();
+        fs::write(&file, "old").unwrap();
+        assert!(unpack(&archive[..4096], folder.path()).is_err());
+        assert_eq!((fs::read(file).unwrap(), fs::read_dir(&folder).unwrap().count()), (b"old".to_vec(), 1));
+    }
 
     #[test]
     fn folder_arrives_with_its_links_and_permissions_but_without_sockets() {
