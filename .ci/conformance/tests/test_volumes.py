@@ -1,9 +1,10 @@
 """What a volume starts with, and what its data survives."""
 
+import random
 import tarfile
 
 import pytest
-from lab.commands import eventually
+from lab.commands import eventually, run
 from lab.nodes import WAIT
 
 NOTES = """
@@ -168,6 +169,29 @@ def test_an_export_of_a_running_database_can_be_imported(mira):
     mira("volume", "import", "app/data", "data.tar", "--replace")
     mira("start", "app", *WAIT)
     assert sql(mira, "SELECT count(*) FROM orders") == "1000"
+
+
+def import_file(mira, mebibytes):
+    """Replaces the files of a stopped service's volume with one of this size, and checks what the service then sees."""
+    mira.write("files/new", "")
+    (mira.folder / "files/new").write_bytes(random.Random(1).randbytes(mebibytes << 20))
+    mira("volume", "import", "app/data", "files", "--replace")
+    mira("start", "app", *WAIT)
+    assert mira.sh("main", "cd /data; md5sum *") == run("md5sum", "new", cwd=mira.folder / "files")
+
+
+def test_an_import_replaces_the_files_of_a_volume_that_is_more_than_half_full(mira):
+    mira.submit(NOTES)
+    mira.sh("main", "dd if=/dev/urandom of=/data/old bs=1M count=36")
+    mira("stop", "app")
+    import_file(mira, 35)
+
+
+def test_a_stopped_volume_can_be_resized_for_an_import(mira):
+    with_note(mira, NOTES)
+    mira("stop", "app")
+    mira("volume", "resize", "app/data", "256Mi")
+    import_file(mira, 70)
 
 
 def test_cp_reads_the_volume_of_a_stopped_service(mira):

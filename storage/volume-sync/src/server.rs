@@ -17,7 +17,7 @@ pub(crate) trait Source: Send {
 }
 
 pub(crate) trait Sink: Send {
-    fn prepare(&mut self, volumes: Vec<VolumeId>) -> Result<(), Error>;
+    fn prepare(&mut self, volumes: Vec<(VolumeId, u64)>) -> Result<(), Error>;
     fn start_pass(&mut self, volume: VolumeId) -> Result<(), Error>;
     fn offer(&mut self, piece: &Piece) -> Result<Mask, Error>;
     fn write(&mut self, piece: &Piece, span: &Span, blocks: Blocks) -> Result<(), Error>;
@@ -51,7 +51,7 @@ impl Server {
                 });
                 return blocks.collect::<Result<_, _>>().map(Reply::Blocks);
             }
-            Request::Prepare(volumes) => sink?.prepare(volumes.into_iter().map(|(id, _)| id).collect())?,
+            Request::Prepare(volumes) => sink?.prepare(volumes)?,
             Request::StartPass(volume) => sink?.start_pass(volume)?,
             Request::Offer(pieces) => {
                 let sink = sink?;

@@ -44,12 +44,12 @@ fn overlap(one: &str, other: &str) -> bool {
 /// Returns the claims that get these volumes, with the volumes marked as incomplete. New claims have no uid.
 ///
 /// # Errors
-/// If a new volume needs its declaration, or the data doesn't fit.
+/// If the data doesn't fit.
 pub(super) fn claims_for(
     pod: &str,
     stored: &[Claim],
     incoming: &[(VolumeId, u64)],
-    declared: Option<&Declared>,
+    declared: &Declared,
     limit: u64,
 ) -> Result<Vec<Claim>, Error> {
     let mut claims = stored.to_vec();
@@ -57,7 +57,7 @@ pub(super) fn claims_for(
         let index = match claims.iter().position(|claim| claim.get(*id).is_some()) {
             Some(index) => index,
             None => {
-                let (key, size) = declared.ok_or(Error::Undeclared)?.get(id).cloned().unzip();
+                let (key, size) = declared.get(id).cloned().unzip();
                 let name = key.as_deref().and_then(declared_name).map_or_else(|| id.to_string(), str::to_owned);
                 let index = claims.iter().position(|claim| claim.volume.as_ref() == Some(&name)).unwrap_or_else(|| {
                     claims.push(Claim::new(pod, &name, size.filter(|size| *size > 0).unwrap_or(LEAST_DISK), true));
@@ -177,7 +177,7 @@ mod tests {
     fn sizes(volumes: &[(&str, u64, u64)], limit: u64) -> Result<Vec<(String, u64)>, Error> {
         let declared = volumes.iter().map(|(key, size, _)| (VolumeId::of(key), ((*key).to_owned(), *size))).collect();
         let incoming: Vec<_> = volumes.iter().map(|(key, _, bytes)| (VolumeId::of(key), *bytes)).collect();
-        let claims = claims_for("db", &[], &incoming, Some(&declared), limit)?;
+        let claims = claims_for("db", &[], &incoming, &declared, limit)?;
         Ok(claims.into_iter().map(|claim| (claim.name, claim.size)).collect())
     }
 

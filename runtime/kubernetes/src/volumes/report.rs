@@ -16,7 +16,7 @@ pub(crate) fn of(claims: &[Claim], can_copy: bool) -> DataReport {
         report.bytes = report.bytes.saturating_add(claim.size);
         for (id, volume) in claim.volumes().filter(|_| can_copy) {
             let mut usage = VolumeUsage::default();
-            (usage.bytes, usage.size) = (volume.bytes, volume.size);
+            (usage.bytes, usage.size) = (volume.bytes, volume.size.map(|size| size.min(claim.capacity)));
             report.usage.insert(volume.key.clone().unwrap_or_else(|| id.to_string()), usage);
         }
     }

@@ -152,15 +152,18 @@ impl Session {
 
     async fn prepare(&mut self, volumes: &[(VolumeId, u64)]) -> Result<(), Error> {
         let limit = self.write_limit.ok_or(Error::NoStorage)?;
+        let declared = self.declared.clone().ok_or(Error::Undeclared)?;
         self.list().await?.check_room(volumes, limit, u64::MAX)?;
         let ids: Vec<_> = volumes.iter().map(|(id, _)| *id).collect();
         if ids.is_empty() {
             return Ok(());
         }
+        Box::pin(self.apply_sizes(&ids, &declared, limit)).await?;
+        self.check_space(volumes).await?;
         let locks = Arc::clone(&self.locks);
         let turn = locks.claims.lock().await;
         let stored = self.claims().await?;
-        let claims = claims_for(&self.key.1, &stored.current, volumes, self.declared.as_ref(), limit)?;
+        let claims = claims_for(&self.key.1, &stored.current, volumes, &declared, limit)?;
         self.check_unused(&claims, &ids).await?;
         self.server.take_if(|server| !ids.iter().all(|id| server.mounted.contains(id)));
         let writers = self.end_other_streams().await?;
@@ -171,6 +174,37 @@ impl Session {
         server.call(&Request::Prepare(volumes.to_vec())).await?;
         server.prepared = (ids, writers);
         Ok(())
+    }
+
+    /// Grows the claims of volumes that their owner has resized since the workload last ran.
+    async fn apply_sizes(&mut self, ids: &[VolumeId], declared: &Declared, limit: u64) -> Result<(), Error> {
+        let locks = Arc::clone(&self.locks);
+        let _turn = locks.claims.lock().await;
+        let stored = self.claims().await?.current;
+        let mut left = stored.iter().fold(limit, |left, claim| left.saturating_sub(claim.size));
+        for claim in stored.iter().filter(|claim| claim.is_bound) {
+            let sizes = ids.iter().filter(|id| claim.get(**id).is_some()).filter_map(|id| Some(declared.get(id)?.1));
+            let size = sizes.max().unwrap_or_default().min(claim.size.saturating_add(left));
+            if size > claim.capacity && self.pod().await?.is_none() {
+                left -= size - claim.size;
+                self.server = None;
+                self.end_other_streams().await?;
+                self.cluster.grow(&self.id, &self.key, claim, size).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks the helper whether the data fits, while the old files are still whole. A file system holds less than its claim's size.
+    async fn check_space(&mut self, volumes: &[(VolumeId, u64)]) -> Result<(), Error> {
+        let (stored, mut replaced) = (self.claims().await?.current, volumes.to_vec());
+        replaced.retain(|(id, _)| stored.iter().any(|claim| has_data(claim) && claim.get(*id).is_some()));
+        if replaced.is_empty() {
+            return Ok(());
+        }
+        let server = self.server().await?;
+        server.prepared.0.clear();
+        server.call(&Request::Prepare(replaced)).await.map(drop)
     }
 
     async fn commit(&mut self) -> Result<(), Error> {

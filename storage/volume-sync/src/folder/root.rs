@@ -45,6 +45,12 @@ impl Root {
         }
     }
 
+    /// Returns the free space of the file system, including the part that only root may use; `u64::MAX` if it has no size.
+    pub(super) fn free_bytes(&self) -> io::Result<u64> {
+        let found = rustix::fs::fstatvfs(&self.0)?;
+        Ok(if found.f_blocks == 0 { u64::MAX } else { found.f_bfree.saturating_mul(found.f_frsize) })
+    }
+
     pub(super) fn metadata(&self, path: &Path) -> io::Result<Option<Metadata>> {
         Ok(self.find(path, OFlags::PATH)?.map(|(_, metadata)| metadata))
     }

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     Error, VolumeId,
-    blocks::{BLOCK, Blocks, Mask},
+    blocks::{BLOCK, Blocks, CHUNK, Mask},
     outline::{LEAST_FILE, Outline},
     piece::{Kind, KnownChunks, Piece, RelativePath, Span},
     server::Sink,
@@ -26,6 +26,8 @@ use crate::{
 
 /// The same files take more space in some file systems, so a copy may exceed the limit by one of this many parts.
 const TOLERANCE: u64 = 16;
+/// Free space for the next chunk, and for what a file system sets aside while it writes.
+const SPARE: u64 = CHUNK + (16 << 20);
 
 pub(super) struct FolderSink {
     roots: BTreeMap<VolumeId, PathBuf>,
@@ -52,6 +54,8 @@ struct Pass {
     origin: Origin,
     /// The number of blocks that were asked for, but have not arrived.
     missing: u64,
+    /// Whether the old files have had to make room.
+    is_cleared: bool,
 }
 
 #[derive(PartialEq, Eq)]
@@ -95,12 +99,17 @@ impl FolderSink {
 }
 
 impl Sink for FolderSink {
-    fn prepare(&mut self, volumes: Vec<VolumeId>) -> Result<(), Error> {
+    fn prepare(&mut self, volumes: Vec<(VolumeId, u64)>) -> Result<(), Error> {
         for (id, root) in &self.roots {
-            self.used.insert(*id, measure(root)?);
+            let used = measure(root)?;
+            self.used.insert(*id, used);
+            let limit = used.saturating_add(Root::new(root)?.free_bytes()?);
+            if let Some((_, needed)) = volumes.iter().find(|(other, needed)| other == id && *needed > limit) {
+                return Err(Error::TooLarge { needed: *needed, limit });
+            }
         }
         self.pass = None;
-        self.prepared = volumes.into_iter().map(|id| (id, self.prepared.remove(&id).flatten())).collect();
+        self.prepared = volumes.into_iter().map(|(id, _)| (id, self.prepared.remove(&id).flatten())).collect();
         Ok(())
     }
 
@@ -119,6 +128,7 @@ impl Sink for FolderSink {
             renames: Renames::default(),
             origin: Origin::Kept,
             missing: 0,
+            is_cleared: false,
         });
         Ok(())
     }
@@ -146,12 +156,7 @@ impl Sink for FolderSink {
     fn end_pass(&mut self) -> Result<(), Error> {
         let pass = self.pass.take().ok_or(Error::Protocol)?;
         pass.outline.finish()?;
-        let mut walk = Walk::new(&pass.root, RelativePath::default());
-        while let Some(Found { path, metadata, .. }) = walk.next()? {
-            if pass.outline.is_folder(&path).is_none() {
-                pass.remove(&path, &metadata).map_err(|error| error.at(&path))?;
-            }
-        }
+        pass.remove_unoffered()?;
         // After every pass, so that the last one has little to wait for.
         syncfs(&pass.root.0)?;
         self.used.insert(pass.volume, measure(&pass.folder)?);
@@ -172,6 +177,7 @@ impl Sink for FolderSink {
 impl Pass {
     fn offer(&mut self, piece: &Piece) -> Result<Mask, Error> {
         self.outline.add(piece)?;
+        self.make_room()?;
         if self.volume.is_single_file && piece.span().is_none() && piece.path.parent().is_some() {
             return Err(Error::Failed("the volume of a mounted file can only hold regular files".to_owned()));
         }
@@ -248,6 +254,26 @@ impl Pass {
             attributes::apply(&file, attributes)?;
         }
         Ok(missing)
+    }
+
+    /// Removes the old files early if the blocks that are on their way would not fit beside them. Those that the source still has
+    /// are then sent again.
+    fn make_room(&mut self) -> Result<(), Error> {
+        if !self.is_cleared && self.root.free_bytes()? < self.missing * BLOCK as u64 + SPARE {
+            self.remove_unoffered()?;
+            self.is_cleared = true;
+        }
+        Ok(())
+    }
+
+    fn remove_unoffered(&self) -> Result<(), Error> {
+        let mut walk = Walk::new(&self.root, RelativePath::default());
+        while let Some(Found { path, metadata, .. }) = walk.next()? {
+            if self.outline.is_folder(&path).is_none() {
+                self.remove(&path, &metadata).map_err(|error| error.at(&path))?;
+            }
+        }
+        Ok(())
     }
 
     fn remove(&self, path: &Path, metadata: &Metadata) -> Result<(), Error> {

@@ -34,7 +34,7 @@ pub(super) fn read(mut sink: StoreSink, input: &mut dyn Read, strip: usize) -> R
     let input = magic.as_slice().chain(input);
     let input: Box<dyn Read> = if magic == GZIP_MAGIC { Box::new(MultiGzDecoder::new(input)) } else { Box::new(input) };
     let mut input = BufReader::new(input);
-    sink.prepare(vec![VolumeId::ONLY])?;
+    sink.prepare(vec![(VolumeId::ONLY, 0)])?;
     sink.start_pass(VolumeId::ONLY)?;
     let mut import = Import { sink, outline: Outline::default() };
     let mut common: Option<PathBuf> = None;

@@ -55,12 +55,12 @@ impl StoreSink {
 }
 
 impl Sink for StoreSink {
-    fn prepare(&mut self, volumes: Vec<VolumeId>) -> Result<(), Error> {
+    fn prepare(&mut self, volumes: Vec<(VolumeId, u64)>) -> Result<(), Error> {
         if self.bases.is_empty() {
             // Without them, the copy only takes longer.
             self.load_bases();
         }
-        self.prepared = volumes.into_iter().map(|id| (id, None)).collect();
+        self.prepared = volumes.into_iter().map(|(id, _)| (id, None)).collect();
         Ok(())
     }
 
