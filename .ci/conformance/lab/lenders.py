@@ -147,11 +147,19 @@ class Cluster(Lender):
             subprocess.run([ROOT / "deploy/image", site.program, run(CLUSTER, "authority")], stdout=file, check=True)
         run("skopeo", "copy", f"docker-archive:{archive}", f"docker://{image}")
         values = {"image": image, "domain": self.name, "keep": 0, "nodeSelector": {"kubernetes.io/hostname": first}}
-        values["config"] = {"runtime": f'registries = ["{site.registry}"]'}
+        values["config"] = {"runtime": f'registries = ["{site.registry}"]\nshared-images = ["{site.registry}/loaded:1"]'}
         helm = Path(run(ROOT / ".ci/kubernetes/chart", "programs"), "helm")
         release = ["tombolo", str(ROOT / "deploy/kubernetes/chart"), "--namespace=tombolo", "--create-namespace"]
         run(helm, self.kubeconfig, "install", *release, "--values=-", input=json.dumps(values))
         self.kubectl("rollout", "status", "--namespace=tombolo", "statefulset/tombolo", TIMEOUT)
+
+    def load(self, image: str, name: str) -> None:
+        """Gives all machines an image of the registry under another name."""
+        archive = self.folder / "loaded.tar"
+        run("skopeo", "copy", f"docker://{image}", f"docker-archive:{archive}:{name}")
+        for machine in self.machines:
+            run(CLUSTER, "image", self.folder, machine, archive)
+        archive.unlink()
 
     def kubectl(self, *arguments: str) -> str:
         return run(self.programs / "kubectl", self.kubeconfig, *arguments)

@@ -20,6 +20,14 @@ def test_a_service_that_exceeds_its_disk_limit_is_stopped(mira):
     eventually(lambda: any(it in mira("intents", "show", "app") for it in ("disk", "storage")))
 
 
+def test_a_service_may_use_its_disk_allowance(mira):
+    mira.submit("services: {main: {image: @tools, cpus: 1, x-tombolo: {disk: 1Gi}}}")
+    with (mira.folder / "large").open("wb") as file:
+        file.truncate(300 << 20)
+    mira("cp", "large", "app:/srv")
+    assert mira.sh("main", "stat -c %s /srv/large") == str(300 << 20)
+
+
 def test_a_job_that_exceeds_its_disk_limit_fails(mira):
     result = mira.job("--disk", "64Mi", "--out", "results", "--", "dd if=/dev/zero of=large bs=1M count=400 && idle")
     assert result.returncode and ("disk" in result.stderr or "No space left" in result.stderr), result.stderr

@@ -84,3 +84,12 @@ def test_a_shop_moves_into_the_cluster_with_its_data_and_stays_private(borrow, l
     stranger = borrow(cluster)
     stranger.submit("services: {client: {image: @tools}, other: {image: @tools}}")
     assert not stranger("exec", "app", "client", "--", "python3", "-c", PROBE, *names, *addresses)
+
+
+def test_a_cluster_keeps_the_volume_of_an_image_that_only_its_machines_have(borrow, cluster):
+    mira = borrow(cluster)
+    cluster.load(mira.image("redis"), mira.image("loaded"))
+    mira.submit("services: {cache: {image: @loaded}}")
+    eventually(lambda: mira.sh("cache", "redis-cli set fruit pear && redis-cli save"))
+    mira.restart("cache")
+    assert eventually(lambda: mira.sh("cache", "redis-cli --no-raw get fruit")) == '"pear"'
