@@ -213,7 +213,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         } else {
             format!("cpu {}, memory {}", offered.cpu, offered.memory)
         };
-        terminal::print_line(&format!("offers  {amounts}; change it in the configuration"))?;
+        terminal::print_line(&format!("offers  {amounts}; you can change these amounts in config.toml"))?;
     }
     print_gpus(&gpus, created.offered.is_some())?;
     match trial {
