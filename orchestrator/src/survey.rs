@@ -8,7 +8,12 @@ mod unmet;
 use std::fmt;
 
 use kernel::{Quantity, Resource, Resources, Shortage, Time};
-use rear_proto::{Flavour, Selector, lending::LendingTerms, operator::Quota};
+use rear_proto::{
+    Flavour, Selector,
+    lending::LendingTerms,
+    operator::Quota,
+    selector::{Field, Filter, WordTest},
+};
 
 pub use self::unmet::Unmet;
 pub(crate) use self::unmet::special_abilities;
@@ -215,8 +220,16 @@ impl Diagnosis {
         if !named.iter().any(is_unmet) {
             return None;
         }
+        let is_wanted = |name: &String| {
+            selector
+                .filters
+                .iter()
+                .any(|it| matches!(it, Filter::Word(Field::Domain, WordTest::In(names)) if names.contains(name)))
+        };
         // Most of these have never offered anything.
-        named.retain(|(_, obstacle)| !matches!(obstacle, Obstacle::NoOffer(Access::Open | Access::Unshared)));
+        named.retain(|(name, obstacle)| {
+            is_wanted(name) || !matches!(obstacle, Obstacle::NoOffer(Access::Open | Access::Unshared))
+        });
         Self::new(named, local_build)
     }
 

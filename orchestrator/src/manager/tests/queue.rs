@@ -158,6 +158,14 @@ fn survey_names_the_condition_that_rules_out_every_provider() {
 }
 
 #[test]
+fn survey_names_a_requested_domain_that_offers_nothing() {
+    let mut harness = queued(server("image: box", "domains: [carla]"));
+    survey(&mut harness, &[offering("oci", 4, 4, None), Provider { name: "carla".into(), ..absent(Access::Open) }]);
+    let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();
+    assert!(problem.starts_with("no provider can run web: carla is offering nothing"), "{problem}");
+}
+
+#[test]
 fn shortage_names_the_abilities_that_other_providers_lack() {
     let mut harness = queued(server("image: box, ports: [{name: dns, port: 53, protocol: udp}]", ""));
     survey(&mut harness, &[offering("oci", 4, 4, None)]);
