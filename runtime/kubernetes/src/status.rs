@@ -98,7 +98,7 @@ fn failed(status: &PodStatus, memory: &str) -> Meaning {
         Some(reason) => return Meaning::Lost(format!("the cluster has ended its pod: {reason}")),
         None => {}
     }
-    let ended = containers(status).find_map(|it| failure(it.state.as_ref()?, memory));
+    let ended = containers(status).find_map(|it| failure(it, it.state.as_ref()?, memory));
     Meaning::Status(Status::Failed { reason: ended.unwrap_or_else(|| "the pod failed".into()) })
 }
 
@@ -107,7 +107,7 @@ fn unfinished(pod: &Pod, status: &PodStatus, memory: &str) -> Status {
         let state = container.state.clone().unwrap_or_default();
         let Some(waiting) = state.waiting else { continue };
         let (why, message) = (waiting.reason.unwrap_or_default(), waiting.message.unwrap_or_default());
-        let last = container.last_state.as_ref().and_then(|last| failure(last, memory));
+        let last = container.last_state.as_ref().and_then(|last| failure(container, last, memory));
         let reason = match why.as_str() {
             "CrashLoopBackOff" => last.unwrap_or_else(|| Reason::new(Cause::Exited(0), "finished successfully")),
             "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "InvalidImageName" => Reason::new(
@@ -115,7 +115,7 @@ fn unfinished(pod: &Pod, status: &PodStatus, memory: &str) -> Status {
                 format!("cannot get image '{}'{}", container.image, pull_problem(&message)),
             ),
             "CreateContainerConfigError" | "CreateContainerError" | "RunContainerError" => {
-                Reason::new(Cause::NotStarted, format!("cannot start container '{}'", container.name))
+                cannot_start(container, &message)
             }
             _ => continue,
         };
@@ -186,15 +186,23 @@ fn containers(status: &PodStatus) -> impl Iterator<Item = &ContainerStatus> {
 }
 
 /// Returns why a container has failed; `None` if it has not.
-fn failure(state: &ContainerState, memory: &str) -> Option<Reason> {
+fn failure(container: &ContainerStatus, state: &ContainerState, memory: &str) -> Option<Reason> {
     let ended = state.terminated.as_ref()?;
     match (ended.exit_code, ended.reason.as_deref()) {
         (0, _) => None,
+        (_, Some("StartError")) => Some(cannot_start(container, ended.message.as_deref().unwrap_or_default())),
         (_, Some("OOMKilled")) => {
             Some(Reason::new(Cause::OutOfMemory, format!("out of memory: its limit is {memory}")))
         }
         (code, _) => Some(Reason::new(Cause::Exited(code), format!("exited with code {code}"))),
     }
+}
+
+/// Returns the part of a runtime's error that is about the container's program. The rest may describe the provider's machine.
+fn cannot_start(container: &ContainerStatus, message: &str) -> Reason {
+    let about_program = ["exec: ", "executable file", "exec format error"].iter().find_map(|start| message.find(start));
+    let why = about_program.map(|at| format!(": {:.200}", message[at..].trim_end_matches(": unknown")));
+    Reason::new(Cause::NotStarted, format!("cannot start container '{}'{}", container.name, why.unwrap_or_default()))
 }
 
 /// Returns the explanation for a failed pull. The kubelet's own message may describe the provider's network.
@@ -207,6 +215,10 @@ fn pull_problem(message: &str) -> &'static str {
         ": it isn't built for the provider's architecture"
     } else if has(&["unauthorized", "access denied", "authentication required"]) {
         ": if the image is private, run `docker login` and pass --with-registry-auth, or set `imagePullSecrets`"
+    } else if has(&["not found", "manifest unknown"]) {
+        ": its registry has no such image"
+    } else if has(&["no such host", "connection refused", "network is unreachable", "i/o timeout"]) {
+        ": the provider can't reach its registry"
     } else {
         ""
     }
@@ -260,7 +272,7 @@ mod tests {
         let statuses = container(waiting, json!({}));
         assert_eq!(
             meaning(json!({"phase": "Pending", "containerStatuses": statuses})),
-            failed(Cause::NotStarted, "cannot get image 'shop/web:1'")
+            failed(Cause::NotStarted, "cannot get image 'shop/web:1': its registry has no such image")
         );
     }
 

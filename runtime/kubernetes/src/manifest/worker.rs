@@ -29,8 +29,8 @@ pub(super) fn start(
         Some(image) => [escaped(&image.entry_point), args.clone()],
         None => {
             return Err(format!(
-                "the provider cannot read the entrypoint of image '{}' from its registry: give the job its whole command, \
-                 without --use-entrypoint",
+                "the provider cannot read the entrypoint of image '{}' from its registry: check the image's name and your login, \
+                 or give the job its whole command, without --use-entrypoint",
                 container.image
             ));
         }

@@ -90,7 +90,12 @@ async fn kubelet_restarts_an_ended_container_in_the_same_pod() {
 #[tokio::test(start_paused = true)]
 async fn workload_fails_if_another_attempt_cannot_start_its_container() {
     for (reason, message, text) in [
-        ("ErrImagePull", "mirror.corp/web:1: not found", "cannot get image 'web:1'"),
+        ("ErrImagePull", "mirror.corp/web:1: not found", "cannot get image 'web:1': its registry has no such image"),
+        (
+            "RunContainerError",
+            "/run/runc: exec: \"pyton\": executable file not found in $PATH: unknown",
+            "cannot start container 'main': exec: \"pyton\": executable file not found in $PATH",
+        ),
         ("InvalidImageName", "", "cannot get image 'web:1'"),
         (
             "CreateContainerConfigError",
@@ -109,7 +114,10 @@ async fn workload_waits_for_a_registry_that_does_not_respond() {
     let provider = Provider::new().await;
     let pod = provider.schedule(job()).await;
     provider.kubelet.wait(&pod, "ImagePullBackOff", "dial tcp: i/o timeout");
-    assert_eq!(provider.back_off(WEB).await, Reason::new(Cause::NotStarted, "cannot get image 'web:1'"));
+    assert_eq!(
+        provider.back_off(WEB).await,
+        Reason::new(Cause::NotStarted, "cannot get image 'web:1': the provider can't reach its registry")
+    );
     provider.kubelet.run(&pod, true);
     provider.until_status(WEB, &Status::Running).await;
 }
