@@ -34,6 +34,9 @@ impl PodTask {
         if !has_used_volumes(pod) {
             return;
         }
+        for claim in &mut *volumes.claims.lock() {
+            claim.is_bound |= volumes.layout.claims.iter().any(|mounted| mounted.name == claim.name);
+        }
         let (before, new) =
             (data.report().unwrap_or_default(), report::of(&volumes.claims.lock(), cluster.can_prepare_volumes()));
         let of_files = first_files::warnings(pod);

@@ -5,6 +5,9 @@ use rear_proto::data::VolumeUsage;
 
 use crate::claims::Claim;
 
+/// The size of a folder. The last measurement may be older than the first file, and an owner doesn't miss an empty volume.
+const LEAST_USE: u64 = 4096;
+
 /// Returns the report about these claims. The owner takes a list of volumes for a sign that it can copy them, so the report
 /// only has one if `can_copy`.
 pub(crate) fn of(claims: &[Claim], can_copy: bool) -> DataReport {
@@ -14,9 +17,10 @@ pub(crate) fn of(claims: &[Claim], can_copy: bool) -> DataReport {
         report.volumes.insert(claim.name.clone());
         // The cluster sets a claim's whole size aside, however full it is.
         report.bytes = report.bytes.saturating_add(claim.size);
+        let least = if claim.is_bound { LEAST_USE } else { 0 };
         for (id, volume) in claim.volumes().filter(|_| can_copy) {
             let mut usage = VolumeUsage::default();
-            (usage.bytes, usage.size) = (volume.bytes, volume.size.map(|size| size.min(claim.capacity)));
+            (usage.bytes, usage.size) = (volume.bytes.max(least), volume.size.map(|size| size.min(claim.capacity)));
             report.usage.insert(volume.key.clone().unwrap_or_else(|| id.to_string()), usage);
         }
     }
