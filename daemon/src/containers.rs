@@ -225,7 +225,7 @@ pub(crate) async fn connect_cluster(
     classes.guest = some(&config.kube_guest_class);
     classes.firm = some(&config.kube_firm_class);
     classes.reclaim = some(&config.kube_reclaim_class);
-    let cluster = Kubernetes::connect(settings, events).await?.with_priority_classes(classes);
+    let cluster = Kubernetes::connect(settings, events).await?.with_priority_classes(classes).with_sudo(config.sudo);
     cluster.limit_services(usize::try_from(config.kube_services).unwrap_or(usize::MAX));
     Ok(cluster)
 }

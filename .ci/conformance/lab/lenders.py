@@ -147,7 +147,8 @@ class Cluster(Lender):
             subprocess.run([ROOT / "deploy/image", site.program, run(CLUSTER, "authority")], stdout=file, check=True)
         run("skopeo", "copy", f"docker-archive:{archive}", f"docker://{image}")
         values = {"image": image, "domain": self.name, "keep": 0, "nodeSelector": {"kubernetes.io/hostname": first}}
-        values["config"] = {"runtime": f'registries = ["{site.registry}"]\nshared-images = ["{site.registry}/loaded:1"]'}
+        images = [f'registries = ["{site.registry}"]', f'shared-images = ["{site.registry}/loaded:1"]']
+        values["config"] = {"runtime": "\n".join([*images, "sudo = true"])}
         helm = Path(run(ROOT / ".ci/kubernetes/chart", "programs"), "helm")
         release = ["tombolo", str(ROOT / "deploy/kubernetes/chart"), "--namespace=tombolo", "--create-namespace"]
         run(helm, self.kubeconfig, "install", *release, "--values=-", input=json.dumps(values))

@@ -29,6 +29,21 @@ def test_a_service_names_its_user(mira):
     assert mira.sh("main", "stat -c %U:%G /proc/1") == "postgres:postgres"
 
 
+def test_a_missing_program_is_named(mira):
+    mira.submit("services: {main: {image: @tools, command: [pyton3]}}", wait=False)
+    eventually(lambda: re.search("pyton3.*not found", mira("intents", "show", "app")))
+
+
+def test_a_service_has_more_than_the_usual_shared_memory(mira):
+    mira.submit(ONE)
+    assert mira.sh("main", "dd if=/dev/zero of=/dev/shm/large bs=1M count=100; echo $?") == "0"
+
+
+def test_a_service_may_run_set_user_id_programs(mira):
+    mira.submit("services: {main: {image: @dev}}")
+    assert mira.sh("main", "grep NoNewPrivs /proc/1/status").split() == ["NoNewPrivs:", "0"]
+
+
 def test_exec_passes_on_input_output_and_the_exit_code(mira):
     mira.submit(ONE)
     result = mira.attempt("exec", "app", "--", "sh", "-c", "cat; echo problem >&2; exit 7", input="text")

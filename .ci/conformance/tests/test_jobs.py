@@ -29,6 +29,13 @@ def test_a_job_runs_as_the_user_of_its_image(mira):
     assert mira.read("results/user") == "dev"
 
 
+def test_a_job_has_more_than_the_usual_shared_memory(mira):
+    output_of(
+        mira.job("--out", "results", "--", "head -c 100000000 /dev/zero >/dev/shm/a; wc -c </dev/shm/a >results/a")
+    )
+    assert mira.read("results/a") == "100000000"
+
+
 def test_a_job_can_use_the_entrypoint_of_its_image(mira):
     result = mira.job("--use-entrypoint", "--each", "who=job", "--", "{who}", image="echo")
     assert output_of(result) == "hello job"

@@ -130,6 +130,15 @@ def test_a_submitted_folder_is_a_writable_copy(mira):
     assert mira.sh("main", "cat /site/pages/first") == "mine\nadded"
 
 
+@pytest.mark.parametrize("ephemeral", ["false", "true"])
+def test_a_read_only_folder_has_plain_files(mira, ephemeral):
+    mira.write("sql/old/1.sql", "")
+    mira.submit(
+        f"services: {{main: {{image: @tools, volumes: [./sql:/sql:ro]}}}}\nx-tombolo: {{ephemeral: {ephemeral}}}"
+    )
+    assert mira.sh("main", "find /sql ! -type d") == "/sql/old/1.sql"
+
+
 def test_a_submitted_file_is_a_writable_copy(mira):
     mira.write("settings", "mine\n")
     mira.submit("services: {main: {image: @tools, volumes: [./settings:/etc/settings]}}")

@@ -89,6 +89,7 @@ pub(super) struct Cluster {
     pub(super) allowances: Allowances,
     /// Whether a policy is known to refuse pods that run as root.
     pub(super) refuses_root: AtomicBool,
+    pub(super) allows_sudo: AtomicBool,
     pub(super) priority_classes: OnceLock<PriorityClasses>,
     pub(super) displacements: Displacements,
 }
@@ -154,6 +155,7 @@ impl Cluster {
             volume_locks: VolumeLocks::default(),
             allowances: Allowances::default(),
             refuses_root: AtomicBool::new(false),
+            allows_sudo: AtomicBool::new(false),
             priority_classes: OnceLock::new(),
             displacements: Displacements::default(),
         })

@@ -12,6 +12,7 @@ mod operations;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use driver::Event;
@@ -119,6 +120,13 @@ impl Kubernetes {
     #[must_use]
     pub fn with_priority_classes(self, classes: PriorityClasses) -> Self {
         self.cluster.priority_classes.get_or_init(|| classes);
+        self
+    }
+
+    /// With `true`, set-user-ID programs such as `sudo` work in new containers that want them.
+    #[must_use]
+    pub fn with_sudo(self, is_allowed: bool) -> Self {
+        self.cluster.allows_sudo.store(is_allowed, Ordering::Relaxed);
         self
     }
 

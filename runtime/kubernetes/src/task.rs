@@ -3,6 +3,7 @@
 mod disk;
 mod follow;
 mod inspections;
+mod like_docker;
 mod removal;
 mod room;
 mod volume_use;
@@ -185,6 +186,8 @@ impl PodTask {
         let priority = self.place(pod.spec.get_or_insert_default())?;
         self.set_grace(pod.spec.get_or_insert_default());
         self.limit_disk(pod.spec.get_or_insert_default());
+        self.enlarge_shared_memory(pod.spec.get_or_insert_default());
+        self.allow_sudo(pod.spec.get_or_insert_default());
         for mut secret in secrets {
             secret.metadata.owner_references.clone_from(&owners);
             cluster.replace::<Secret>(&key.0, secret).await.map_err(refusal)?;

@@ -41,7 +41,7 @@ kernel::settings! {
         /// The OCI runtime for other domains' containers, as Docker or Podman names it, such as "runsc" for gVisor. If
         /// empty, the container engine's default is used. On Kubernetes, give the name of a RuntimeClass.
         pub oci_runtime: String,
-        /// Whether `sudo` and other set-user-ID programs work in new containers of Docker or Podman. These programs
+        /// Whether `sudo` and other set-user-ID programs work in new containers. These programs
         /// grant no more privileges than starting the container as root would. `tombolo init` turns this on.
         pub sudo: bool,
         /// The program that runs containers: "docker" (for Docker or Podman) or "kubernetes".

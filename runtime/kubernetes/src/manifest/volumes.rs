@@ -20,7 +20,7 @@ impl Objects {
     pub(super) fn volumes(&mut self, spec: &PodSpec, pod: &str, layout: &Layout) -> Result<Vec<VolumeObject>, String> {
         let mut made = Vec::new();
         for (number, volume) in spec.pod.volumes.iter().enumerate() {
-            if layout.large_files(spec, volume).is_some() {
+            if layout.plain_files(spec, volume).is_some() {
                 let empty_dir = Some(EmptyDirVolumeSource::default());
                 made.push(VolumeObject { name: volume.name.clone(), empty_dir, ..VolumeObject::default() });
             } else if layout.volume(&file_key(&volume.name)).is_none() {
@@ -75,11 +75,11 @@ impl Objects {
 
 /// Points the mounts of persistent volumes to their claims, and adds those of the images' volumes.
 pub(super) fn mount_claims(pod: &mut PodObjectSpec, spec: &PodSpec, layout: &Layout) {
-    let large: Vec<_> =
-        spec.pod.volumes.iter().filter(|it| layout.large_files(spec, it).is_some()).map(|it| &it.name).collect();
+    let plain: Vec<_> =
+        spec.pod.volumes.iter().filter(|it| layout.plain_files(spec, it).is_some()).map(|it| &it.name).collect();
     for container in pod.init_containers.iter_mut().flatten().chain(&mut pod.containers) {
         // They stand in for Secrets, which are always read-only.
-        for mount in container.volume_mounts.iter_mut().flatten().filter(|mount| large.contains(&&mount.name)) {
+        for mount in container.volume_mounts.iter_mut().flatten().filter(|mount| plain.contains(&&mount.name)) {
             mount.read_only = Some(true);
         }
         for volume in &layout.volumes {

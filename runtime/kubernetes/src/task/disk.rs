@@ -35,7 +35,7 @@ impl PodTask {
         }
         if data.options().lifetimes == Lifetimes::Docker && noted_disk.swap(most, Ordering::Relaxed) != most {
             logs.note(&format!(
-                "its provider is a Kubernetes cluster: files outside of volumes are limited to {} MiB, and are lost at each restart",
+                "in this Kubernetes cluster, files outside of volumes are limited to {} MiB, and are lost at each restart",
                 most >> 20
             ));
         }

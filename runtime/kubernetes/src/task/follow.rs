@@ -12,6 +12,7 @@ use kernel::Quantity;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::like_docker::has_shared_memory;
 use super::room::Search;
 use super::volumes::PodVolumes;
 use super::{PodTask, RETRY_PAUSE};
@@ -81,6 +82,13 @@ impl PodTask {
                 Meaning::Status(Status::Failed { reason })
                     if reason.cause == Some(Cause::DiskLimit) && spec.restart != Restart::Never =>
                 {
+                    break Err(Ended::Failure(reason));
+                }
+                // Only a new pod gets rid of the files in its shared memory.
+                Meaning::Status(Status::BackingOff { reason, .. })
+                    if reason.cause == Some(Cause::OutOfMemory) && now.as_deref().is_some_and(has_shared_memory) =>
+                {
+                    self.remove_pod().await;
                     break Err(Ended::Failure(reason));
                 }
                 Meaning::Status(status) if status.has_ended() => break Ok(status),

@@ -67,7 +67,7 @@ impl PodTask {
         let Workload { spec, cluster, key, data, .. } = &*self.workload;
         let (options, refusal) = (data.options(), |error| self.refusal(&error));
         let keeps_files = options.lifetimes == Lifetimes::Docker;
-        if !keeps_files && !spec.pod.keeps_data() {
+        if !keeps_files && !options.resumes && !spec.pod.keeps_data() {
             return Ok(PodVolumes::default());
         }
         let can_prepare = cluster.can_prepare_volumes();

@@ -51,7 +51,7 @@ pub(crate) fn add(
             work.push((layout.source_of(volume), Step { key: volume.key.clone(), folder, action }));
         }
         for volume in spec.pod.volumes.iter().filter(|it| asked.mounts.iter().any(|mount| mount.volume == it.name)) {
-            let Some(files) = layout.large_files(spec, volume).filter(|_| written.insert(&volume.name)) else {
+            let Some(files) = layout.plain_files(spec, volume).filter(|_| written.insert(&volume.name)) else {
                 continue;
             };
             let (key, action) = (volume.name.clone(), Action::Write(read(spec, files)?));

@@ -85,12 +85,16 @@ impl Layout {
         self.volumes.iter().any(|volume| volume.claim == claim && matches!(volume.origin, Origin::Declared(_)))
     }
 
-    /// Returns the files of a read-only volume if they exceed a Secret, so that an init container writes them instead.
-    pub(crate) fn large_files<'a>(&self, spec: &PodSpec, volume: &'a Volume) -> Option<&'a [File]> {
+    /// Returns the files of a read-only volume if an init container writes them. A Secret has a size limit, and its folder consists
+    /// of symbolic links and hidden copies.
+    pub(crate) fn plain_files<'a>(&self, spec: &PodSpec, volume: &'a Volume) -> Option<&'a [File]> {
         let VolumeSource::Files { files } = &volume.source else { return None };
         let bytes =
             || files.iter().filter_map(|file| content(spec, &file.content).ok()).map(|it| it.len()).sum::<usize>();
-        (self.is_prepared && self.volume(&file_key(&volume.name)).is_none() && bytes() > MAX_SECRET).then_some(files)
+        let mut mounts = spec.pod.all_containers().flat_map(|it| &it.mounts);
+        let is_folder = mounts.any(|mount| mount.volume == volume.name && mount.sub_path.is_none());
+        (self.is_prepared && self.volume(&file_key(&volume.name)).is_none() && (is_folder || bytes() > MAX_SECRET))
+            .then_some(files)
     }
 
     /// Leaves out the claims that `is_kept` refuses, and returns their volumes.
@@ -111,7 +115,7 @@ impl Planner<'_> {
     pub(crate) fn plan(&self) -> Layout {
         let pod = &self.spec.pod;
         let keeps_files = self.options.lifetimes == Lifetimes::Docker;
-        let is_prepared = self.can_prepare && (keeps_files || !pod.seeds.is_empty());
+        let is_prepared = self.can_prepare && (keeps_files || self.options.resumes || !pod.seeds.is_empty());
         let mut layout = Layout { is_prepared, ..Layout::default() };
         let written = written_files(pod);
         for (position, volume) in pod.volumes.iter().enumerate() {
