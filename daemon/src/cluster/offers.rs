@@ -13,9 +13,10 @@ use kernel::{FlavourId, Quantity, Resources};
 use orchestrator::intent::{NO_ROOT, NO_VOLUMES};
 use rear::{ClusterId, offer::Offer};
 use rear_proto::{
-    Kind, Refusal,
+    Kind, Money, Refusal,
     flavour::{DOMAIN_ONLY, FROM_CLUSTER, Location},
     gpu::Share,
+    price::Price,
 };
 use runtime::{Machine, VolumeLimits};
 
@@ -162,7 +163,7 @@ fn offer(machine: &Machine, part: Part<'_>, template: &Offer, is_open: bool) -> 
     let Part { name, pool, base } = part;
     let mut offer = Offer { name, base, ..template.clone() };
     // The template's price is for the template's amounts. Its price for each GPU stays as it is.
-    offer.price.amount = template.price.of(&base, &template.base)?.amount;
+    offer.price.amount = whole_price(template, &base)?;
     if let Kind::K8Slice(slice) = &mut offer.kind {
         slice.architecture.clone_from(&machine.architecture);
     }
@@ -179,6 +180,16 @@ fn offer(machine: &Machine, part: Part<'_>, template: &Offer, is_open: bool) -> 
     let properties = properties.into_iter().flatten().map(|(name, value)| (name.to_owned(), value.to_owned()));
     offer.properties.additional.extend(properties);
     offer.check().is_ok().then_some(offer)
+}
+
+/// Returns the template's price times the number of times that its amounts fit. A buyer pays for its largest share of an offer,
+/// so those amounts then cost the template's price on every machine.
+fn whole_price(template: &Offer, base: &Resources) -> Option<Money> {
+    let priced =
+        template.price.priced.iter().filter(|it| !template.base.of(**it).is_zero() && !base.of(**it).is_zero());
+    let amounts =
+        priced.map(|it| Some(Price { priced: vec![*it], ..template.price.clone() }.of(base, &template.base)?.amount));
+    amounts.min().unwrap_or(Some(Money(0)))
 }
 
 /// Offers everything that has changed, and withdraws the rest.
@@ -214,7 +225,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use kernel::Resource;
-    use rear_proto::{Money, gpu::Description};
+    use rear_proto::gpu::Description;
 
     use super::{
         super::parts::tests::{ALL, NAMES, keeping, machine, pool},
@@ -250,6 +261,16 @@ mod tests {
         assert!(small.location.unwrap().is("eu-south-1"));
         assert_eq!(offer(10, 20).unwrap().price.amount, Money(80_000));
         assert_eq!(offer(5, 100), None);
+    }
+
+    #[test]
+    fn amounts_of_the_template_cost_its_price_on_machines_of_any_shape() {
+        let mut template = default_template();
+        (template.price.amount, template.price.priced) = (Money(20_000), vec![Resource::Cpu, Resource::Memory]);
+        for cores in [2, 1024] {
+            let offer = offers(machine(cores, vec![]), &template, ALL, true).remove(0);
+            assert_eq!(offer.price.of(&template.base, &offer.base).unwrap().amount, Money(20_000));
+        }
     }
 
     #[test]
