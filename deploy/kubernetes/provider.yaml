@@ -1,6 +1,6 @@
 # Tombolo as a provider in a cluster, with the default settings. Build the image first (`just release`), and write its name in
 # two places below. Then: kubectl apply -f deploy/kubernetes/provider.yaml
-# `just manifest` renders this file from the chart with the digest 8c4b3bf93eb87e48.
+# `just manifest` renders this file from the chart with the digest 3ac30d8db934ff38.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -87,7 +87,7 @@ impl Claims {
                 let (most, wanted) = (size(for_one), size(of_customer));
                 return Err(refusal(format!(
                     "one customer may use at most {most} of the library's space (library.size), but this would need \
-                     {wanted}"
+                     {wanted}: ask the provider to raise that setting, or to give its node a larger disk"
                 )));
             }
             if all > for_all {

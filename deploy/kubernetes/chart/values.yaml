@@ -90,6 +90,8 @@ metrics:
   podMonitorLabels: {}
   secret: tombolo-metrics
 
+# The node's own volume. It also holds the input files of jobs, and images and files from customers' libraries, so choose more
+# if you lend the cluster. An upgrade can't change these values: resize the PersistentVolumeClaim instead.
 storage:
   size: 1Gi
   className: null
