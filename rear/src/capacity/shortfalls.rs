@@ -53,7 +53,9 @@ impl User {
 
 /// Returns the explanation for a customer. It continues the sentence "the workload was".
 pub(crate) fn no_room() -> Refusal {
-    Refusal::eviction("stopped because its provider's cluster has no machine with room for it and its volumes")
+    Refusal::eviction(
+        "stopped because its provider's cluster has no machine with room for it, or none that can mount its volumes",
+    )
 }
 
 impl Capacity {

@@ -148,15 +148,17 @@ impl Cluster {
         self.create_placeholder(room, &mut taken, &part.amounts, None).await.map(drop)
     }
 
-    /// Gives the capacity of a contract to one of its pods, if placeholders reserve it.
-    pub(super) async fn make_way(&self, spec: &PodSpec, key: &Key, pod: &Pod, is_guest: bool) -> Result<(), Error> {
+    /// Gives the capacity of a contract to one of its pods, and returns whether placeholders have had any.
+    pub(super) async fn make_way(&self, spec: &PodSpec, key: &Key, pod: &Pod, is_guest: bool) -> Result<bool, Error> {
         let _holding = self.holding.lock().await;
         let room = room_of(contract_of(&spec.id));
         let parts = self.parts(&self.rooms().await?.remove(&room).unwrap_or_default(), &spec.place);
         let needed = pod.spec.as_ref().map(requested).unwrap_or_default();
         let rest = total(&parts).saturating_sub(&Resources { gpu: Quantity::units(spec.place.gpus), ..needed });
         let priority = if is_guest { Priority::Guest } else { Priority::Firm };
-        self.resize(Room { name: &room, place: &spec.place, priority }, &parts, rest, std::slice::from_ref(key)).await
+        self.resize(Room { name: &room, place: &spec.place, priority }, &parts, rest, std::slice::from_ref(key))
+            .await?;
+        Ok(parts.iter().any(|part| part.machine.is_some()))
     }
 
     /// Returns the placeholders by their contract's room. Removes those that have ended, and those of an interrupted change.

@@ -40,6 +40,7 @@ impl PodTask {
         });
         let outputs: Vec<_> = outputs.collect();
         let (mut last, mut has_way, mut is_preempted) = (lifecycle.status(), false, false);
+        let mut inherits_room = false;
         let mut unchanged = std::pin::pin!(tokio::time::sleep(PLACEHOLDER_TIMEOUT));
         let ended = loop {
             let now = pod.borrow_and_update().clone();
@@ -51,10 +52,24 @@ impl PodTask {
                 self.report_volumes(volumes, pod).await;
             }
             let has_no_room = now.as_deref().is_some_and(status::is_unschedulable);
+            if let Some(waiting) = now.as_ref().filter(|_| has_no_room && !has_way) {
+                match cluster.make_way(spec, key, waiting, notice.is_some()).await {
+                    Ok(was_held) => (has_way, inherits_room) = (true, was_held),
+                    Err(error) => {
+                        tracing::warn!(
+                            id = spec.id,
+                            error = message(&error),
+                            "cannot free a contract's reserved capacity yet"
+                        );
+                    }
+                }
+            }
             let is_reclaiming = has_no_room && *self.search.lock() == Search::Reclaiming;
             let mut meaning = match &now {
-                // The customer knows already that it has no room, and would count each report as a failure.
-                Some(pod) if is_reclaiming && !status::has_ended(pod) => Meaning::Status(Status::Starting),
+                // Room is being made for it, and the customer would count each report as a failure.
+                Some(pod) if (is_reclaiming || has_no_room && inherits_room) && !status::has_ended(pod) => {
+                    Meaning::Status(Status::Starting)
+                }
                 Some(pod) => status::of(pod, &memory),
                 None if self.is_gone(&cluster.api(&key.0)).await => {
                     Meaning::Lost("the cluster removed its pod".to_owned())
@@ -103,18 +118,6 @@ impl PodTask {
             }
             if has_no_room {
                 cluster.displacements.note_waiting(&spec.id);
-            }
-            if let Some(waiting) = now.as_ref().filter(|_| has_no_room && !has_way) {
-                match cluster.make_way(spec, key, waiting, notice.is_some()).await {
-                    Ok(()) => has_way = true,
-                    Err(error) => {
-                        tracing::warn!(
-                            id = spec.id,
-                            error = message(&error),
-                            "cannot free a contract's reserved capacity yet"
-                        );
-                    }
-                }
             }
             // The pod may never change again.
             let repeats_call = now.is_none() || (has_no_room && !has_way);
