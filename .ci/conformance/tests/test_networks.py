@@ -4,6 +4,7 @@ import socket
 import threading
 from http.server import HTTPServer, SimpleHTTPRequestHandler
 
+import pytest
 from lab.commands import eventually, run
 from lab.nodes import HOST
 
@@ -56,6 +57,20 @@ def test_a_name_follows_its_service_through_a_restart(mira):
     eventually(lambda: page(mira, "web"))
     mira.restart("web")
     assert eventually(lambda: page(mira, "web")) == "welcome"
+
+
+@pytest.mark.differs(
+    "kubernetes",
+    "It gets a new one, and the services that have looked up the old one get a warning.",
+    "Only a Service has a lasting address, and it can't forward all ports.",
+)
+def test_a_service_keeps_its_address_through_a_restart(mira):
+    """A compose service keeps its address when it restarts."""
+    mira.submit("services: {web: {image: @nginx}, client: {image: @tools}}")
+    address = mira.sh("client", "python3 -c 'import socket; print(socket.gethostbyname(\"web\"))'")
+    mira.restart("web")
+    eventually(lambda: "'web' has a new address" in mira("intents", "show", "app") or page(mira, address))
+    assert page(mira, address) == "welcome"
 
 
 def test_nginx_follows_a_service_with_docker_s_name_server(mira):

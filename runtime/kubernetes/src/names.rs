@@ -61,7 +61,7 @@ pub(super) struct PodNames {
     services: BTreeMap<String, Membership>,
     client: Client,
     addresses: Addresses,
-    neighbours: Arc<Neighbours>,
+    pub(super) neighbours: Arc<Neighbours>,
     /// The pods that its NetworkPolicy names.
     peers: BTreeSet<Key>,
     name_server: Option<(OwnPort, PodServices)>,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use driver::network::Network;
+use driver::network::{Network, Replicas};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -30,6 +30,8 @@ pub(super) struct Neighbours {
     /// The first form of each name, by all its forms in lower case.
     names: Mutex<BTreeMap<String, String>>,
     turn: AtomicUsize,
+    /// The addresses that the pod has last got for each name.
+    answers: Mutex<BTreeMap<String, Vec<IpAddr>>>,
 }
 
 /// The answer to a question for a name.
@@ -47,7 +49,15 @@ pub(super) enum Lookup {
 
 impl Neighbours {
     pub(super) fn new(id: String, key: Key, cluster: Arc<Cluster>, network: Arc<dyn Network>) -> Self {
-        Self { id, key, cluster, network, names: Mutex::default(), turn: AtomicUsize::new(0) }
+        Self {
+            id,
+            key,
+            cluster,
+            network,
+            names: Mutex::default(),
+            turn: AtomicUsize::new(0),
+            answers: Mutex::default(),
+        }
     }
 
     /// Returns whether a name has all ports, by its first form.
@@ -89,12 +99,12 @@ impl Neighbours {
         let mut deadline = std::pin::pin!(deadline);
         loop {
             let replicas = self.network.replicas(&self.id, &name).await;
-            let mut addresses: Vec<_> =
-                replicas.here.iter().filter_map(|id| self.cluster.pods.address(&self.cluster.key_of(id))).collect();
+            let mut addresses = self.addresses_of(&replicas);
             if !addresses.is_empty() || replicas.here.is_empty() && !replicas.has_others {
                 // Most programs use the first address.
                 let first = self.turn.fetch_add(1, Ordering::Relaxed).checked_rem(addresses.len());
                 addresses.rotate_left(first.unwrap_or_default());
+                self.answers.lock().insert(name, addresses.clone());
                 return Lookup::Found(addresses);
             }
             tokio::select! {
@@ -102,6 +112,22 @@ impl Neighbours {
                 () = sleep(CHECK_INTERVAL) => {}
             }
         }
+    }
+
+    fn addresses_of(&self, replicas: &Replicas) -> Vec<IpAddr> {
+        replicas.here.iter().filter_map(|id| self.cluster.pods.address(&self.cluster.key_of(id))).collect()
+    }
+
+    /// Returns the names whose pods have been replaced since this pod has last looked them up.
+    pub(super) async fn outdated(&self) -> Vec<String> {
+        let (answers, mut outdated) = (self.answers.lock().clone(), Vec::new());
+        for (name, known) in answers {
+            let current = self.addresses_of(&self.network.replicas(&self.id, &name).await);
+            if !current.is_empty() && !known.iter().all(|address| current.contains(address)) {
+                outdated.push(name);
+            }
+        }
+        outdated
     }
 
     /// Forgets the links of a pod that is gone.

@@ -1,5 +1,6 @@
 //! The task of one workload: creates its pod, follows it, and replaces it if the cluster ends it.
 
+mod addresses;
 mod disk;
 mod follow;
 mod inspections;
@@ -142,8 +143,10 @@ impl PodTask {
         if !Box::pin(self.create(objects, &mut volumes, &configs, owner, shares_services)).await? {
             return Ok(Status::Starting);
         }
+        let neighbours = Arc::clone(&names.neighbours);
         tokio::select! {
             ended = self.follow(&volumes) => ended,
+            () = self.watch_addresses(&neighbours) => unreachable!("it watches for ever"),
             () = Box::pin(self.watch_volumes(&volumes)) => unreachable!("it watches for ever"),
             () = files::serve(cluster, key.clone(), folders) => unreachable!("it serves for ever"),
             () = names.follow() => Err(Ended::Failure(Reason::new(Cause::Lost, "the names of other workloads ended"))),

@@ -29,6 +29,8 @@ pub(super) struct Workload {
     /// The state of its containers, for the customer.
     pub(super) report: watch::Sender<PodReport>,
     pub(super) data: PodData,
+    /// About the names that it has yet to look up again.
+    pub(super) address_warnings: parking_lot::Mutex<Vec<String>>,
     /// The limit on files outside of volumes that its log has last named.
     pub(super) noted_disk: AtomicU64,
     /// Whether it has had its one chance to copy claims to larger ones.

@@ -78,6 +78,7 @@ impl Driver for Kubernetes {
             spec: Arc::new(pod),
             left: OnceLock::new(),
             noted_disk: 0.into(),
+            address_warnings: Default::default(),
             has_tried_copy: false.into(),
         });
         self.workloads.insert(&id, &workload)?;
@@ -130,7 +131,10 @@ impl Driver for Kubernetes {
     }
 
     fn data(&self, id: &str) -> Option<DataReport> {
-        self.workloads.get(id)?.data.report()
+        let workload = self.workloads.get(id)?;
+        let mut report = workload.data.report()?;
+        report.warnings.extend_from_slice(&workload.address_warnings.lock());
+        Some(report)
     }
 
     async fn halt(&self, id: &str, grace: Duration, _files: ContainerFiles) -> Result<Halted, BackendError> {
