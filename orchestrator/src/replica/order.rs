@@ -34,26 +34,30 @@ impl Replica {
 impl ReplicaSet {
     /// Returns the replicas that one still waits for, each with the state that it lacks.
     pub(super) fn awaited(&self, replica: &Replica) -> impl Iterator<Item = (&Replica, Condition)> + use<'_> {
-        let inherited = self.needed_names(replica).flat_map(|needed| self.awaited_itself(needed));
+        let inherited = self.needed_names(replica).flat_map(|needed| self.awaited_itself(needed, true));
         let waits_for_it = |first: &Replica| {
             first.component == replica.component || depends_on(&self.intent, &first.component, &replica.component)
         };
         let inherited: Vec<_> = inherited.filter(|(first, _)| !waits_for_it(first)).collect();
-        self.awaited_itself(replica).chain(inherited)
+        self.awaited_itself(replica, replica.awaits_others || replica.is_about_to_start()).chain(inherited)
     }
 
     /// Returns the unstarted replicas whose names one may look up at its start. In a cluster, these have no addresses yet.
     fn needed_names<'a, 'b>(&'a self, replica: &'b Replica) -> impl Iterator<Item = &'a Replica> + use<'a, 'b> {
         let is_in_cluster = replica.is_about_to_start() && replica.data.is_some_and(|data| data.cluster.is_some());
-        let others = self.replicas.iter().filter(move |it| is_in_cluster && it.awaits_others);
+        let is_unstarted =
+            |it: &Replica| it.awaits_others || it.exit.is_none() && !matches!(it.state, State::Deployed { .. });
+        let others = self.replicas.iter().filter(move |it| is_in_cluster && is_unstarted(it));
         others.filter(move |it| depends_on(&self.intent, &replica.component, &it.component))
     }
 
-    fn awaited_itself(&self, replica: &Replica) -> impl Iterator<Item = (&Replica, Condition)> + use<'_> {
+    fn awaited_itself(
+        &self,
+        replica: &Replica,
+        is_unstarted: bool,
+    ) -> impl Iterator<Item = (&Replica, Condition)> + use<'_> {
         let is_first_start = replica.awaits_others;
-        let component = (is_first_start || replica.is_about_to_start())
-            .then(|| self.intent.component(&replica.component))
-            .flatten();
+        let component = is_unstarted.then(|| self.intent.component(&replica.component)).flatten();
         component.into_iter().flat_map(|component| &component.after).flat_map(move |(name, &condition)| {
             let lacking = self.replicas.iter().filter(move |first| first.component == *name && !first.meets(condition));
             let applies =

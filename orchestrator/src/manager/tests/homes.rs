@@ -144,4 +144,17 @@ fn in_a_cluster_a_service_does_not_start_before_one_that_it_depends_on() {
     harness.submit_intent(intent);
     let started: usize = (1..=3).map(|request| deploys(&place_in_cluster(&mut harness, request, 5))).sum();
     assert_eq!((started, deploys(&status(&mut harness, 1, Status::Running))), (1, 2));
+
+    // The same holds after a preemption, even if the proxy is the first to get a place again.
+    for request in [2, 3] {
+        status(&mut harness, request, Status::Running);
+    }
+    super::preemption::give_notice(&mut harness);
+    let mut lose = |request| {
+        let look_up =
+            |it: &Effect| if let Effect::Rear(ToRear::LookUp { request, .. }) = it { Some(request.0) } else { None };
+        harness.handle(ended(RequestId(request))).iter().find_map(look_up)
+    };
+    let proxy = [1, 2, 3].map(&mut lose)[2].unwrap();
+    assert_eq!(deploys(&place_in_cluster(&mut harness, proxy, 5)), 0);
 }
