@@ -1,6 +1,6 @@
-//! The disk space that pods may use outside their volumes, beyond what their contracts reserve.
+//! The disk space that pods may use beyond what their contracts reserve: outside their volumes, and in the volumes of their images.
 //!
-//! This node can't measure that use, and a pod's limit is fixed. So the limits themselves must fit the customer's storage budget.
+//! A pod's limit and a claim's size are fixed in advance, so they must themselves fit the customer's storage budget.
 
 use std::collections::BTreeMap;
 
@@ -16,11 +16,14 @@ pub(super) struct Allowances(Mutex<BTreeMap<Key, Grant>>);
 
 struct Grant {
     budget: Option<kernel::Key>,
+    /// For files outside its volumes.
     bytes: u64,
+    /// Its reserved storage, and the sizes of its other claims.
+    claimed: u64,
 }
 
 /// Returns the part of a customer's storage budget that neither this pod's reservation nor stopped workloads take.
-pub(super) fn spare_budget(spec: &PodSpec, options: &DataOptions) -> u64 {
+fn spare_budget(spec: &PodSpec, options: &DataOptions) -> u64 {
     let spare = options.budget.map(|budget| budget.limit.saturating_sub(budget.stopped));
     spare.map_or(u64::MAX, |spare| spare.saturating_sub(spec.limits.storage_bytes))
 }
@@ -29,10 +32,28 @@ impl Allowances {
     /// Decides the allowance of a new pod. It gets at most half of what is left of its budget, since other pods may follow.
     pub(super) fn grant(&self, key: &Key, spec: &PodSpec, options: &DataOptions) {
         let (mut all, budget) = (self.0.lock(), options.budget.map(|budget| budget.id));
-        all.remove(key);
+        let claimed = all.remove(key).map_or(spec.limits.storage_bytes, |earlier| earlier.claimed);
         let others = all.values().filter(|other| budget.is_some() && other.budget == budget);
         let left = others.map(|other| other.bytes).fold(spare_budget(spec, options), u64::saturating_sub);
-        all.insert(key.clone(), Grant { budget, bytes: options.allowance.min(left / 2) });
+        all.insert(key.clone(), Grant { budget, bytes: options.allowance.min(left / 2), claimed });
+    }
+
+    /// Plans the claims of a pod that has a grant. `plan` gets the bytes for the volumes of its images, by the same rule, and also
+    /// returns the sizes of the claims that the contract doesn't reserve.
+    pub(super) fn plan_claims<T>(
+        &self,
+        key: &Key,
+        spec: &PodSpec,
+        options: &DataOptions,
+        plan: impl FnOnce(u64) -> (T, u64),
+    ) -> T {
+        let (mut all, budget) = (self.0.lock(), options.budget.map(|budget| budget.id));
+        let others = all.iter().filter(|(other, grant)| *other != key && budget.is_some() && grant.budget == budget);
+        let left = others.map(|(_, other)| other.claimed).fold(spare_budget(spec, options), u64::saturating_sub);
+        let (layout, unreserved) = plan(options.allowance.min(left / 2));
+        let claimed = spec.limits.storage_bytes.saturating_add(unreserved);
+        all.entry(key.clone()).and_modify(|grant| grant.claimed = claimed);
+        layout
     }
 
     /// Replaces a grant with the allowance of a pod that is already running.
@@ -51,5 +72,27 @@ impl Allowances {
     pub(super) fn of_namespace(&self, namespace: &str) -> u64 {
         let all = self.0.lock();
         all.iter().filter(|(key, _)| key.0 == namespace).map(|(_, grant)| grant.bytes).fold(0, u64::saturating_add)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use driver::pod::sample;
+    use rear_proto::data::StorageBudget;
+    use rear_proto::pod::{Container, Pod};
+
+    use super::*;
+
+    #[test]
+    fn volumes_of_images_share_what_the_reservations_leave_of_a_budget() {
+        let (allowances, mut options) = (Allowances::default(), DataOptions::default());
+        (options.allowance, options.budget) = (400, Some(StorageBudget::new(kernel::Key([1; 16]), 700, 100)));
+        let sizes = [("a", 200), ("b", 0), ("c", 0), ("c", 0)].map(|(name, reserved)| {
+            let (key, mut spec) = ((name.to_owned(), String::new()), sample(Pod::single(Container::default())));
+            spec.limits.storage_bytes = reserved;
+            allowances.grant(&key, &spec, &options);
+            allowances.plan_claims(&key, &spec, &options, |size| (size, size))
+        });
+        assert_eq!(sizes, [200, 100, 50, 50]);
     }
 }

@@ -12,7 +12,7 @@ use super::PodTask;
 use super::volumes::PodVolumes;
 use crate::errors::message;
 use crate::exec::is_running;
-use crate::volumes::layout::PlannedVolume;
+use crate::volumes::layout::{Origin, PlannedVolume};
 use crate::volumes::{first_files, report};
 use crate::workload::Workload;
 use crate::{program, status};
@@ -41,7 +41,7 @@ impl PodTask {
             (data.report().unwrap_or_default(), report::of(&volumes.claims.lock(), cluster.can_prepare_volumes()));
         let of_files = first_files::warnings(pod);
         of_files.iter().filter(|text| !before.warnings.contains(text)).for_each(|text| logs.note(text));
-        data.note_conflicts([&volumes.warnings[..], &of_files].concat());
+        data.note_conflicts([&volumes.warnings[..], &of_files, &nearly_full(volumes)].concat());
         data.measured(new.bytes);
         data.measured_volumes(new.usage);
         data.found(new.volumes, lifecycle).await;
@@ -137,6 +137,21 @@ impl PodTask {
             lifecycle.report(Status::Starting).await;
         }
     }
+}
+
+/// Warns about the volumes of images that are four fifths full. Their owner doesn't know their sizes.
+fn nearly_full(volumes: &PodVolumes) -> Vec<String> {
+    let claims = volumes.claims.lock();
+    let warning = |volume: &PlannedVolume| {
+        let claim =
+            claims.iter().find(|it| it.get(volume.id).is_some_and(|found| found.bytes > it.capacity / 5 * 4))?;
+        let ((_, path), size) = (volume.paths.first()?, claim.capacity >> 20);
+        Some(format!(
+            "the volume at {path} holds {size} MiB and is nearly full: raise `disk` or ask for a higher storage limit, and \
+             restart the service"
+        ))
+    };
+    volumes.layout.volumes.iter().filter(|it| it.origin == Origin::Image).filter_map(warning).collect()
 }
 
 fn has_used_volumes(pod: &Pod) -> bool {

@@ -77,8 +77,13 @@ impl PodTask {
             ));
         }
         let plan = |stored: &Claims| {
-            Planner { spec, pod: &key.1, options, images, stored: &stored.current, known: &data.known(), can_prepare }
-                .plan()
+            cluster.allowances.plan_claims(key, spec, &options, |allowance| {
+                let (mut options, stored, known) = (options, &stored.current, &data.known());
+                options.allowance = allowance;
+                let layout = Planner { spec, pod: &key.1, options, images, stored, known, can_prepare }.plan();
+                let unreserved = layout.unreserved();
+                (layout, unreserved)
+            })
         };
         let locks = cluster.volume_locks.of(&spec.id);
         let _turn = locks.claims.lock().await;
@@ -127,7 +132,9 @@ impl PodTask {
         for (index, wanted) in layout.claims.iter().enumerate() {
             let is_small = |it: &&Claim| it.name == wanted.name && it.capacity < wanted.size;
             let Some(old) = stored.current.iter().find(is_small) else { continue };
-            if old.volumes().any(|(_, volume)| volume.is_incomplete) {
+            let has_pod = cluster.api::<Pod>(&key.0).get_opt(&key.1).await.map_err(refusal)?.is_some();
+            // After a restart of this node, the claims of the customer's other pods aren't counted yet.
+            if has_pod && !layout.is_declared(index) || old.volumes().any(|(_, volume)| volume.is_incomplete) {
                 continue;
             }
             requested = requested.saturating_add(wanted.size);
@@ -137,7 +144,6 @@ impl PodTask {
                 continue;
             }
             let (name, size) = (wanted.volume.as_deref().unwrap_or_default(), Quantity::bytes(old.capacity));
-            let has_pod = cluster.api::<Pod>(&key.0).get_opt(&key.1).await.map_err(refusal)?.is_some();
             let why = if !has_pod && !old.is_bound {
                 cluster.delete_claim(old).await.map_err(refusal)?;
                 continue;

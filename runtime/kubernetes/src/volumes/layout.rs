@@ -9,7 +9,6 @@ use pod_files::keys::{file_key, image_key, written_files};
 use rear_proto::pod::{Container, File, MAX_VOLUMES, Volume, VolumeSource};
 use volume_sync::VolumeId;
 
-use crate::allowances::spare_budget;
 use crate::claims::Claim;
 use crate::image_config::ImageConfigs;
 
@@ -55,6 +54,7 @@ pub(crate) struct Planner<'a> {
     pub(crate) spec: &'a PodSpec,
     /// The name of the pod in the cluster.
     pub(crate) pod: &'a str,
+    /// The volumes of its images share the allowance.
     pub(crate) options: DataOptions,
     pub(crate) images: &'a ImageConfigs,
     /// The claims that the workload has.
@@ -83,6 +83,12 @@ impl Layout {
     /// Returns whether the pod declares a volume in the claim with this index.
     pub(crate) fn is_declared(&self, claim: usize) -> bool {
         self.volumes.iter().any(|volume| volume.claim == claim && matches!(volume.origin, Origin::Declared(_)))
+    }
+
+    /// Returns the sizes of the claims that the pod doesn't declare.
+    pub(crate) fn unreserved(&self) -> u64 {
+        let claims = self.claims.iter().enumerate().filter(|(index, _)| !self.is_declared(*index));
+        claims.map(|(_, claim)| claim.size.max(claim.capacity)).fold(0, u64::saturating_add)
     }
 
     /// Returns the files of a read-only volume if an init container writes them. A Secret has a size limit, and its folder consists
@@ -143,16 +149,12 @@ impl Planner<'_> {
         let containers = pod.all_containers().filter(|_| keeps_files);
         let paths: Vec<_> = containers.flat_map(|it| self.image_paths(it).map(move |path| (&it.name, path))).collect();
         for (container, path) in &paths {
-            let (key, size) = (image_key(container, path), (self.allowance() / paths.len() as u64).max(LEAST_DISK));
+            let (key, size) =
+                (image_key(container, path), (self.options.allowance / paths.len() as u64).max(LEAST_DISK));
             let claim = self.own_claim(&key);
             self.add(&mut layout, key, Origin::Image, size, Some((container, path)), || claim);
         }
         layout
-    }
-
-    /// Returns the bytes that the volumes of the pod's images share.
-    fn allowance(&self) -> u64 {
-        self.options.allowance.min(spare_budget(self.spec, &self.options))
     }
 
     /// Returns the paths of the volumes in a container's image that no mount covers. While the image can't be read, those that
