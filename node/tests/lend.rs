@@ -332,6 +332,8 @@ async fn loans_are_listed_in_both_directions_with_open_invitations() {
     mira.first(&["join", &token]).await;
     ben.run(&["lend", "--to", "carla"]).await;
     refused(&ben.0.command(&["lend"]).await.unwrap(), 1, &["carla, mira", "tombolo loans"]);
+    let for_all = ben.0.command(&["lend", "--reach", "a.test"]).await.unwrap();
+    assert!(for_all.code == Some(0) && for_all.stderr.contains("all borrowers"), "{for_all:?}");
     mira.run(&["submit", "--wait", page(&sandbox, "page").to_str().unwrap()]).await;
     let guest = ben.0.json(&["ps"]).await.unwrap()[0].clone();
     assert_eq!(guest["owner"], "mira");

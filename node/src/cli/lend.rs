@@ -128,6 +128,10 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     }
     // A machine that has a loan to move needs no preparation.
     Box::pin(prepare(&mut node, &args, offers && (!args.replace || args.has_terms()))).await?;
+    if is_lent && args.machine.has_terms() && args.names_no_loan() && limit::is_ambiguous(&node.client()?).await {
+        setup::print_fact("applies", "to all borrowers of this machine: `tombolo loans` lists them");
+        return if global.json() { terminal::print_json(&node.status.lending) } else { Ok(()) };
+    }
     let response = node.client()?.post("/v1/loans", &body).await?;
     if global.json() {
         return terminal::print_json(&response);
@@ -301,12 +305,15 @@ impl LendArgs {
 
     /// Returns whether the command concerns no borrower in particular, and so leaves all invitations alone.
     fn only_changes_availability(&self) -> bool {
-        self.availability.has_terms()
+        self.availability.has_terms() && self.names_no_loan() && self.machine.is_empty()
+    }
+
+    fn names_no_loan(&self) -> bool {
+        self.node.is_none()
             && self.to.is_none()
             && self.pool.is_none()
             && self.limit.is_none()
             && self.amounts.is_empty()
-            && self.machine.is_empty()
     }
 
     /// Returns the command with which a supernode makes this loan of a member's machine.

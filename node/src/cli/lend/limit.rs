@@ -13,6 +13,11 @@ use crate::cli::{
     terminal,
 };
 
+/// Returns whether this machine has several loans, so that the daemon refuses a request that names none.
+pub(super) async fn is_ambiguous(client: &Client) -> bool {
+    client.read::<LoanLimit>("/v1/loans/limit").await.is_err_and(|error| error.is::<ApiError>())
+}
+
 /// Names the limits that a request would lift by leaving them out, and asks on a terminal.
 pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) -> anyhow::Result<()> {
     ensure!(
