@@ -32,6 +32,8 @@ use super::status;
 const PURPOSE: &str = "network test";
 /// Name of the pod.
 const NAME: &str = "network-test";
+/// Its label that differs between tests.
+const TEST: &str = "tombolo.io/test";
 /// Port of the pod.
 const PORT: u16 = 7403;
 /// Time limit for the whole test.
@@ -68,10 +70,13 @@ pub(super) async fn test(cluster: &Cluster, command: &str) -> Result<bool, Strin
 }
 
 async fn run(cluster: &Cluster, namespace: &str, pod: Pod) -> Result<bool, String> {
-    // An interrupted test may have left its pod.
-    cluster.replace(namespace, pod).await.map_err(|error| message(&error))?;
+    // An interrupted test may have left its pod, and the policy that admits this node to it.
+    let selector = LabelSelector { match_labels: pod.metadata.labels.clone(), match_expressions: None };
+    let created = cluster.replace(namespace, pod).await.map_err(|error| message(&error))?;
     let mut seen = cluster.pods.follow(&(namespace.to_owned(), NAME.to_owned()));
-    let ready = seen.wait_for(|pod| ready_at(pod.as_ref()).is_some()).await;
+    let ready = seen
+        .wait_for(|pod| ready_at(pod.as_ref().filter(|it| it.metadata.uid == created.metadata.uid)).is_some())
+        .await;
     let address =
         ready.ok().and_then(|pod| ready_at(pod.as_ref())).ok_or("the API server stopped sending updates about pods")?;
     let mut attempts = 0;
@@ -86,7 +91,7 @@ async fn run(cluster: &Cluster, namespace: &str, pod: Pod) -> Result<bool, Strin
     let policy = NetworkPolicy {
         metadata: ObjectMeta { name: Some(NAME.to_owned()), ..ObjectMeta::default() },
         spec: Some(NetworkPolicySpec {
-            pod_selector: Some(LabelSelector::default()),
+            pod_selector: Some(selector),
             ingress: Some(vec![rule]),
             policy_types: Some(vec!["Ingress".to_owned()]),
             egress: None,
@@ -129,7 +134,8 @@ fn pod(own: &OwnPod, command: &str, target: SocketAddr) -> Pod {
         ..Container::default()
     };
     let spec = PodSpec { node_name: Some(own.machine.clone()), ..helper_spec(container) };
-    let metadata = ObjectMeta { name: Some(NAME.to_owned()), ..ObjectMeta::default() };
+    let labels = Some([(TEST.to_owned(), target.port().to_string())].into());
+    let metadata = ObjectMeta { name: Some(NAME.to_owned()), labels, ..ObjectMeta::default() };
     Pod { metadata, spec: Some(spec), status: None }
 }
 

@@ -171,6 +171,13 @@ async fn cluster_isolates_pods_only_if_policies_hold_in_both_directions() {
         };
         let (result, pod) = tokio::join!(provider.driver.isolates_pods("test-network"), running);
         assert_eq!(result.unwrap(), expected);
+        if denies_ingress {
+            // If the policy outlasts an interrupted test, it must not admit the node to the next test's pod.
+            let policy =
+                provider.api.versions(&crate::provider::beside(&pod, "networkpolicies/network-test")).remove(0);
+            let label = &provider.api.versions(&pod)[0]["metadata"]["labels"]["tombolo.io/test"];
+            assert_eq!(policy["spec"]["podSelector"], serde_json::json!({"matchLabels": {"tombolo.io/test": label}}));
+        }
         provider.until_gone(&namespace(&pod)).await;
     }
 }
