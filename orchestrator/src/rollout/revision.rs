@@ -77,7 +77,7 @@ impl Revision {
         let holding = set.holding(place)?;
         let Some(declared) = set.user_of(&holding).and_then(|it| it.declared_volumes().remove(key)) else {
             let text = "only a volume that a service declares can be resized. Other files count towards the service's disk limit: \
-                raise that limit with 'x-tombolo: { disk: 20Gi }' or --disk";
+                raise that limit with 'x-tombolo: { disk: 20Gi }' or --disk, and in a Kubernetes cluster, restart the service";
             return Err(Refusal::new(Code::Malformed, text));
         };
         let mut next = Self::of(set, UpdateKind::Adjustment);

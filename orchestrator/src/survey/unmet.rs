@@ -81,7 +81,12 @@ impl fmt::Display for Unmet {
 /// Returns what a selector needs of a provider besides running its kind of program, in words that follow "can".
 pub(crate) fn special_abilities(selector: &Selector) -> Vec<String> {
     let words = selector.filters.iter().filter_map(runtime);
-    words.filter(|word| ![CONTAINERS, COMPONENTS, NO_VOLUMES, NO_ROOT].contains(word)).map(describe).collect()
+    // A job's own survey names its details.
+    let implied: &[&str] = if words.clone().any(|word| word == WORKERS) { &[library::FILES, WORKERS_2] } else { &[] };
+    words
+        .filter(|word| ![CONTAINERS, COMPONENTS, NO_VOLUMES, NO_ROOT].contains(word) && !implied.contains(word))
+        .map(describe)
+        .collect()
 }
 
 /// Returns the runtime that a filter asks for, or the lack that it rules out. The first of several is the one that the others can stand in for.

@@ -140,7 +140,9 @@ impl PodTask {
             requested = requested.saturating_add(wanted.size);
             cluster.permit_claims(&key.0, requested).await.map_err(refusal)?;
             let warnings = warnings.get_or_insert_default();
-            if old.is_bound && cluster.expand(old, wanted.size).await.map_err(refusal)? || !layout.is_declared(index) {
+            // The size for an image's volume varies with the customer's other volumes, which is no reason for a copy.
+            let needs_room = layout.is_declared(index) || old.volumes().any(|(_, it)| it.bytes > old.capacity / 2);
+            if old.is_bound && cluster.expand(old, wanted.size).await.map_err(refusal)? || !needs_room {
                 continue;
             }
             let (name, size) = (wanted.volume.as_deref().unwrap_or_default(), Quantity::bytes(old.capacity));
@@ -158,7 +160,8 @@ impl PodTask {
                 }
             };
             let warning = format!(
-                "volume '{name}' still has a size of {size}: {why}. To get more room, use `tombolo move` with another provider"
+                "volume '{name}' still has a size of {size}: {why}. To get more room, try `tombolo restart`, or use \
+                 `tombolo move` with another provider"
             );
             logs.note(&warning);
             warnings.push(warning);
