@@ -61,7 +61,7 @@ pub(super) async fn test(cluster: &Cluster, command: &str) -> Result<bool, Strin
     let _open = cluster.open_port(Protocol::Tcp, port).await;
     let target = SocketAddr::new(endpoint.address, port);
     let namespace = cluster.create_own(PURPOSE, Security::Baseline).await.map_err(|error| message(&error))?;
-    let tested = timeout(TEST_TIMEOUT, run(cluster, &namespace, pod(&own_pod, command, target))).await;
+    let tested = timeout(TEST_TIMEOUT, Box::pin(run(cluster, &namespace, pod(&own_pod, command, target)))).await;
     if let Err(error) = cluster.remove_namespace(&namespace).await {
         tracing::warn!(namespace, error = message(&error), "cannot remove the namespace of the network isolation test");
     }
