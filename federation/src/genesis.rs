@@ -38,7 +38,7 @@ pub enum JoinError {
         why: CredentialsError,
     },
     /// The issuer certified another role than that of the token.
-    #[error("the token is for a {}, but the issuer certified this node as a {}", wanted.name(), got.name())]
+    #[error("the invitation is for the role '{}', but this node was admitted with the role '{}': ask for a new invitation", wanted.name(), got.name())]
     Role {
         /// The role of the token.
         wanted: Role,

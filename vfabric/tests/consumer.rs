@@ -363,7 +363,7 @@ fn deploy_waits_for_peering_and_fails_without_one() {
     test.on(deploy(THERE), &[]);
     let effects = test.advance(Span::secs(60));
     assert_eq!(effects.len(), 2);
-    assert!(effects[0].contains("has no peering on this node"), "{effects:?}");
+    assert!(effects[0].contains("is not active on this node"), "{effects:?}");
 }
 
 #[test]

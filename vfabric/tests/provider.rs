@@ -520,7 +520,7 @@ fn a_customer_that_closes_the_peering_has_its_workloads_stopped() {
 fn status_from_customer_is_refused() {
     let report = FabricRequest::Status { workload: "web".into(), status: Status::Running };
     ManagerTest::hosting()
-        .receives(report, &[&format!("reply 3 Closed: contract {CONTRACT} has no peering on this node")]);
+        .receives(report, &[&format!("reply 3 Closed: contract {CONTRACT} is not active on this node")]);
 }
 
 #[test]

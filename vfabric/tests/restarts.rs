@@ -115,7 +115,7 @@ fn restart_notice_triggers_redeploy() {
     test.on(undeploy(THERE), &["unexpose 7", "send Undeploy web"]).quiet_for(Span::millis(250));
     notice(&mut test, 3, &["reply 5 done", "send ResourceRequest", "send Undeploy web"]);
     test.on(closed(), &["undeployed 7"]);
-    let text = format!("reply 6 Closed: contract {CONTRACT} has no peering on this node");
+    let text = format!("reply 6 Closed: contract {CONTRACT} is not active on this node");
     notice(&mut test, 3, &[&text]);
 }
 

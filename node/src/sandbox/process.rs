@@ -353,7 +353,7 @@ impl Node {
         command.args(["run", "--json"]).stdout(Stdio::piped()).stderr(log);
         command.env("TOMBOLO_DIE", self.inner_dir.join("die"));
         let mut child = command.spawn().context("cannot start the daemon")?;
-        let mut stdout = BufReader::new(child.stdout.take().context("the daemon has no standard output")?);
+        let mut stdout = BufReader::new(child.stdout.take().context("cannot read the daemon's output")?);
         let mut line = String::new();
         let read = timeout(TIMEOUT, stdout.read_line(&mut line)).await;
         if !matches!(read, Ok(Ok(1..))) {

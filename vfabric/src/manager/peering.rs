@@ -77,7 +77,7 @@ impl Manager {
 
     /// Returns the peering that a provider's request refers to.
     pub(super) fn peering_of(&self, contract: ContractId) -> Result<&Peering, Refusal> {
-        let unknown = || Refusal::new(Code::Closed, format!("contract {contract} has no peering on this node"));
+        let unknown = || Refusal::new(Code::Closed, format!("contract {contract} is not active on this node"));
         self.peerings.get(&contract).ok_or_else(unknown)
     }
 

@@ -180,7 +180,7 @@ impl Manager {
         if let Placement::Remote(contract) = replica.on
             && !self.peerings.contains_key(&contract)
         {
-            let text = format!("contract {contract} has no peering on this node");
+            let text = format!("contract {contract} is not active on this node");
             self.fail(cx, request, Reason::new(Cause::NotStarted, text));
             return;
         }

@@ -46,5 +46,5 @@ fn a_failed_restore_ends_the_application() {
 #[test]
 fn a_renamed_volume_is_refused() {
     let (_, out) = restoring(application(&[(&["db"], &["data=other"])]));
-    assert!(out[0].contains("no service mounts its volume 'data'"), "{out:?}");
+    assert!(out[0].contains("no service mounts the backup's volume 'data'"), "{out:?}");
 }
