@@ -33,7 +33,10 @@ impl Workload {
         {
             return Err(CallError::Refused(StatusCode::BAD_REQUEST.as_u16()));
         }
-        self.cluster.call(&self.key, call).await
+        match self.cluster.call(&self.key, call).await {
+            Err(CallError::Refused(404)) if self.cluster.pods.find(&self.key).is_none() => Err(CallError::Unavailable),
+            result => result,
+        }
     }
 }
 

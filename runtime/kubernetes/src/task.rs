@@ -235,7 +235,13 @@ impl PodTask {
         if ["range is full", NO_SERVICES].iter().any(|part| text.contains(part)) {
             return Ended::Failure(Reason::new(Cause::NotStarted, NO_SERVICES));
         }
-        let known = ["exceeded quota", "RuntimeClass", "PodSecurity", "security context constraint"];
+        let known = [
+            "exceeded quota",
+            "RuntimeClass",
+            "PodSecurity",
+            "security context constraint",
+            "ValidatingAdmissionPolicy",
+        ];
         let known = known.into_iter().find(|part| text.contains(part));
         let why = known.map_or_else(String::new, |known| format!(" ({known})"));
         let reason = format!("the provider's cluster refuses the pod{why}");

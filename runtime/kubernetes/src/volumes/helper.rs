@@ -20,7 +20,7 @@ use volume_sync::{Error, frames};
 
 use super::inside::{CLAIMS, COMMAND, PORT};
 use super::locks::VolumeLocks;
-use super::quota::{HELPER, amount, once_permitted};
+use super::quota::{HELPER, amount, is_passing, once_permitted};
 use crate::claims::Claim;
 use crate::cluster::{Cluster, contract_of};
 use crate::errors::{code, message, unless_missing};
@@ -148,7 +148,7 @@ impl Cluster {
             self.create(&key.0, pod.clone()).await
         };
         let created = once_permitted(creating).await.map_err(|error| match code(&error) {
-            400 | 403 | 422 => {
+            400 | 403 | 422 if !is_passing(&error) => {
                 tracing::warn!(
                     id,
                     error = message(&error),
