@@ -135,6 +135,7 @@ fn services_with_listed_ports_may_run_anywhere() {
 fn in_a_cluster_a_service_does_not_start_before_one_that_it_depends_on() {
     let mut intent = together(&[(&["db"], &["data"]), (&["api"], &[]), (&["proxy"], &[])]);
     intent.workloads[1].after.insert("db".into(), crate::intent::Condition::Ready);
+    intent.workloads[1..].iter_mut().for_each(|it| it.workload.data = Default::default());
     // Links may form a cycle.
     for dependent in [0, 2] {
         let name = intent.workloads[dependent].workload.name.clone();
