@@ -90,7 +90,9 @@ class Machine(Lender):
         engine = 'cgroup_manager="cgroupfs"\nevents_logger="file"\nlock_type="file"\nruntime="runc"'
         (folder / "podman.conf").write_text(f"[engine]\n{engine}\n[containers]\ndefault_ulimits=[]\n")
         paths = [f"--root={folder}/data", f"--runroot={folder}/run", f"--tmpdir={folder}/tmp"]
-        return ["podman", *paths, "--storage-driver=overlay", "system", "service", "--time=0", socket]
+        # A late clean-up of a container would otherwise mount the folder again while it is being deleted.
+        storage = ["--storage-driver=overlay", "--storage-opt=overlay.skip_mount_home=true"]
+        return ["podman", *paths, *storage, "system", "service", "--time=0", socket]
 
     def stop_engine(self, engine: subprocess.Popen[bytes], folder: Path) -> None:
         try:
