@@ -210,6 +210,15 @@ def test_cp_reads_the_volume_of_a_stopped_service(mira):
     assert mira.read("note") == "kept"
 
 
+def test_an_upload_that_does_not_fit_leaves_a_whole_file(mira):
+    with_note(mira, DEPLOYMENT)
+    (mira.folder / "large").write_bytes(random.Random(1).randbytes(70 << 20))
+    # An engine accepts more than the volume's size, and a cluster doesn't.
+    is_copied = mira.attempt("cp", "large", "app:/data/note").returncode == 0
+    assert int(mira.sh("main", "stat -c %s /data/note")) == (70 << 20 if is_copied else len("kept\n"))
+    eventually(lambda: ".tombolo" not in mira.sh("main", "ls -a /data"))
+
+
 def test_a_deleted_volume_starts_empty(mira):
     with_note(mira, NOTES)
     mira("stop", "app")

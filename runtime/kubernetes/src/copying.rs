@@ -1,6 +1,8 @@
 //! Copies files from and into a customer's container, by this program if the container has it, and otherwise by its `tar`. Either
 //! runs as the container's user. [`pod_files::copies`] describes the streams.
 
+mod with_tar;
+
 use std::io;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
@@ -89,11 +91,11 @@ impl Workload {
             let target = Target { workload: self, pod: &pod, container };
             let Packing { path: folder, is_folder, .. } = target.pack(path).await?;
             if !is_folder {
-                return Err((404, format!("{path} is no folder")));
+                return Err((404, format!("{path} is not a folder")));
             }
-            let (to, room) = target.destination(folder);
-            let mount = to.mount().to_string_lossy();
-            let command = target.run(&[UNPACK, &mount], &["-xpf", "-", "-C", &mount], true).await?;
+            let (to, room) = target.destination(folder.clone());
+            let (mount, folder) = (to.mount().to_string_lossy(), folder.to_string_lossy());
+            let command = target.run(&[UNPACK, &mount], &with_tar::unpack(&mount, &folder), true).await?;
             // Only upgraded connections carry bytes towards the pod.
             Ok(self.transfer(101, async move |mut stream| {
                 let line = upload(&mut stream, command, to, room).await.err();
@@ -123,10 +125,10 @@ impl Workload {
 }
 
 impl Target<'_> {
-    /// Starts this program with some words, or else `tar` with others.
+    /// Starts this program with some words, or else the command that uses `tar`.
     async fn run(&self, own: &[&str], of_tar: &[&str], has_input: bool) -> Result<Command, Refused> {
         let Workload { cluster, key, .. } = self.workload;
-        let tar = || ["tar"].iter().chain(of_tar).map(|word| (*word).to_owned()).collect();
+        let tar = || of_tar.iter().map(|word| (*word).to_owned()).collect();
         let words = own_command(self.pod, self.container, own).unwrap_or_else(tar);
         cluster.exec(key, self.container, words, has_input).await.ok_or_else(|| (503, NOT_RUNNING.to_owned()))
     }
@@ -138,7 +140,7 @@ impl Target<'_> {
             let folder = path.parent().unwrap_or(&path).to_owned();
             let name = format!("./{}", path.file_name().unwrap_or_default().to_string_lossy());
             let within = folder.to_string_lossy();
-            let mut command = self.run(&[PACK, &within, &name], &["-cf", "-", "-C", &within, &name], false).await?;
+            let mut command = self.run(&[PACK, &within, &name], &with_tar::pack(&within, &name), false).await?;
             let mut start = Vec::new();
             let _ = (&mut command.output).take(PIECE as u64).read_to_end(&mut start).await;
             let rest = if start.len() < PIECE { packed(command).await.map(|()| None) } else { Ok(Some(command)) };
@@ -265,8 +267,8 @@ fn normal(path: &Path) -> PathBuf {
 fn reason(message: &str) -> Refused {
     let denied = message.lines().find(|line| line.contains("Permission denied") || line.contains("not permitted"));
     if message.contains("executable file") && message.contains("not found") {
-        let text = "the provider is a Kubernetes cluster, where `cp` needs `tar` in this container's image: add it to the image, or \
-            use `tombolo exec` with `cat`";
+        let text = "the provider is a Kubernetes cluster, where `cp` needs `tar` and `sh` in this container's image: add them \
+            to the image, or use `tombolo exec` with `cat`";
         (400, text.to_owned())
     } else if let Some(line) = denied {
         let file = line.trim_start_matches("tar: ").trim_start_matches("tombolo: ");
