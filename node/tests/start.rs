@@ -262,3 +262,23 @@ async fn a_node_with_damaged_files_starts_on_a_full_disk() {
     node.start().await.unwrap();
     assert!(repaired(&node).await.contains("api.token was missing"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_daemon_detaches_from_a_session_outside_its_process_namespace() {
+    let unshare = || {
+        let mut command = Command::new("unshare");
+        command.args(["--pid", "--fork", "--mount-proc"]);
+        command
+    };
+    if !unshare().arg("true").output().is_ok_and(|output| output.status.success()) {
+        return support::skip("a process namespace needs root");
+    }
+    let sandbox = support::sandbox();
+    let node = sandbox.node("alone");
+    node.expect(&["init", "--runtime", "wasm"]).await.unwrap();
+    node.use_loopback().unwrap();
+    // The daemon ends with the namespace.
+    let start = [env!("CARGO_BIN_EXE_tombolo"), "node", "start", "--data-dir"];
+    let output = unshare().args(start).arg(node.dir()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}

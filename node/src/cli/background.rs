@@ -38,6 +38,8 @@ const SHUTDOWN_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_LOG: u64 = 16 << 20;
 /// Time between two checks of that size.
 const TRIM_INTERVAL: Duration = Duration::from_secs(60);
+/// The exit code of a Rust program that has panicked.
+const PANICKED: i32 = 101;
 /// The options of `run` that a restart repeats.
 const REPEATED: [&str; 2] = ["--listen", "--api"];
 
@@ -211,9 +213,16 @@ async fn start(global: &Global, data: &DataDir, mut options: Vec<OsString>) -> a
 async fn wait_until_ready(global: &Global, data: &DataDir, mut child: Option<Child>) -> anyhow::Result<()> {
     let ready = async {
         while async { Client::find(global)?.get("/v1/status").await }.await.is_err() {
-            if child.as_mut().is_some_and(|child| !matches!(child.try_wait(), Ok(None))) {
+            // If the command's parent ignores SIGCHLD, the exit status is lost.
+            if let Some(status) = child.as_mut().and_then(|child| child.try_wait().transpose()) {
                 let log = fs::read(data.log()).unwrap_or_default();
                 let log = String::from_utf8_lossy(&log);
+                // A crash ends with hints about backtraces, which don't name its cause.
+                ensure!(
+                    !status.is_ok_and(|status| status.code() == Some(PANICKED)),
+                    "the daemon crashed while starting: see its log in {}",
+                    data.log().display()
+                );
                 let reason = log.lines().last().unwrap_or_default().trim_start_matches("tombolo: ");
                 bail!("the daemon did not start: {reason}");
             }
@@ -327,9 +336,10 @@ fn repeated_options(line: &str) -> Vec<OsString> {
 
 /// Separates the daemon from its terminal, and limits the size of its log.
 pub(super) fn detach(data: &DataDir) -> io::Result<()> {
-    // After a restart in place, it already leads its session.
-    if rustix::process::getsid(None)? != rustix::process::getpid() {
-        rustix::process::setsid()?;
+    match rustix::process::setsid() {
+        // After a restart in place, it already leads its session.
+        Ok(_) | Err(rustix::io::Errno::PERM) => {}
+        Err(error) => return Err(error.into()),
     }
     let log = data.log();
     std::thread::Builder::new().name("log".to_owned()).spawn(move || {
