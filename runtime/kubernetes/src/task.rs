@@ -181,6 +181,7 @@ impl PodTask {
             }
             self.remove_pod().await;
         }
+        volumes.check_kept()?;
         for login in self.library.registry_access(&spec.id).await.logins {
             objects.add_login(&key.1, login).map_err(Ended::Final)?;
         }

@@ -32,6 +32,19 @@ pub(super) struct PodVolumes {
     pub(super) claims: parking_lot::Mutex<Vec<Claim>>,
     /// About volumes that it lacks, or that are smaller than it declares.
     pub(super) warnings: Vec<String>,
+    /// The path of an image's `VOLUME` that can't get a claim.
+    unkept: Option<String>,
+}
+
+impl PodVolumes {
+    /// Refuses a new pod that would lose data which its owner expects to last.
+    pub(super) fn check_kept(&self) -> Result<(), Ended> {
+        let Some(path) = &self.unkept else { return Ok(()) };
+        Err(not_started(&format!(
+            "the provider's cluster can't keep the image's VOLUME {path}. Use another provider, or if these files are \
+             disposable, pass --ephemeral or set 'x-tombolo: {{ ephemeral: true }}'"
+        )))
+    }
 }
 
 fn not_started(text: &str) -> Ended {
@@ -105,14 +118,16 @@ impl PodTask {
         };
         let wants_more = layout.claims.iter().enumerate().any(|(index, it)| is_optional(it, layout.is_declared(index)));
         let is_limited = !can_prepare || wants_more && !cluster.has_default_class().await.map_err(refusal)?;
-        let mut warnings = warnings.unwrap_or_default();
+        let (mut warnings, mut unkept) = (warnings.unwrap_or_default(), None);
         if is_limited {
             let dropped = layout.retain(|claim, is_declared| !is_optional(claim, is_declared));
             warnings.extend(dropped.iter().filter_map(without_claim));
+            let of_images = dropped.into_iter().filter(|it| it.origin == Origin::Image);
+            unkept = of_images.flat_map(|it| it.paths).next().map(|(_, path)| path);
         }
         let unread = spec.pod.all_containers().filter(|it| keeps_files && images.of(it).is_none());
         warnings.extend(unread.map(|it| unread_image(it, &layout)));
-        Ok(PodVolumes { layout, claims: parking_lot::Mutex::default(), warnings })
+        Ok(PodVolumes { layout, claims: parking_lot::Mutex::default(), warnings, unkept })
     }
 
     async fn stored_claims(&self) -> Result<Claims, Ended> {

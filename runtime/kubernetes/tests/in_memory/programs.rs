@@ -77,7 +77,7 @@ async fn inspector(provider: &Provider) -> String {
 }
 
 #[tokio::test]
-async fn volume_of_an_image_from_an_unreachable_registry_gets_a_claim_or_a_warning() {
+async fn volume_of_an_image_from_an_unreachable_registry_gets_a_claim_or_a_refusal() {
     for has_class in [true, false] {
         let (provider, mut options) = (Setup::inside().start().await, PodOptions::default());
         let annotations = json!({"storageclass.kubernetes.io/is-default-class": has_class.to_string()});
@@ -87,11 +87,13 @@ async fn volume_of_an_image_from_an_unreachable_registry_gets_a_claim_or_a_warni
         let spec = web_with(|spec| spec.pod.containers[0].image = "127.0.0.1:1/db".to_owned());
         provider.driver.start_pod_with(spec, options).await.unwrap();
         provider.kubelet.end(&inspector(&provider).await, json!({"exitCode": 0, "message": "/var/db"}));
-        let pod = provider.scheduled(WEB).await;
-        provider.kubelet.run(&pod, true);
-        provider.until_status(WEB, &Status::Running).await;
-        let is_mounted = provider.object(&pod)["spec"]["containers"][0]["volumeMounts"][0]["mountPath"] == "/var/db";
-        let is_warned = provider.driver.data(WEB).unwrap().warnings[0].contains("/var/db will be lost");
-        assert_eq!((is_mounted, is_warned), (has_class, !has_class));
+        if has_class {
+            let pod = provider.object(&provider.scheduled(WEB).await);
+            assert_eq!(pod["spec"]["containers"][0]["volumeMounts"][0]["mountPath"], "/var/db");
+        } else {
+            let reason = provider.back_off(WEB).await;
+            assert!(reason.text().contains("VOLUME /var/db") && reason.text().ends_with("true }'"), "{reason}");
+            assert_eq!(provider.pod_of(WEB), None);
+        }
     }
 }
