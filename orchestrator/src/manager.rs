@@ -317,6 +317,9 @@ impl Manager {
                     }
                 });
             }
+            ToOrchestrator::VolumeCapacities { request, capacities } => {
+                self.with_replica(cx, request, |state, cx, index| state.set.note_capacities(cx, index, &capacities));
+            }
             ToOrchestrator::Warnings { request, warnings } => self.with_replica(cx, request, |state, cx, index| {
                 state.set[index].note_warnings(warnings);
                 cx.changed = true;

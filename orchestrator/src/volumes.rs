@@ -43,6 +43,8 @@ pub struct VolumeView {
     pub node: NodeId,
     /// `None` if the workload doesn't declare it, as with the volume of an image.
     pub size: Option<u64>,
+    /// The space that a cluster has set aside for it.
+    pub capacity: Option<u64>,
     /// The bytes in it, as last reported.
     pub used: Option<u64>,
     pub state: VolumeUse,

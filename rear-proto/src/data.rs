@@ -154,6 +154,8 @@ pub struct VolumeUsage {
     pub bytes: u64,
     /// The most bytes that it may hold; `None` if it has no limit of its own.
     pub size: Option<u64>,
+    /// The space that the provider has set aside for it, if any. This can differ from the declared size.
+    pub capacity: Option<u64>,
 }
 
 /// What a provider tells the owner about the persistent volumes of a workload.

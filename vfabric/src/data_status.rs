@@ -7,7 +7,7 @@ use rear_proto::{
     data::{DataReport, VolumeState},
     extensions::{
         Extension, deployed,
-        fabric_request::{VOLUME_USE, WARNINGS},
+        fabric_request::{VOLUME_CAPACITIES, VOLUME_USE, WARNINGS},
     },
     limits::MAX_EXTENSION,
     wire::codec,
@@ -15,8 +15,11 @@ use rear_proto::{
 use serde::Serialize;
 
 // The same methods serve Status and `Deployed`.
-const _: () =
-    assert!(VOLUME_USE.number() == deployed::VOLUME_USE.number() && WARNINGS.number() == deployed::WARNINGS.number());
+const _: () = assert!(
+    VOLUME_USE.number() == deployed::VOLUME_USE.number()
+        && WARNINGS.number() == deployed::WARNINGS.number()
+        && VOLUME_CAPACITIES.number() == deployed::VOLUME_CAPACITIES.number()
+);
 
 /// The owner hears when the use of a volume has changed by one part in this many, as it shows whole percentages.
 const PRECISION: u64 = 100;
@@ -26,6 +29,8 @@ pub(crate) struct DataStatus {
     pub(crate) state: Option<VolumeState>,
     /// The bytes in each volume, by its key.
     pub(crate) used: BTreeMap<String, u64>,
+    /// The bytes that a cluster has set aside for them.
+    pub(crate) capacities: BTreeMap<String, u64>,
     pub(crate) warnings: Vec<String>,
 }
 
@@ -38,13 +43,16 @@ impl DataStatus {
     pub(crate) fn update(&mut self, report: &DataReport) -> bool {
         let state = report.state().or(self.state);
         let used = Self::use_in(report);
+        let capacities: BTreeMap<_, _> =
+            report.usage.iter().filter_map(|(key, usage)| Some((key.clone(), usage.capacity?))).collect();
         let is_notable = |(now, told): (&u64, &u64)| now.abs_diff(*told) > told / PRECISION;
         let is_news = state != self.state
+            || capacities != self.capacities
             || report.warnings != self.warnings
             || !used.keys().eq(self.used.keys())
             || used.values().zip(self.used.values()).any(is_notable);
         if is_news {
-            *self = Self { state, used, warnings: report.warnings.clone() };
+            *self = Self { state, used, capacities, warnings: report.warnings.clone() };
         }
         is_news
     }
@@ -55,6 +63,7 @@ impl DataStatus {
         Self {
             state: state.read(extensions),
             used: VOLUME_USE.read(extensions).into_iter().flatten().filter(|(key, _)| is_printable(key)).collect(),
+            capacities: VOLUME_CAPACITIES.read(extensions).into_iter().flatten().collect(),
             warnings: WARNINGS.read(extensions).into_iter().flatten().filter(is_printable).collect(),
         }
     }
@@ -65,6 +74,9 @@ impl DataStatus {
         }
         if let Some(used) = fitting(self.used.into_iter().collect()) {
             VOLUME_USE.write(extensions, &used);
+        }
+        if let Some(capacities) = fitting(self.capacities.into_iter().collect()) {
+            VOLUME_CAPACITIES.write(extensions, &capacities);
         }
         if let Some(warnings) = fitting(self.warnings) {
             WARNINGS.write(extensions, &warnings);

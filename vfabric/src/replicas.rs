@@ -123,16 +123,21 @@ impl Replica {
 
     /// Tells the orchestrator what has changed about its data.
     pub(crate) fn report_data(&mut self, cx: &mut Context<'_>, request: RequestId, data: DataStatus) {
-        let DataStatus { state, used, warnings } = data;
+        let DataStatus { state, used, capacities, warnings } = data;
         if let Some(state) = state.filter(|state| self.data.state != Some(*state)) {
             self.data.state = Some(state);
             // The list tells which volumes aren't missing.
             self.data.used.clear();
+            self.data.capacities.clear();
             cx.emit(Effect::Orchestrator(ToOrchestrator::Volumes { request, state }));
         }
         if !used.is_empty() && used != self.data.used {
             self.data.used.clone_from(&used);
             cx.emit(Effect::Orchestrator(ToOrchestrator::VolumeUse { request, used }));
+        }
+        if !capacities.is_empty() && capacities != self.data.capacities {
+            self.data.capacities.clone_from(&capacities);
+            cx.emit(Effect::Orchestrator(ToOrchestrator::VolumeCapacities { request, capacities }));
         }
         if warnings != self.data.warnings {
             self.data.warnings.clone_from(&warnings);

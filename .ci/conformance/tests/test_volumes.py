@@ -162,6 +162,21 @@ def test_a_resized_volume_holds_more(mira):
     assert note(mira) == "kept"
 
 
+def test_the_list_shows_what_a_shrunk_volume_can_hold(mira, lender):
+    with_note(mira, NOTES.replace("64Mi", "256Mi"))
+    before = mira.process("main")
+    mira("volume", "resize", "app/data", "64Mi")
+    eventually(lambda: mira.process("main") != before)
+    assert (" 256" if lender.name == "kubernetes" else " 64") + ".0 MiB" in mira("volume", "list")
+
+
+def test_the_list_shows_what_a_stopped_service_has_left(mira):
+    with_note(mira, NOTES)
+    mira.sh("main", "dd if=/dev/zero of=/data/large bs=1M count=20")
+    mira("stop", "app")
+    eventually(lambda: mira.json("volume", "list")[0]["usedBytes"] >= 20 << 20)
+
+
 def test_the_list_shows_how_full_a_volume_is(mira):
     mira.submit(NOTES)
     mira.sh("main", "dd if=/dev/zero of=/data/large bs=1M count=20")
@@ -185,6 +200,7 @@ def import_file(mira, mebibytes):
     mira.write("files/new", "")
     (mira.folder / "files/new").write_bytes(random.Random(1).randbytes(mebibytes << 20))
     mira("volume", "import", "app/data", "files", "--replace")
+    eventually(lambda: mira.json("volume", "list")[0]["usedBytes"] >> 20 == mebibytes)
     mira("start", "app", *WAIT)
     assert mira.sh("main", "cd /data; md5sum *") == run("md5sum", "new", cwd=mira.folder / "files")
 

@@ -8,7 +8,7 @@ import { html } from "./vendor/preact.js";
 /** Providers measure about this often, in milliseconds. */
 const INTERVAL = 15_000;
 
-function use({ usedBytes: used, sizeBytes: size }) {
+function use({ usedBytes: used, sizeBytes, capacityBytes: size = sizeBytes }) {
   if (used == null) return size != null && `up to ${bytes(size)}`;
   if (size == null) return bytes(used);
   return html`<${Bar} parts=${[["used", Math.min(used, size)]]} total=${size} text=${`${bytes(used)} of ${bytes(size)}`} />`;

@@ -37,6 +37,10 @@ pub struct Volume {
     /// The volume's size limit; `null` if the volume counts towards its workload's storage limit instead, as volumes
     /// declared in an image do.
     pub size_bytes: Option<u64>,
+    /// The space that a Kubernetes cluster has set aside for the volume; left out for other providers. It differs from
+    /// `sizeBytes` if the cluster couldn't resize the volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity_bytes: Option<u64>,
     /// The disk space that the volume used when it was last measured; `null` if the provider hasn't reported it.
     pub used_bytes: Option<u64>,
     /// When the provider may delete the volume, in milliseconds since 1970; `null` while its workload has a contract.
@@ -49,9 +53,14 @@ impl Volume {
         self.name.split_once('/').unwrap_or((&self.name, ""))
     }
 
+    /// Returns the bytes that it can really hold.
+    pub fn actual_size(&self) -> Option<u64> {
+        self.capacity_bytes.or(self.size_bytes)
+    }
+
     /// Returns how full it is.
     pub fn used_percent(&self) -> Option<u64> {
-        self.used_bytes?.saturating_mul(100).checked_div(self.size_bytes?)
+        self.used_bytes?.saturating_mul(100).checked_div(self.actual_size()?)
     }
 }
 

@@ -59,6 +59,7 @@ fn row(view: &VolumeView, application: &str) -> Volume {
         state: state.into(),
         node: view.node,
         size_bytes: view.size,
+        capacity_bytes: view.capacity,
         used_bytes: view.used,
         kept_until: view.until,
     }
@@ -92,6 +93,8 @@ pub fn hosted(managers: &Managers, now: Time) -> Vec<HostedVolume> {
 pub(crate) fn warning(managers: &Managers) -> Option<Warning> {
     let mut full = own(&managers.orchestrator.volumes());
     full.retain(|it| matches!(&*it.state, "InUse" | "Idle") && it.used_percent() >= Some(WARNING_PERCENT));
+    // The volume of an image can't be resized, so its provider warns about it with another remedy.
+    full.retain(|it| it.size_bytes.is_some());
     let fullest = full.iter().max_by_key(|it| it.used_percent())?;
     let more = match full.len() {
         1 => String::new(),

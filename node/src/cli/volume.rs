@@ -152,7 +152,14 @@ async fn resize(global: &Global, name: &str, size: Quantity) -> anyhow::Result<(
     let bytes = size.to_units();
     let restarts = volume.state == "InUse" && volume.size_bytes != Some(bytes);
     let effect = if restarts { format!("; {} is restarting", volume.workload) } else { String::new() };
-    let text = format!("resized {} to {}{effect}", volume.name, cells::size(bytes));
+    let (name, size) = (&volume.name, cells::size(bytes));
+    let text = match volume.capacity_bytes.filter(|capacity| *capacity > bytes).map(cells::size) {
+        Some(capacity) => format!(
+            "set the size of {name} to {size}, but a Kubernetes cluster can't shrink a volume, so it takes up {capacity} \
+             until you move it to another provider{effect}"
+        ),
+        None => format!("resized {name} to {size}{effect}"),
+    };
     report(global, &json!({ "volume": volume.name, "sizeBytes": bytes }), &text)
 }
 

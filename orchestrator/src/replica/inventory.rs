@@ -33,6 +33,9 @@ pub(crate) struct Volume {
     pub(crate) position: usize,
     pub(crate) resized_from: Option<u64>,
     pub(crate) used: Option<u64>,
+    /// The space that a cluster has set aside for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) capacity: Option<u64>,
     /// Whether its owner has deleted it, and no start has created it again.
     pub(crate) is_deleted: bool,
     /// Whether its provider has reported missing data, and hasn't listed it since.
@@ -69,7 +72,10 @@ impl Contents {
         for (key, declared) in component.declared_volumes() {
             let volume = self.volumes.entry(key).or_default();
             volume.name = component.volume_names.get(declared.name).cloned();
-            volume.size = Some(declared.size);
+            // A cluster grows a volume before its next use, but never shrinks it.
+            if volume.size.replace(declared.size).is_some_and(|old| old != declared.size) {
+                volume.capacity.take_if(|capacity| *capacity < declared.size);
+            }
             volume.position = declared.position;
             volume.resized_from = component.resized_from.get(declared.name).copied();
         }

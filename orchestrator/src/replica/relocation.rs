@@ -359,6 +359,7 @@ impl Part {
             }
             let restored = self.backup.iter().flat_map(|it| it.keys.values());
             contents.volumes.extend(restored.map(|key| (key.clone(), Default::default())));
+            contents.volumes.values_mut().for_each(|volume| volume.capacity = None);
             set.custody.inventory.put(target.place, contents);
         }
         // The replica may have left its writable files unchanged.

@@ -140,6 +140,19 @@ impl ReplicaSet {
         self.custody.inventory.put(data.place, new);
     }
 
+    /// Stores the space that a cluster has set aside for a replica's volumes.
+    pub(crate) fn note_capacities(&mut self, cx: &mut Context<'_>, index: usize, capacities: &BTreeMap<String, u64>) {
+        let Some(ReplicaData { place, .. }) = self[index].data else { return };
+        let mut contents = self.custody.inventory.at(place).clone();
+        for (key, volume) in &mut contents.volumes {
+            volume.capacity = capacities.get(key).copied();
+        }
+        if contents != *self.custody.inventory.at(place) {
+            self.custody.inventory.put(place, contents);
+            cx.mark_changed();
+        }
+    }
+
     /// Stores the amounts that a stopped replica has left in its volumes.
     pub(crate) fn note_last_use(&mut self, cx: &mut Context<'_>, request: RequestId, used: &BTreeMap<String, u64>) {
         let Some(release) = self.releases.iter().find(|it| it.request == request) else { return };
@@ -211,6 +224,7 @@ impl ReplicaSet {
                     mounts,
                     node: data.node,
                     size: volume.size,
+                    capacity: volume.capacity,
                     used: volume.used,
                     state,
                     until: data.until.filter(|_| !is_placed),

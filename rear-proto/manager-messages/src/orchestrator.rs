@@ -149,12 +149,19 @@ pub enum ToOrchestrator {
         /// The state.
         state: VolumeState,
     },
-    /// The use of a replica's persistent volumes has changed notably. Only providers with a container engine report it.
+    /// The use of a replica's persistent volumes has changed notably.
     VolumeUse {
         /// The replica's request.
         request: RequestId,
         /// The bytes in each volume, by its key.
         used: BTreeMap<String, u64>,
+    },
+    /// The space that a cluster has set aside for the volumes in the preceding `VolumeUse`.
+    VolumeCapacities {
+        /// The replica's request.
+        request: RequestId,
+        /// The bytes for each volume, by its key.
+        capacities: BTreeMap<String, u64>,
     },
     /// The provider's warnings about a replica have changed.
     Warnings {

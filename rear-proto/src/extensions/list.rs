@@ -305,6 +305,9 @@ extensions! {
         /// In a Deploy message, gives the name of the workload's application as plain UTF-8, for the provider's
         /// operator to see. The provider ignores a name that isn't a DNS label.
         APPLICATION: String = 40, TEXT;
+        /// In a Status message, lists the bytes that a cluster has set aside for each persistent volume, in the same
+        /// format as extension 32.
+        VOLUME_CAPACITIES: Vec<(String, u64)> = 41, encoded();
     }
     deployed: FabricResponseMessage, "`Deployed`" {
         /// The message's version, in the same format as extension 1 of a request in a channel.
@@ -317,6 +320,8 @@ extensions! {
         VOLUME_USE: Vec<(String, u64)> = 32, encoded();
         /// Warnings about the workload, in the same format as extension 33 of a Status message.
         WARNINGS: Vec<String> = 33, encoded();
+        /// The space set aside for each persistent volume, in the same format as extension 41 of a Status message.
+        VOLUME_CAPACITIES: Vec<(String, u64)> = 41, encoded();
     }
     resource_offer: FabricResponseMessage, "`ResourceOffer`" {
         /// The message's version, in the same format as extension 1 of a request in a channel.

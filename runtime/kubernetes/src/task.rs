@@ -59,6 +59,8 @@ pub(super) struct PodTask {
     pub(super) users: Mutex<BTreeMap<String, Ids>>,
     /// The `VOLUME`s of the images that it has inspected.
     pub(super) image_volumes: Mutex<BTreeMap<String, Vec<String>>>,
+    /// Those of its latest pod.
+    pub(super) volumes: Mutex<Arc<PodVolumes>>,
 }
 
 impl PodTask {
@@ -73,6 +75,7 @@ impl PodTask {
         if lifecycle.is_closing() {
             return lifecycle.report(Status::Stopped).await;
         }
+        Box::pin(self.measure_before_stop()).await;
         self.remove_pod().await;
         cluster.allowances.forget(key);
         if let Some(status) = ended {
@@ -143,6 +146,8 @@ impl PodTask {
         if !Box::pin(self.create(objects, &mut volumes, &configs, owner, shares_services)).await? {
             return Ok(Status::Starting);
         }
+        let volumes = Arc::new(volumes);
+        *self.volumes.lock() = Arc::clone(&volumes);
         let neighbours = Arc::clone(&names.neighbours);
         tokio::select! {
             ended = self.follow(&volumes) => ended,

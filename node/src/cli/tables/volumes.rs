@@ -19,7 +19,7 @@ pub(crate) const VOLUMES: Table<Volume> = Table {
         ("VOLUME", |it| it.name.cell()),
         ("STATE", |it| it.state.cell()),
         ("USED", |it| it.used_bytes.map(size).cell()),
-        ("SIZE", |it| it.size_bytes.map(size).cell()),
+        ("SIZE", |it| it.actual_size().map(size).cell()),
         ("FULL", |it| it.used_percent().map(|percent| format!("{percent} %")).cell()),
         ("PROVIDER", |it| short_node_id(&it.node)),
         ("KEPT FOR", |it| it.kept_until.map(|until| time_left(clock::wall().until(until).as_secs())).cell()),

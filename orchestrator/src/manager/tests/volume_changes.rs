@@ -171,6 +171,21 @@ fn the_last_mount_stays_at_a_provider_of_an_earlier_version() {
 }
 
 #[test]
+fn the_capacity_in_a_cluster_outlasts_a_shrink_but_not_a_growth() {
+    let mut harness = at_engine(shop());
+    let capacities = [("data".to_owned(), 80)].into();
+    send(&mut harness, ToOrchestrator::VolumeCapacities { request: RequestId(1), capacities });
+    control(&mut harness, Control::Stop(Vec::new()));
+    harness.restart();
+    assert_eq!((volume(&harness).size, volume(&harness).capacity), (Some(100), Some(80)));
+    let place = volume(&harness).place;
+    for (size, capacity) in [(60, Some(80)), (300, None)] {
+        control(&mut harness, Control::ResizeVolume { place, key: "data".into(), size });
+        assert_eq!((volume(&harness).size, volume(&harness).capacity), (Some(size), capacity));
+    }
+}
+
+#[test]
 fn the_use_at_a_stop_is_stored() {
     let mut harness = at_engine(shop());
     control(&mut harness, Control::Stop(Vec::new()));

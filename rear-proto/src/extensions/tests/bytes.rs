@@ -132,6 +132,8 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(fabric_request::WARNINGS, words(), 33, "02 0161 00");
     pin!(deployed::VOLUME_USE, vec![("a".to_owned(), 7)], 32, "01 0161 07");
     pin!(deployed::WARNINGS, words(), 33, "02 0161 00");
+    pin!(fabric_request::VOLUME_CAPACITIES, vec![("a".to_owned(), 7)], 41, "01 0161 07");
+    pin!(deployed::VOLUME_CAPACITIES, vec![("a".to_owned(), 7)], 41, "01 0161 07");
     pin!(deployed::VERSION, epoch, 1, "01000000 0200000000000000");
     pin!(deployed::CAUSE, Cause::Exited(3), 2, "02 06");
     pin!(resource_offer::VERSION, epoch, 1, "01000000 0200000000000000");

@@ -95,6 +95,7 @@ impl Driver for Kubernetes {
             backoff,
             users: Default::default(),
             image_volumes: Default::default(),
+            volumes: Default::default(),
             search,
         };
         let (workloads, contracts) = (Arc::clone(&self.workloads), Arc::clone(&self.contracts));

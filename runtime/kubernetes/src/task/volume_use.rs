@@ -1,5 +1,6 @@
 //! Reports on the volumes of a pod while it exists.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use driver::clock::now;
@@ -25,6 +26,8 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 const MEASURE_INTERVAL: Duration = Duration::from_secs(30);
 /// The pause after a measurement is this many times as long as it, so that large volumes take little processor time.
 const REST: u32 = 50;
+/// The longest that a measurement may delay a stop.
+const LAST_MEASURE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl PodTask {
     /// Tells the owner about the claims once a container of the customer's image has run. Until then they are empty, and must not
@@ -55,8 +58,7 @@ impl PodTask {
             return std::future::pending().await;
         }
         self.until_bound(volumes).await;
-        // The volume of a worker holds no data of which the owner has a list.
-        if spec.pod.has_worker() || !cluster.can_prepare_volumes() {
+        if !self.lists_volumes() {
             return std::future::pending().await;
         }
         let (mut states, mut due) = (cluster.pods.follow(key), now());
@@ -73,6 +75,30 @@ impl PodTask {
             }
             self.report_volumes(volumes, &pod).await;
             sleep(LOOK_INTERVAL).await;
+        }
+    }
+
+    /// Returns whether the owner gets a list of the volumes. That of a worker holds no data of the owner's.
+    fn lists_volumes(&self) -> bool {
+        !self.workload.spec.pod.has_worker() && self.workload.cluster.can_prepare_volumes()
+    }
+
+    /// Takes the figures that the owner sees while the workload is stopped, unless the stop is urgent.
+    pub(super) async fn measure_before_stop(&self) {
+        let Workload { spec, cluster, key, data, lifecycle, .. } = &*self.workload;
+        let volumes = Arc::clone(&self.volumes.lock());
+        let has_time = lifecycle.stop_order().borrow().is_some_and(|grace| grace > LAST_MEASURE_TIMEOUT);
+        let Some(pod) = cluster.pods.find(key).filter(|_| has_time && self.lists_volumes()) else { return };
+        let measuring = async {
+            for volume in &volumes.layout.volumes {
+                let Some(bytes) = cluster.measure(key, &pod, volume).await else { continue };
+                let mut usage = data.report().unwrap_or_default().usage;
+                usage.entry(volume.key.clone()).and_modify(|usage| usage.bytes = bytes);
+                data.measured_volumes(usage);
+            }
+        };
+        if timeout(LAST_MEASURE_TIMEOUT, measuring).await.is_err() {
+            tracing::debug!(id = spec.id, "the volumes were not measured in time for a stop");
         }
     }
 
@@ -139,7 +165,7 @@ impl PodTask {
     }
 }
 
-/// Warns about the volumes of images that are four fifths full. Their owner doesn't know their sizes.
+/// Warns about the volumes of images that are four fifths full. Unlike declared ones, they grow with `disk`.
 fn nearly_full(volumes: &PodVolumes) -> Vec<String> {
     let claims = volumes.claims.lock();
     let warning = |volume: &PlannedVolume| {

@@ -26,7 +26,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The volumes of one pod.
 #[derive(Default)]
-pub(super) struct PodVolumes {
+pub(crate) struct PodVolumes {
     pub(super) layout: Layout,
     /// All claims of the workload, with the latest measurements.
     pub(super) claims: parking_lot::Mutex<Vec<Claim>>,

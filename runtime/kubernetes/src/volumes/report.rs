@@ -21,6 +21,7 @@ pub(crate) fn of(claims: &[Claim], can_copy: bool) -> DataReport {
         for (id, volume) in claim.volumes().filter(|_| can_copy) {
             let mut usage = VolumeUsage::default();
             (usage.bytes, usage.size) = (volume.bytes.max(least), volume.size.map(|size| size.min(claim.capacity)));
+            usage.capacity = Some(claim.capacity);
             report.usage.insert(volume.key.clone().unwrap_or_else(|| id.to_string()), usage);
         }
     }
