@@ -204,7 +204,7 @@ impl Diagnosis {
         Self::new(all.collect::<Option<_>>()?, local_build)
     }
 
-    /// Returns `None` unless there are offers, and no amount of free capacity would make any of them suit a selector.
+    /// Returns `None` unless there are offers or lenders, and no amount of free capacity would make any offer suit a selector.
     pub(crate) fn of_unsuitable(
         selector: &Selector,
         local_build: Option<LocalBuild>,
@@ -217,7 +217,10 @@ impl Diagnosis {
             named.push((provider.name.clone(), nearest.unwrap_or(Obstacle::NoOffer(provider.access))));
         }
         let is_unmet = |(_, obstacle): &(String, Obstacle)| matches!(obstacle, Obstacle::Unmet(_));
-        if !named.iter().any(is_unmet) {
+        let is_lender = |name: &String| providers.iter().any(|it| it.name == *name && !it.limits.is_empty());
+        let has_withdrawn =
+            |(name, obstacle): &(String, Obstacle)| *obstacle == Obstacle::NoOffer(Access::Open) && is_lender(name);
+        if !named.iter().any(|it| is_unmet(it) || has_withdrawn(it)) {
             return None;
         }
         let is_wanted = |name: &String| {
@@ -228,7 +231,9 @@ impl Diagnosis {
         };
         // Most of these have never offered anything.
         named.retain(|(name, obstacle)| {
-            is_wanted(name) || !matches!(obstacle, Obstacle::NoOffer(Access::Open | Access::Unshared))
+            is_wanted(name)
+                || is_lender(name)
+                || !matches!(obstacle, Obstacle::NoOffer(Access::Open | Access::Unshared))
         });
         Self::new(named, local_build)
     }

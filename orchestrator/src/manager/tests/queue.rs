@@ -128,6 +128,14 @@ fn server(fields: &str, place: &str) -> Intent {
 }
 
 #[test]
+fn survey_names_a_lender_that_offers_nothing() {
+    let mut harness = queued(server("image: box", ""));
+    survey(&mut harness, &[Provider { limits: vec![cores(4)], ..absent(Access::Open) }]);
+    let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();
+    assert!(problem.contains("ben is offering nothing"), "{problem}");
+}
+
+#[test]
 fn survey_names_the_condition_that_rules_out_every_provider() {
     let mut cluster = offering("oci", 4, 4, None);
     let (name, value) = rear_proto::flavour::FROM_CLUSTER;
