@@ -160,7 +160,9 @@ pub(crate) fn local(time: Time) -> Zoned {
 pub(crate) fn time_of_day(time: Time) -> String {
     let time = local(time);
     let is_today = time.date() == local(clock::wall()).date();
-    time.strftime(if is_today { "%R" } else { "%a %F %R" }).to_string()
+    // Pods and many servers use UTC, wherever their operators are.
+    let zone = if time.offset().is_zero() { " UTC" } else { "" };
+    format!("{}{zone}", time.strftime(if is_today { "%R" } else { "%a %F %R" }))
 }
 
 /// Returns a time in the past, such as `5m ago`.
