@@ -79,6 +79,8 @@ impl PodTask {
                 match unless_missing(deleted.map(drop)) {
                     Ok(None) => {}
                     Ok(Some(())) => self.removed(&pods, cluster.pods.follow(key)).await,
+                    // The pod's namespace was never created, so this node has no rights there.
+                    Err(error) if code(&error) == 403 && self.is_gone(&pods).await => {}
                     Err(error) => {
                         tracing::warn!(
                             id = spec.id,
