@@ -145,7 +145,7 @@ impl IntentState {
     pub(crate) fn job_parts(&mut self) -> Result<(&mut Batch, &mut ReplicaSet, &mut Placer), Refusal> {
         let name = &self.set.intent().name;
         let text = match &mut self.batch {
-            _ if self.set.is_deleting() => format!("job '{name}' is deleted"),
+            _ if self.set.is_deleting() => format!("job '{name}' has been deleted"),
             None => format!("intent '{name}' has no tasks"),
             Some(batch) => return Ok((batch, &mut self.set, &mut self.placer)),
         };

@@ -114,12 +114,12 @@ impl Obstacle {
             ),
             Self::Closed(sentence) => sentence.clone(),
             Self::OverLimit(Shortage { resource, wanted, available }) => format!(
-                "the job can never fit the loan from {name}: a task needs {}, but the limit is \
+                "the job is too large for the loan from {name}: a task needs {}, but the limit is \
                  {resource}={available} (request less, or ask for a higher limit)",
                 amount(*resource, *wanted)
             ),
             Self::TooSmall(Shortage { resource, wanted, available }) => format!(
-                "the job can never fit on {name}: a task needs {}, but the offer has {} in total",
+                "the job is too large for {name}: a task needs {}, but the offer has {} in total",
                 amount(*resource, *wanted),
                 amount(*resource, *available)
             ),
@@ -129,9 +129,9 @@ impl Obstacle {
                 amount(*resource, *available)
             ),
             Self::Unmet(unmet) => format!("{name} {unmet}"),
-            Self::Indivisible => format!("{name} doesn't sell a share of this size (request other amounts)"),
-            Self::NoOffer(Access::Open) => format!("{name} is offering nothing right now (it may be draining)"),
-            Self::NoOffer(Access::Unknown) => format!("{name} is offline or offering nothing right now"),
+            Self::Indivisible => format!("{name} doesn't offer capacity in this size (request different amounts)"),
+            Self::NoOffer(Access::Open) => format!("{name} isn't offering any capacity right now (it may be draining)"),
+            Self::NoOffer(Access::Unknown) => format!("{name} is offline or isn't offering any capacity right now"),
             Self::NoOffer(Access::Offline) => format!("{name} is offline"),
             Self::NoOffer(Access::Draining) => format!("{name} is draining"),
             Self::NoOffer(Access::Suspended) => format!("access to {name} is suspended"),

@@ -31,7 +31,7 @@ const WORKER_TIMEOUT: Span = Span::secs(300);
 /// The time for waits that may need a person, who may be asleep.
 const LONG_TIMEOUT: Span = Span::secs(86_400);
 
-const COLLECTING: &str = "fetching the results and checkpoints that are left at a provider";
+const COLLECTING: &str = "fetching the remaining results and checkpoints from a provider";
 
 impl Wait {
     pub(crate) const fn sentence(self) -> &'static str {
@@ -40,7 +40,7 @@ impl Wait {
             Self::Exit | Self::Results => "waiting for the output and files of the interrupted tasks",
             Self::Worker => "the job's container at a provider can't be reached",
             Self::Transfer => "a transfer of results or checkpoints has stalled",
-            Self::Space => "results are waiting because this node's disk is nearly full: free some space",
+            Self::Space => "results can't be downloaded because this node's disk is nearly full: free some space",
         }
     }
 }

@@ -75,7 +75,7 @@ impl IntentState {
         if let Some(blocked) = parts.iter().find(|it| it.is_blocked(&self.set)) {
             let timeout = if blocked.target.is_some() || blocked.stands_by { OUTAGE_TIMEOUT } else { SEARCH_TIMEOUT };
             let is_late = cx.now.since(*blocked_since.get_or_insert(cx.now)) >= timeout;
-            let why = blocked.obstacle.as_deref().unwrap_or("a provider involved in the move does not respond");
+            let why = blocked.obstacle.as_deref().unwrap_or("a provider involved in the move is not responding");
             return if is_late { Err(Refusal::new(Code::Timeout, why)) } else { Ok(()) };
         }
         *blocked_since = None;
@@ -122,7 +122,7 @@ impl IntentState {
         if let Some(number) = backup {
             return self.placer.fail(cx, &mut self.set, format!("cannot restore backup {number}: {why}"));
         }
-        self.move_failure = Some(format!("the move of its volumes was abandoned, so they stay where they were: {why}"));
+        self.move_failure = Some(format!("its volumes could not be moved, so they stay where they were: {why}"));
         let back = Revision { stopped: stopped_before, ..Revision::of(&self.set, UpdateKind::Adjustment) };
         if self.set.is_live()
             && back.changes(&self.set)

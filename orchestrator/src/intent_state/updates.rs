@@ -77,7 +77,7 @@ impl IntentState {
                 cx,
                 None,
                 Code::Timeout,
-                "the provider that stores its data does not respond. Try again when it is back",
+                "the provider that stores its data is not responding. Try again when it is back",
             );
         }
     }

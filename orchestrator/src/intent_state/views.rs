@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// The reason of an intent that was stopped by its number of replicas.
-const NO_REPLICAS: &str = "it is stopped: it has 0 replicas";
+const NO_REPLICAS: &str = "it is stopped because it is scaled to 0 replicas";
 const STOPPED: &str = "run `tombolo start` to start it again";
 
 impl IntentState {

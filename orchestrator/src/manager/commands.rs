@@ -93,8 +93,9 @@ impl Manager {
             let Heirs { whole, regrouped } = heirs(&latest.set, &intent);
             if let Some(heir) = regrouped.keys().next() {
                 let text = format!(
-                    "cannot change which services share the volumes of '{heir}' after the application has ended: run `tombolo \
-                     intents restore` and then submit the change, or add --delete-data to start empty"
+                    "cannot change which services share the volumes of '{heir}' after the application has ended: run \
+                     `tombolo intents restore` and then submit the change, or add --delete-data to start with empty \
+                     volumes"
                 );
                 return Err(Refusal::new(Code::Malformed, text));
             }

@@ -175,7 +175,10 @@ impl Manager {
     pub fn waiting_hint(&self, intent: &IntentId, workload: Option<&str>) -> Option<String> {
         let state = self.intents.get(intent)?;
         let name = workload.unwrap_or(&state.intent().name);
-        Some(format!("'{name}' isn't running, and will start by itself when it can: {}", state.wait_of(workload)?))
+        Some(format!(
+            "'{name}' isn't running, but will start automatically as soon as possible: {}",
+            state.wait_of(workload)?
+        ))
     }
 
     /// Returns the request of the first replica that has a place, or of the first such one of the named workload or

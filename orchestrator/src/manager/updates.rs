@@ -29,7 +29,12 @@ impl Manager {
             return respond(ticket, id, Err(Refusal::new(Code::Malformed, invalid.to_string())), cx);
         }
         let Some(state) = self.intents.get(&id) else {
-            return respond(ticket, id, Err(Refusal::new(Code::NotFound, format!("there is no live intent {id}"))), cx);
+            return respond(
+                ticket,
+                id,
+                Err(Refusal::new(Code::NotFound, format!("there is no active intent {id}"))),
+                cx,
+            );
         };
         intent.user = state.intent().user;
         let revision = Revision::submission(state.submissions.as_stored(&state.set, intent.clone()), deletes_data);

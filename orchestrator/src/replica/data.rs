@@ -306,7 +306,7 @@ impl Placer {
         } else {
             // A relay of an earlier version doesn't pass on the key to the data.
             let why = format!(
-                "waits for its data on node {}: the node could not be reached. {EMPTY_START}",
+                "waiting for its data on node {}: the node could not be reached. {EMPTY_START}",
                 data.node.short()
             );
             set.reason = Some(set.about(index, &why).into());
@@ -314,7 +314,7 @@ impl Placer {
                 set,
                 cx.now,
                 index,
-                Trouble::Data("waits for its data: the provider could not be reached".to_owned()),
+                Trouble::Data("is waiting for its data: the provider could not be reached".to_owned()),
             );
             set.search_later(cx, index);
         }
@@ -400,7 +400,7 @@ impl Placer {
         let is_explained = set[index].course.outlook.is_some() || refusal.is_eviction();
         let (cause, obstacle) = match refusal.code() {
             _ if is_explained => (&*text, text.clone()),
-            Code::Timeout => (Code::Timeout.sentence(), "the node does not respond".to_owned()),
+            Code::Timeout => (Code::Timeout.sentence(), "the node is not responding".to_owned()),
             Code::Unavailable => {
                 ("the provider is offline, drained or full, or its loan has ended", refusal.to_string())
             }
@@ -420,8 +420,8 @@ impl Placer {
         } else {
             "result"
         };
-        let mut waits = format!("waits for the provider that has its {awaited}: {cause}");
-        let mut why = format!("waits for its {awaited} on node {}{left}: {obstacle}", node.short());
+        let mut waits = format!("is waiting for the provider that has its {awaited}: {cause}");
+        let mut why = format!("waiting for its {awaited} on node {}{left}: {obstacle}", node.short());
         if data.is_overdue(cx.now) {
             waits += ". The data's retention period has ended, so the provider may delete it";
         }

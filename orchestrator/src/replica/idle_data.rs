@@ -156,7 +156,8 @@ impl Placer {
         let refusal = |text| Err(Refusal::new(Code::Closed, text));
         if set.is_live() && !phase.has_ended() {
             return refusal(format!(
-                "intent '{}' hasn't ended, so there is nothing to restore: `tombolo intents show` says what it is doing",
+                "intent '{}' hasn't ended, so there is nothing to restore: run `tombolo intents show` to see its \
+                 status",
                 set.intent.name
             ));
         }

@@ -71,8 +71,9 @@ impl ReplicaSet {
     /// Handles the failure of a version on trial.
     pub(crate) fn failed_in_place(&mut self, cx: &mut Context<'_>, index: usize, reason: &Reason) {
         let name = &self.replicas[index].workload.name;
-        let why =
-            format!("the new version of workload '{name}' failed, keeps its data, and will be tried again: {reason}");
+        let why = format!(
+            "the new version of workload '{name}' failed; its data has been kept, and it will be retried: {reason}"
+        );
         self.reason = Some(why.into());
         cx.set_timer(TimerKind::Replica(index), cx.now + cx.config.longest_retry);
         cx.mark_changed();

@@ -55,21 +55,22 @@ impl Placer {
         let may_hide = contents.is_some_and(|it| !it.is_reported || it.existing().any(|(key, _)| key.contains(':')));
         if replica.has_only_image_volumes() && volumes.any(|(_, volume)| volume.size.is_some()) {
             notes.push(
-                "it stays with its provider, because its unused volumes are stored there: see `tombolo volume list`"
+                "it won't move to another provider, because its unused volumes are stored at the current one: see \
+                 `tombolo volume list`"
                     .to_owned(),
             );
         } else if replica.has_only_image_volumes() && !may_hide && !replica.has_siblings {
-            notes.push("it has changed a mounted file, so it stays with its provider".to_owned());
+            notes.push("it has changed a mounted file, so it won't move to another provider".to_owned());
         } else if replica.has_only_image_volumes() {
             notes.push(if replica.has_siblings {
-                "each replica has its own copy of the image's volume, and starts empty elsewhere if its \
-                 provider fails"
+                "each replica has its own copy of the image's volume; if its provider fails, the replica restarts \
+                 elsewhere with an empty volume"
                     .to_owned()
             } else {
                 let key = replica.ephemeral_key();
                 format!(
-                    "its image has a volume, so the workload stays with its provider; set {key} to let it move, \
-                     at the cost of losing its files"
+                    "its image declares a volume, so the workload won't move to another provider; set {key} to let it \
+                     move, at the cost of losing its files"
                 )
             });
         } else if may_hide && replica.own_data().is_some_and(|data| data.began_in_image) {
@@ -112,7 +113,8 @@ impl Placer {
                 let is_cut_by_notice = replica.place().and_then(|it| it.notice).is_some_and(|it| it <= longest_grace);
                 let limit = if is_cut_by_notice { "the notice with `tombolo lend --notice`" } else { "vfabric.grace" };
                 notes.push(format!(
-                    "its provider cuts the workload's grace period from {grace} to {longest_grace}: ask the provider to raise {limit}"
+                    "its provider shortens the workload's grace period from {grace} to {longest_grace}: ask the \
+                     provider to raise {limit}"
 ));
             }
             (Provider::Unknown | Provider::Outdated | Provider::Current { .. }, _) => {}
@@ -120,11 +122,12 @@ impl Placer {
         // A compose file can't say what a service is, so its owner should see the guess.
         if replica.policy.is_guess() && replica.workload.ports.is_empty() && !replica.has_volumes() {
             let note = if replica.policy.ends_by_itself() {
-                "it counts as a job, so if its provider becomes unreachable, the job is only moved after waiting as long as it has \
-                 already run. If the workload is a server, give it 'restart: always'"
+                "it is treated as a job, so if its provider becomes unreachable, the job only restarts elsewhere once \
+                 the outage has lasted as long as the job had run. If the workload is a server, give it 'restart: \
+                 always'"
             } else {
-                "it counts as a server, so if its provider becomes unreachable, the workload soon starts over elsewhere. If it is a \
-                 script that would lose its work, give it 'restart: \"no\"'"
+                "it is treated as a server, so if its provider becomes unreachable, the workload soon starts over \
+                 elsewhere. If it is a script that would lose its work, give it 'restart: \"no\"'"
             };
             notes.push(note.to_owned());
         }

@@ -317,7 +317,12 @@ impl Placer {
             return set.wait(cx, index, cx.config.first_retry);
         }
         if set[index].data.is_some_and(|data| set.custody.is_visited(data.place)) {
-            self.note_trouble(set, cx.now, index, Trouble::Data("starts when its volumes have been copied".to_owned()));
+            self.note_trouble(
+                set,
+                cx.now,
+                index,
+                Trouble::Data("will start once its volumes have been copied".to_owned()),
+            );
             cx.changed = true;
             return set.wait(cx, index, cx.config.longest_retry);
         }

@@ -117,13 +117,13 @@ impl ReplicaSet {
     pub(super) fn preemption_note(&self, replica: &Replica) -> Option<String> {
         if let Some(cause) = replica.notice_cause() {
             return Some(format!(
-                "its provider has given notice, so the workload will stop soon: {}",
+                "its provider is taking the machine back, so the workload will stop soon: {}",
                 cause.sentence()
             ));
         }
         if replica.place().is_none() && !replica.is_slot() && self.is_live() && self.loan_ceiling(replica).is_some() {
             return Some(format!(
-                "it ran free of charge before, so it will not move to a paid offer by itself: {PAYING_REMEDY}"
+                "it ran free of charge before, so it will not move to a paid offer automatically: {PAYING_REMEDY}"
             ));
         }
         let notice = replica.place()?.notice.filter(|_| self.needs_firm_contract(replica))?;
@@ -172,7 +172,7 @@ impl Placer {
         }
         let request = set[index].request();
         set[index].course.notice = request.map(|request| (request, cause));
-        let text = format!("must leave its provider within {}: {}", left.rounded(), cause.sentence());
+        let text = format!("will be preempted by its provider within {}: {}", left.rounded(), cause.sentence());
         set.note_event(cx.now, index, Change::Lost(format!("{} {text}", set[index].workload.name)));
         set[index].note_preemption();
         cx.mark_changed();

@@ -166,9 +166,9 @@ impl ReplicaSet {
     pub(super) fn replacement_failed(&mut self, cx: &mut Context<'_>, index: usize, reason: &str) {
         let name = &self.replicas[index].workload.name;
         let why = if self.replaces(index) {
-            format!("the new version of workload '{name}' failed, and the old one still runs: {reason}")
+            format!("the new version of workload '{name}' failed, so the old one is still running: {reason}")
         } else {
-            format!("workload '{name}' failed, and will be tried again: {reason}")
+            format!("workload '{name}' failed and will be retried: {reason}")
         };
         self.stop_and_release(cx, index);
         self.reason = Some(why.into());

@@ -208,7 +208,12 @@ impl Placer {
                 self.place(cx, set, index, request, place, false);
             }
             (State::Reclaiming { on: Placement::Local(_), .. }, None) => {
-                self.handle_loss(cx, set, index, "its allocation on this node is gone".to_owned());
+                self.handle_loss(
+                    cx,
+                    set,
+                    index,
+                    "the capacity reserved for it on this node is no longer available".to_owned(),
+                );
             }
             _ => {}
         }

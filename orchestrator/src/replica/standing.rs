@@ -26,7 +26,7 @@ pub(super) const DATA_GONE: &str = "can't start, because its provider no longer 
     `tombolo stop` and then `tombolo volume restore`";
 
 /// Tells how to give up the data of a replica that waits.
-pub(super) const EMPTY_START: &str = "To start empty, submit it again with --delete-data";
+pub(super) const EMPTY_START: &str = "To start with empty volumes, submit it again with --delete-data";
 pub(super) const PAYING_REMEDY: &str = "to allow paid offers, submit it again with a maximum price";
 
 impl Replica {
@@ -46,7 +46,7 @@ impl Replica {
         let cause = match reason.cause {
             Some(Cause::NotStarted | Cause::TooLarge) => format!("{text}; {name} can't start"),
             _ if self.is_slot() => format!("{name} failed: {text}"),
-            Some(Cause::Exited(code)) => format!("{name} ended with code {code}"),
+            Some(Cause::Exited(code)) => format!("{name} exited with code {code}"),
             Some(Cause::OutOfMemory) => {
                 format!("{name} ran out of its {} of memory", self.workload.resources.memory)
             }
@@ -55,7 +55,7 @@ impl Replica {
                 format!("{name} ended: {text}")
             }
         };
-        next.map_or_else(|| cause.clone(), |next| format!("{cause}; next try in {}", spoken(next)))
+        next.map_or_else(|| cause.clone(), |next| format!("{cause}; retrying in {}", spoken(next)))
     }
 }
 
@@ -114,7 +114,7 @@ impl Placer {
     fn problem_of(&self, set: &ReplicaSet, replica: &Replica, condition: Condition) -> Option<String> {
         match condition {
             Condition::Deleted | Condition::Stopped | Condition::Done | Condition::Running => return None,
-            Condition::Silent => return Some(format!("the provider of {} does not respond", replica.workload.name)),
+            Condition::Silent => return Some(format!("the provider of {} is not responding", replica.workload.name)),
             Condition::Starting | Condition::Waiting | Condition::Restarting | Condition::Failed => {}
         }
         let run = if let State::Deployed { run, .. } = &replica.state { Some(&run.status) } else { None };
@@ -151,14 +151,14 @@ impl Placer {
         if let Trouble::Refused(refusal) = trouble
             && refusal.is_eviction()
         {
-            return format!("{name} was {}; it waits for another machine", refusal.text());
+            return format!("{name} was {}; it is waiting for another machine", refusal.text());
         }
         if let (Trouble::Refused(_), Some(_), Some(survey)) = (trouble, &replica.slot, self.queue.survey())
             && !replica.stands_by()
         {
             match survey {
                 Some(diagnosis) => return diagnosis.to_string(),
-                None if replica.is_held() => return "earlier intents in the queue go first".to_owned(),
+                None if replica.is_held() => return "other intents are ahead of it in the queue".to_owned(),
                 None => {}
             }
         }
@@ -177,13 +177,13 @@ impl Placer {
                     None => shortage(set, replica),
                 },
                 Code::PriceTooLow if set.loan_ceiling(replica).is_some() => {
-                    format!("{name} ran on a free loan, and only paid offers are left: {PAYING_REMEDY}")
+                    format!("{name} was running free of charge, but only paid offers are left: {PAYING_REMEDY}")
                 }
                 Code::PriceTooLow => format!("the offers for {name} cost more than its maximum price"),
                 Code::QuotaExceeded => {
                     format!("the quota at the provider is used up, so {name} can't be placed: {}", cut(&refusal.text()))
                 }
-                Code::Timeout => format!("the providers that have room for {name} do not respond"),
+                Code::Timeout => format!("the providers that have room for {name} are not responding"),
                 code => format!("{name} can't be placed: {}", code.sentence()),
             },
         }

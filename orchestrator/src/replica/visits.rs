@@ -119,7 +119,7 @@ impl ReplicaSet {
         let deadline = *visit.deadline.get_or_insert(cx.now + ACCESS_TIMEOUT);
         if deadline <= cx.now {
             let why = visit.refusal.as_ref().map_or_else(
-                || "the provider does not respond, or is still stopping the workload".to_owned(),
+                || "the provider is not responding, or is still stopping the workload".to_owned(),
                 Refusal::text,
             );
             return Err(Refusal::new(Code::Timeout, format!("cannot reach the volume at its provider: {why}")));

@@ -17,7 +17,8 @@ use crate::{
 /// The way to a change that can't keep the data.
 const ANEW: &str = "save the files with `tombolo cp`, run `tombolo delete`, and submit it again with empty volumes";
 /// The providers that don't list their volumes, and can't copy them.
-pub(super) const NO_COPIES: &str = "its provider runs an earlier version or is a cluster without runtime.kube-image";
+pub(super) const NO_COPIES: &str =
+    "its provider runs an earlier version of Tombolo or is a cluster without runtime.kube-image";
 const IMMOVABLE: &str = "its data can't be moved to another provider. Leave `where` as it is";
 
 /// How a change of its intent parts a replica from its contract.
@@ -175,7 +176,7 @@ impl Versions<'_> {
         } else if next?.policy().runs_once() && declares && !replica.data()?.is_claimed {
             "it is a job that may run only once. Wait for it to finish, or give it another restart policy"
         } else if self.old.is_silent(index) {
-            "the provider that stores its data does not respond. Try again when the provider is back"
+            "the provider that stores its data is not responding. Try again when the provider is back"
         } else {
             return None;
         };
@@ -187,7 +188,7 @@ impl Versions<'_> {
         match self.kind {
             UpdateKind::Submission { deletes_data: true } if is_dispensable => Ok(Parting::Deletes),
             UpdateKind::Submission { .. } if is_dispensable => {
-                Err(self.refusal(workload, &format!("{why}, or add --delete-data to start empty")))
+                Err(self.refusal(workload, &format!("{why}, or add --delete-data to start with empty volumes")))
             }
             UpdateKind::Submission { .. } | UpdateKind::Adjustment | UpdateKind::Stop => {
                 Err(self.refusal(workload, why))
@@ -223,8 +224,8 @@ pub(super) fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, co
         ));
     }
     if declared.is_empty() && !data.began_in_image && !is_listed {
-        let why = "its provider runs an earlier version, which deletes the volumes of a workload that mounts none. Keep one mount, \
-            or ask the provider to upgrade Tombolo";
+        let why = "its provider runs an earlier version, which deletes a workload's volumes when none of them is mounted. \
+             Keep at least one mount, or ask the provider to upgrade Tombolo";
         return Some(why.to_owned());
     }
     contents.existing().find_map(|(key, volume)| {

@@ -99,7 +99,7 @@ impl Revision {
                 names.retain(|name| !services.contains(&&**name));
                 continue;
             } else if tasks.is_some() {
-                "it runs tasks. Use `tombolo job stop`, which keeps their results"
+                "it is a job with tasks. Use `tombolo job stop`, which keeps their results"
             } else if set.intent().policy(&workload.name).runs_once() {
                 "it has 'restart: never', so it couldn't start again. Wait for it to finish, or use `tombolo delete`"
             } else {
@@ -171,9 +171,10 @@ fn unknown<'a>(set: &ReplicaSet, kind: &str, name: &str, known: impl Iterator<It
 /// Checks that another number of replicas costs a workload neither data nor results.
 fn check_scalable(Component { workload, replicas, tasks, .. }: &Component) -> Result<(), Refusal> {
     let why = if tasks.is_some() {
-        "it runs tasks, so its number of replicas is managed automatically"
+        "it is a job with tasks, so its number of replicas is managed automatically"
     } else if *replicas > 0 && workload.declares_volumes() {
-        "each replica has its own volumes, so a new one would lack the data. To stop the workload for a while, use `tombolo stop`"
+        "each replica has its own volumes, so a new one would start without the existing data. To stop the workload \
+         for a while, use `tombolo stop`"
     } else {
         return Ok(());
     };

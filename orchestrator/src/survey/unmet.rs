@@ -45,7 +45,7 @@ impl Unmet {
             }
             _ if Home::is_filter(filter) => {
                 let problem = "can't reach the application's other services, which must all run in one cluster or all on machines";
-                return ability(problem.to_owned(), "`tombolo move` moves them together".to_owned());
+                return ability(problem.to_owned(), "use `tombolo move` to move them together".to_owned());
             }
             // This filter comes from the image, and the next one from `where`.
             Filter::Word(Field::Architecture, WordTest::In(needed)) => {

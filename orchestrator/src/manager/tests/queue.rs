@@ -96,7 +96,7 @@ fn survey_gives_every_job_in_the_queue_the_true_reason() {
     let (mut harness, id) = (queued(job("out: results")), IntentId([99; 16]));
     harness.handle(Input::Submit { ticket: Ticket(1), id, intent: job("out: results"), contract: None });
     assert_eq!(harness.manager.intents_to_survey(), [(ID, true)]);
-    let too_large = "the job can never fit the loan from ben: a task needs 2 cores, but the limit is cpu=1 ";
+    let too_large = "the job is too large for the loan from ben: a task needs 2 cores, but the limit is cpu=1 ";
     for (provider, reason) in [
         (absent(Access::Offline), "ben is offline"),
         (offering("oci tasks", 4, 1, None), "ben is full (not enough free cores)"),
@@ -106,7 +106,7 @@ fn survey_gives_every_job_in_the_queue_the_true_reason() {
         (Provider { limits: vec![cores(1), cores(2)], ..absent(Access::Offline) }, "ben is offline"),
         (
             offering("oci tasks", 1, 1, None),
-            "the job can never fit on ben: a task needs 2 cores, but the offer has 1 core",
+            "the job is too large for ben: a task needs 2 cores, but the offer has 1 core",
         ),
         (offering("wasm", 4, 4, None), "ben can't run containers"),
         (offering("oci", 4, 4, None), "ben can't run jobs with files"),
@@ -170,7 +170,7 @@ fn survey_names_a_requested_domain_that_offers_nothing() {
     let mut harness = queued(server("image: box", "domains: [carla]"));
     survey(&mut harness, &[offering("oci", 4, 4, None), Provider { name: "carla".into(), ..absent(Access::Open) }]);
     let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();
-    assert!(problem.starts_with("no provider can run web: carla is offering nothing"), "{problem}");
+    assert!(problem.starts_with("no provider can run web: carla isn't offering any capacity"), "{problem}");
 }
 
 #[test]

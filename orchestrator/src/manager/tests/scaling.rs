@@ -163,7 +163,7 @@ fn refused_scaling_changes_nothing() {
     let mut harness = Harness::serving(wanted);
     for (workload, replicas, why) in [
         ("db", 1, "tombolo stop"),
-        ("db", 3, "a new one would lack the data"),
+        ("db", 3, "a new one would start without the existing data"),
         ("shop", 2, "has no workload 'shop'; it has web, db"),
         ("web", 65, "it must be from 0 to 64"),
     ] {

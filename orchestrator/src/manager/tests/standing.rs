@@ -35,10 +35,10 @@ fn a_crash_loop_is_restarting_with_its_code_and_its_count() {
     let request = harness.run(7);
     assert_eq!(harness.says(), (Condition::Running, 0, String::new()));
     harness.report(request, backing_off(Cause::Exited(3), "any words"));
-    let problem = "web ended with code 3; next try in 20 s".to_owned();
+    let problem = "web exited with code 3; retrying in 20 s".to_owned();
     assert_eq!(harness.says(), (Condition::Restarting, 1, problem.clone()));
     harness.report(request, Status::Starting);
-    assert_eq!(harness.says(), (Condition::Restarting, 1, "web ended with code 3".to_owned()));
+    assert_eq!(harness.says(), (Condition::Restarting, 1, "web exited with code 3".to_owned()));
     harness.report(request, Status::Running);
     assert_eq!(harness.says(), (Condition::Running, 1, String::new()));
     let all = [Change::Submitted, Change::Placed(PROVIDER), Change::Started, Change::Ended(problem), Change::Started];
@@ -106,7 +106,7 @@ fn a_silent_provider_shows_until_it_responds() {
     let mut harness = Harness::new();
     let request = harness.run(7);
     harness.handle(Input::Manager(ToOrchestrator::Silent { request, lasts: Config::default().lease }));
-    assert_eq!(harness.says(), (Condition::Silent, 0, "the provider of web does not respond".to_owned()));
+    assert_eq!(harness.says(), (Condition::Silent, 0, "the provider of web is not responding".to_owned()));
     assert_eq!(harness.manager.running(&ID), [], "nobody asks it for its usage");
     harness.handle(Input::Manager(ToOrchestrator::Heard { request }));
     assert_eq!((harness.says().0, harness.manager.running(&ID).len()), (Condition::Running, 1));

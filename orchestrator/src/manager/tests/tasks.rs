@@ -284,7 +284,7 @@ fn slot_that_cannot_start_is_deleted_before_its_contract_ends() {
 fn job_that_retries_a_pull_is_not_called_failed() {
     let mut batch = Batch::with("count: 1", |batch, _| batch.status = Status::Starting);
     fail_pull(&mut batch, 1);
-    assert_eq!(batch.harness.view().standing.problem.unwrap(), "no image; a can't start; next try in 1 s");
+    assert_eq!(batch.harness.view().standing.problem.unwrap(), "no image; a can't start; retrying in 1 s");
 }
 
 #[test]

@@ -72,7 +72,7 @@ fn old_replica_goes_on_if_the_new_version_fails() {
     status(&mut harness, 2, Status::Failed { reason: "no such image".into() });
     let lines = Input::Manager(ToOrchestrator::LastLines { request: RequestId(2), lines: Vec::new() });
     assert_eq!(requests_in(&harness.handle(lines)), ["undeploy 2 web contract 8"]);
-    assert!(harness.view().reason.unwrap().contains("the old one still runs: no such image"));
+    assert!(harness.view().reason.unwrap().contains("the old one is still running: no such image"));
     // Back to the first version: a third replica replaces the first one, which was not changed itself.
     assert_eq!(update(&mut harness, intent(&[("web", 1)])), ["look up 3", "respond 2"]);
     looked_up(&mut harness, 3);
@@ -132,7 +132,7 @@ fn added_workload_that_fails_does_not_stop_the_others() {
     assert_eq!(requests_in(&harness.handle(lines)), ["undeploy 2 db contract 8"]);
     let view = harness.view();
     assert_eq!((&*view.workloads[0].status, &*view.workloads[1].status), ("Running", "Waiting"));
-    assert!(view.reason.unwrap().contains("will be tried again: no such image"));
+    assert!(view.reason.unwrap().contains("will be retried: no such image"));
 }
 
 #[test]
@@ -215,7 +215,10 @@ fn an_application_without_replicas_is_stopped_and_starts_again() {
     harness.run(7);
     assert_eq!(update(&mut harness, intent(&[("web", 0)])), ["undeploy 1 web contract 7", "respond 2"]);
     let view = harness.view();
-    assert_eq!((view.phase, view.reason.as_deref()), (Phase::Running, Some("it is stopped: it has 0 replicas")));
+    assert_eq!(
+        (view.phase, view.reason.as_deref()),
+        (Phase::Running, Some("it is stopped because it is scaled to 0 replicas"))
+    );
     assert_eq!(harness.manager.waiting(harness.now + Span::secs(600)).count(), 0, "it waits for nothing");
     harness.restart();
     assert_eq!(update(&mut harness, intent(&[("web", 1)])), ["look up 2", "respond 2"]);

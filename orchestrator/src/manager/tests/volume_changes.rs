@@ -166,7 +166,7 @@ fn the_last_mount_stays_at_a_provider_of_an_earlier_version() {
     let mut intent = shop();
     intent.workloads[0].workload.make_pod().unwrap().open_unready = true;
     let unmounted = || application(&[(&["db"], &[])]);
-    assert!(requests_in(&update(&mut running(intent.clone()), unmounted()))[0].contains("Keep one mount"));
+    assert!(requests_in(&update(&mut running(intent.clone()), unmounted()))[0].contains("Keep at least one mount"));
     assert_eq!(keeps(&update(&mut at_engine(intent), unmounted())), [Keep::Wanted]);
 }
 

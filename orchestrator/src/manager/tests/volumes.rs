@@ -124,7 +124,7 @@ fn a_new_version_that_fails_keeps_the_data_and_its_owner_can_go_back() {
         assert_eq!(stopped(&mut harness, true), ["start 1 as b"]);
         status(&mut harness, 1, Status::Running);
         assert_eq!(orders(&finish(&mut harness, 1, end.clone())), NOTHING);
-        assert!(harness.view().reason.unwrap().contains("keeps its data"));
+        assert!(harness.view().reason.unwrap().contains("its data has been kept"));
         assert_eq!(orders(&harness.wake()), [STOP]);
     }
     stopped(&mut harness, true);
@@ -191,7 +191,7 @@ fn changes_that_endanger_the_data_are_refused_with_their_obstacle() {
         refuses(&mut harness, intent, obstacle);
     }
     silent(&mut harness, Span::secs(60));
-    refuses(&mut harness, version("b"), "does not respond");
+    refuses(&mut harness, version("b"), "is not responding");
 
     // A provider of an earlier version.
     let mut harness = Harness::new();

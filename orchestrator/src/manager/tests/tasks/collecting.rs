@@ -91,6 +91,8 @@ fn collector_replaces_a_lost_worker_and_never_repeats_a_task_that_must_not_run_t
         batch.report(1, SlotNews::Connected { connection: 1, progress: Progress { running: None, finished } });
         assert_eq!(batch.counts(), (0, failed));
         assert!(batch.harness.view().tasks.unwrap().running.is_empty());
-        assert!(failed > 0 || batch.harness.view().standing.problem.unwrap().starts_with("fetching the results"));
+        assert!(
+            failed > 0 || batch.harness.view().standing.problem.unwrap().starts_with("fetching the remaining results")
+        );
     }
 }
