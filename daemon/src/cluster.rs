@@ -220,11 +220,11 @@ impl Seller {
 fn obstacle(result: &Result<bool, ClusterError>) -> (String, String) {
     let (problem, remedy) = match result {
         Ok(_) => (
-            "the cluster does not enforce NetworkPolicies, so guests could reach your network".to_owned(),
+            "the cluster does not enforce NetworkPolicies, so borrowers' workloads could reach your network".to_owned(),
             "install a network plugin that enforces them, such as Calico or Cilium, and restart the node",
         ),
         Err(error) => (
-            format!("the test for NetworkPolicies has no result ({error})"),
+            format!("the test for NetworkPolicies was inconclusive ({error})"),
             "restart the node to test again; if you know that the cluster enforces them, set isolatesPods=true in the \
              Helm chart, or runtime.isolates-pods = true",
         ),

@@ -260,7 +260,8 @@ fn try_room(data: &DataDir) -> anyhow::Result<()> {
     remove(&path)?;
     tried.with_context(|| {
         format!(
-            "the disk of {} has no space for a node; the token is still valid, so free some space and try again",
+            "the disk that holds {} doesn't have enough space for a node; the token is still valid, so free some \
+             space and try again",
             data.path().display()
         )
     })
@@ -294,7 +295,7 @@ async fn join(secret: &[u8; 32], signer: &Signer, token: &Token) -> anyhow::Resu
         // Strangers learn no more.
         Response::Refused(refusal) if refusal.code() == Code::NotAMember => {
             bail!(
-                "the domain refused the token, which was used already or has expired: get another one with \
+                "the domain refused the token, which has already been used or has expired: get another one with \
                  `tombolo domain invite`"
             )
         }
@@ -327,7 +328,7 @@ fn silence(addresses: &[String]) -> String {
         }
         Reach::World => "Open this port in its firewall, for UDP and TCP",
     };
-    format!("it does not respond at {places}. Check that it is running. {remedy}")
+    format!("it is not responding at {places}. Check that it is running. {remedy}")
 }
 
 #[cfg(test)]
@@ -342,11 +343,11 @@ mod tests {
                 .into();
         let text = silence(&addresses);
         assert!(
-            text.starts_with("it does not respond at 192.168.1.11:7401. ") && text.contains("its own network"),
+            text.starts_with("it is not responding at 192.168.1.11:7401. ") && text.contains("its own network"),
             "{text}"
         );
         addresses.push("/ip6/2001:db8::1/tcp/443".to_owned());
         let text = silence(&addresses);
-        assert!(text.starts_with("it does not respond at [2001:db8::1]:443. ") && text.contains("firewall"), "{text}");
+        assert!(text.starts_with("it is not responding at [2001:db8::1]:443. ") && text.contains("firewall"), "{text}");
     }
 }

@@ -179,7 +179,7 @@ async fn first_line(stream: &mut (impl AsyncBufRead + Unpin)) -> String {
     let mut line = Vec::new();
     let _ = stream.take(MAX_REASON).read_until(b'\n', &mut line).await;
     let line = String::from_utf8_lossy(line.trim_ascii());
-    if line.is_empty() { "the connection to the workload has ended".to_owned() } else { line.into_owned() }
+    if line.is_empty() { "the connection to the workload was closed".to_owned() } else { line.into_owned() }
 }
 
 /// Reads the line with which a provider confirms a copy.

@@ -53,7 +53,7 @@ pub(crate) fn jobs(state: &State) -> Result<&Jobs, Problem> {
 
 async fn tasks(state: &State, id: IntentId) -> Result<TasksView, Problem> {
     let tasks = state.0.agent.read(move |managers, _| managers.orchestrator.tasks(&id)).await?;
-    tasks.ok_or_else(|| Problem::not_found(format!("intent {id} has no tasks, or is deleted")))
+    tasks.ok_or_else(|| Problem::not_found(format!("intent {id} has no tasks, or has been deleted")))
 }
 
 pub(crate) async fn input(state: State, Json(body): Json<InputBody>) -> Answer<JobInput> {

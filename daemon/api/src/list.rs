@@ -108,7 +108,7 @@ impl Part {
         let labels = (row_type.read)(json).map_err(unreadable)?;
         let values: Vec<Value> = serde_json::from_slice(json).map_err(unreadable)?;
         if self.state.is_some() && row_type.state.is_none() && !labels.is_empty() {
-            return Err(malformed("the rows of this list have no state: leave 'state' out".to_owned()));
+            return Err(malformed("this list can't be filtered by state: leave out 'state'".to_owned()));
         }
         let first = self.after.map_or(Ok(0), |after| behind(&labels, &after, row_type.key)).map_err(malformed)?;
         let is_meant = |Label(.., known): &Label| {

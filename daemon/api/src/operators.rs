@@ -68,7 +68,8 @@ pub(crate) fn planned(name: &str, id: &str, address: &str, secret: &str) -> Resu
         let gateway: Address = parsed(url)?;
         let fingerprint = fingerprint(print).ok_or_else(|| {
             Problem::malformed(format!(
-                "'{address}' has no SHA-256 fingerprint of a certificate: expected https://host:port#FINGERPRINT"
+                "'{address}' doesn't include the certificate's SHA-256 fingerprint: expected \
+                 https://host:port#FINGERPRINT"
             ))
         })?;
         parsed::<rear_proto::operator::FederatorId>(id)?;

@@ -187,7 +187,7 @@ pub(crate) async fn update(
     Json(body): Json<SubmitBody>,
 ) -> Answer<Submitted> {
     if body.contract.is_some() {
-        return Err(Refusal::new(Code::Malformed, "the contract of a live intent can't be changed").into());
+        return Err(Refusal::new(Code::Malformed, "the contract of an active intent can't be changed").into());
     }
     let id = resolve::intent(&state, &id).await?;
     let mut intent = posted_intent::read(&state, body.intent).await?;
@@ -424,7 +424,7 @@ pub(crate) async fn drain(
         let endangered = state.0.agent.read(|managers, _| managers.endangered_by_drain()).await?;
         if let Some(name) = endangered {
             let text = format!(
-                "workload '{name}' would lose the data of its volumes, because rear.keep-data is 0s: copy any data \
+                "workload '{name}' would lose the data in its volumes, because rear.keep-data is 0s: copy any data \
                  that you need, then repeat this command with --delete-data"
             );
             return Err(Refusal::new(Code::Unavailable, text).into());
@@ -453,7 +453,7 @@ async fn check_deletion(
         of_others.filter(is_named).any(|it| is_requested || is_lost(it.id))
     };
     if caller.scope < Scope::Admin && state.0.agent.read(deletes).await? {
-        return Err(caller.forbidden("deleting the data of a customer", Scope::Admin));
+        return Err(caller.forbidden("deleting a customer's data", Scope::Admin));
     }
     Ok(())
 }

@@ -192,7 +192,8 @@ pub(crate) async fn share_all(state: State, Json(body): Json<ShareBody>) -> Answ
     let done = done(&state, OperatorCommand::ShareAll { partner: body.partner, limit }).await?;
     let has_none =
         state.0.agent.read(|managers, _| managers.federation.interconnect().zones().next().is_none()).await?;
-    let note = "this supernode has no zone yet, so the partner can use nothing: create one with `tombolo zone create`";
+    let note =
+        "this supernode has no zone yet, so the partner can't use any capacity: create one with `tombolo zone create`";
     Ok(axum::Json(Done { note: has_none.then(|| note.to_owned()), ..done.0 }))
 }
 

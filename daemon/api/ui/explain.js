@@ -10,7 +10,7 @@ const QUESTIONS = { Running: "Why here?", Failed: "Why did it fail?" };
 
 const PATHS = {
   direct: (via) => `Traffic goes directly to ${via}.`,
-  relayed: (via) => `Traffic to ${via} passes another member of the pool, which can't read it.`,
+  relayed: (via) => `Traffic to ${via} is relayed by another member of the pool, which can't read it.`,
   punched: (via) => `Traffic goes directly to ${via}, using hole punching.`,
   supernode: (via) => `Traffic is relayed by the supernode ${via}.`,
 };
@@ -71,7 +71,7 @@ export function Explanation({ intent, nameOf }) {
         : null;
   const { waitedS: waited, remainingS: remaining, workloads } = result;
   return html`
-    ${waited != null && html`<p>It has waited for ${span(waited)}, and ${remaining == null ? "is still trying" : `gives up in ${span(remaining)}`}.</p>`}
+    ${waited != null && html`<p>It has been waiting for ${span(waited)}, and ${remaining == null ? "is still trying" : `will time out in ${span(remaining)}`}.</p>`}
     ${workloads.map((it) => html`<${Needs} workload=${it} nameOf=${nameOf} />`)}
     ${isWaiting && ask("Ask again")}`;
 }

@@ -431,7 +431,9 @@ pub fn exists(path: &Path) -> Result<bool, DataDirError> {
 
 /// Reads a file with a token; `None` if it is missing, or had none that is hard to guess and has been moved aside.
 pub fn read_token(file: &SmallFile) -> io::Result<Option<Zeroizing<String>>> {
-    file.read(|bytes| parse_token(bytes).ok_or_else(|| format!("it has no token of {MIN_TOKEN} or more characters")))
+    file.read(|bytes| {
+        parse_token(bytes).ok_or_else(|| format!("it doesn't contain a token of at least {MIN_TOKEN} characters"))
+    })
 }
 
 fn parse_token(bytes: &[u8]) -> Option<Zeroizing<String>> {
@@ -459,7 +461,7 @@ fn read_private(path: &Path) -> Result<Zeroizing<String>, DataDirError> {
     let text = text::decode(&bytes).map(|text| Zeroizing::new(text.into_owned())).map_err(|error| io(error.into()))?;
     let mode = fs::metadata(path).map_err(io)?.permissions().mode();
     if mode & 0o077 != 0 {
-        tracing::warn!(path = %path.display(), mode = format!("{:o}", mode & 0o777), "readable by others: chmod 600");
+        tracing::warn!(path = %path.display(), mode = format!("{:o}", mode & 0o777), "the file is readable by other users: restrict it with chmod 600");
     }
     Ok(text)
 }

@@ -89,7 +89,7 @@ impl LastConfig {
         };
         damage.into_iter().for_each(|damage| self.config.set_aside(damage));
         self.config.write(copy.as_bytes()).map_err(io)?;
-        tracing::info!("restored {} with the settings of the last start", path.display());
+        tracing::info!("restored {} with the settings from the last time the node started", path.display());
         Ok(Restored::Present)
     }
 }
@@ -111,7 +111,7 @@ fn damage(bytes: &[u8], last: &str) -> Option<&'static str> {
     if let Some(lost) = last.strip_prefix(text.as_str()).filter(|lost| !lost.trim().is_empty()) {
         // The operator may have removed the last lines, such as an offer, or shortened the very last one.
         let ends_line = text.ends_with('\n') || lost.starts_with('\n') || !lost.trim_end().contains('\n');
-        return (bytes.len().is_multiple_of(SECTOR) || !ends_line).then_some("its end is missing");
+        return (bytes.len().is_multiple_of(SECTOR) || !ends_line).then_some("it is truncated");
     }
     let is_known = |line: &str| line.len() > 1 && last.lines().any(|known| known == line);
     let first = text.lines().map(str::trim).find(|line| !line.is_empty());

@@ -138,8 +138,7 @@ pub fn oversold_storage(offers: &[Offer], data_dir: &Path) -> Option<String> {
     let sum = slices.map(|offer| offer.base.storage).fold(Quantity::ZERO, Quantity::saturating_add);
     (sum > disk && !disk.is_zero()).then(|| {
         format!(
-            "the flavours of this node offer {sum} of storage in total, but the disk of its data \
-             directory has only {disk}"
+            "this node offers {sum} of storage in total, but the disk that holds its data directory has only {disk}"
         )
     })
 }
@@ -152,10 +151,7 @@ pub fn oversold_engine(offers: &[Offer], disk_bytes: u64) -> Option<String> {
     let sum = storage.fold(Quantity::ZERO, Quantity::saturating_add);
     (sum > Quantity::bytes(disk_bytes)).then(|| {
         let disk = rounded_storage(disk_bytes);
-        format!(
-            "the flavours of this node offer {sum} of storage in total, but the disk of its container engine \
-             has only {disk}"
-        )
+        format!("this node offers {sum} of storage in total, but the disk used by its container engine has only {disk}")
     })
 }
 
@@ -176,7 +172,7 @@ fn beyond(offered: impl IntoIterator<Item = Resources>, most: &Resources) -> Opt
         over("cpu", sum.cpu, most.cpu).into_iter().chain(over("memory", sum.memory, most.memory)).collect();
     (!over.is_empty()).then(|| {
         format!(
-            "the flavours of this node add up to more than this machine has ({}): workloads may get less than they pay for",
+            "this node's offers add up to more than this machine has ({}): workloads may get less than they pay for",
             over.join(", ")
         )
     })

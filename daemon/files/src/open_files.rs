@@ -14,7 +14,7 @@ pub fn raise() -> Option<u64> {
     match setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
         Ok(()) => maximum,
         Err(error) => {
-            tracing::warn!(%error, ?current, "cannot raise the limit of open files");
+            tracing::warn!(%error, ?current, "cannot raise the open file limit");
             current
         }
     }

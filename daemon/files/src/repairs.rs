@@ -153,6 +153,6 @@ fn sentence(name: &str, found: Found) -> String {
     };
     match ENTRIES.iter().find(|entry| entry.name == name).map(|entry| entry.loss) {
         Some(Loss::Felt(loss) | Loss::Imported(loss)) => format!("{name} was {state} ({loss})"),
-        Some(Loss::Transient | Loss::Rebuilt) | None => format!("{name} was {state} (rebuilt without loss)"),
+        Some(Loss::Transient | Loss::Rebuilt) | None => format!("{name} was {state} (rebuilt; nothing was lost)"),
     }
 }

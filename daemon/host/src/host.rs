@@ -262,7 +262,7 @@ impl<D: Executor> Host<D> {
             None => {}
             Some(Jump::Ahead(by)) => {
                 tracing::warn!(
-                    "the clock jumped ahead by {by}: contracts get one more lease period before they can expire"
+                    "the clock jumped ahead by {by}: contracts are given one extra lease period before they can expire"
                 );
                 self.handle(Event::ClockJumped, pending)?;
                 // Stored before anything that uses the new time: the clock may be wrong, and be corrected while the
@@ -285,8 +285,8 @@ impl<D: Executor> Host<D> {
     fn clock_set(&mut self, set: ClockCorrection, pending: &mut PendingResponses) -> Result<(), HostError> {
         let (by, direction) = (set.offset(), if set.after < set.before { "back" } else { "forward again" });
         tracing::warn!(
-            "the clock was set {direction} by {by}: timers were adjusted and keep their duration. Use a time service \
-             such as NTP to keep the clock right"
+            "the clock was set {direction} by {by}: timers were adjusted to compensate. Use a time service such as \
+             NTP to keep the clock accurate"
         );
         let (now, event) = (self.clock.now(), Event::ClockSet(set));
         self.observer.before_event(now, Some(&event));

@@ -139,8 +139,8 @@ impl Job {
             if !std::mem::replace(&mut has_warned, true) {
                 let folder = self.folder.0.display();
                 tracing::warn!(
-                    "a job's results are waiting at their provider, because this node's disk with {folder} is nearly \
-                     full: free some space on that disk"
+                    "a job's results can't be downloaded from their provider, because the disk that holds {folder} is \
+                     nearly full: free some space on that disk"
                 );
             }
             sleep(RETRY_PAUSE).await;

@@ -269,7 +269,7 @@ impl SlotSession {
                     self.end_wait().await;
                     return is_whole;
                 }
-                Err(error) => tracing::warn!(%error, "cannot store {}, and will try again", whole.display()),
+                Err(error) => tracing::warn!(%error, "cannot store {} (will retry)", whole.display()),
             }
             self.report_transfer(Transfer::Stalls).await;
             sleep(TRANSFER_INTERVAL).await;

@@ -95,7 +95,7 @@ impl Folder {
             let path = self.0.join(name);
             if path.exists() && path.is_dir() == (name == "journal") {
                 SmallFile::one_of(self.0.parent().unwrap_or(&self.0), std::path::absolute(path)?)
-                    .set_aside("it is of the wrong kind");
+                    .set_aside("expected a file but found a folder, or the other way round");
             }
         }
         let create = |name| DirBuilder::new().recursive(true).mode(0o700).create(self.0.join(name));

@@ -66,5 +66,5 @@ pub(super) async fn ask_within(
 
 /// The refusal for a stream that broke.
 pub(super) fn broken(error: &io::Error) -> Refusal {
-    Refusal::new(Code::Unavailable, format!("the connection to the partner's library broke: {error}"))
+    Refusal::new(Code::Unavailable, format!("the connection to the partner's library was lost: {error}"))
 }

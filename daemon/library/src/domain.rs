@@ -105,7 +105,7 @@ impl Library {
         let library = self.clone();
         tokio::spawn(async move {
             if let Err(refusal) = library.bring(&item, blob).await {
-                tracing::warn!(%item, digest = %blob.digest, %refusal, "cannot copy a file of the library");
+                tracing::warn!(%item, digest = %blob.digest, %refusal, "cannot copy a library file");
             }
             library.0.coming.lock().remove(&blob.digest);
         });

@@ -147,7 +147,7 @@ impl Library {
         if self.0.store.needs_check(digest) {
             let store = self.0.store.clone();
             if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.check(digest)).await {
-                tracing::warn!(%error, %digest, "cannot check a file of the library");
+                tracing::warn!(%error, %digest, "cannot check a library file");
             }
         }
     }
@@ -247,7 +247,7 @@ impl Library {
             clean(&store, now, &needed)
         };
         if let Err(error) = on_disk(cleaning).await {
-            tracing::warn!(%error, "cannot remove old files of the library");
+            tracing::warn!(%error, "cannot remove old library files");
         }
     }
 
@@ -344,8 +344,8 @@ pub(crate) fn refusal_of(error: &StoreError) -> Refusal {
         StoreError::DiskFull { needed, free } => {
             let (needed, free) = (kernel::Quantity::bytes(*needed), kernel::Quantity::bytes(*free));
             format!(
-                "the disk of the library is nearly full: {needed} needed, but only {free} can be used without going \
-                 below the minimum free space (storage.floor-mib)"
+                "the library's disk is nearly full: {needed} needed, but only {free} can be used without going below \
+                 the minimum free space (storage.floor-mib)"
             )
         }
         other => other.to_string(),

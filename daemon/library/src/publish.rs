@@ -114,7 +114,7 @@ impl Library {
     async fn store_manifest(&self, files: Vec<PublishedFile>) -> Result<Vec<Blob>, Refusal> {
         let find = |PublishedFile { name, digest }| match self.touch(digest) {
             Some(size) => Ok((name, blob_store::Blob { digest, size })),
-            None => Err(Refusal::new(Code::NotFound, format!("the file '{name}' is not uploaded"))),
+            None => Err(Refusal::new(Code::NotFound, format!("the file '{name}' hasn't been uploaded"))),
         };
         let named = by_name(files.into_iter().map(find).collect::<Result<Vec<_>, _>>()?)?;
         let built = manifest::for_files(&named, &BTreeMap::new()).map_err(|error| malformed(error.to_string()))?;

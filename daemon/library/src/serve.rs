@@ -210,7 +210,7 @@ impl Library {
         self.check_blob(digest).await;
         let file = self.0.store.open_blob(digest).map_err(|_| missing())?;
         let hashed = self.0.prover.prove(&nonce, file).await;
-        hashed.map_err(|error| Refusal::new(Code::Storage, format!("cannot read a file of the library: {error}")))
+        hashed.map_err(|error| Refusal::new(Code::Storage, format!("cannot read a library file: {error}")))
     }
 }
 

@@ -273,7 +273,7 @@ impl Parts {
     }
 
     fn file(&self, digest: Digest) -> Result<PathBuf, Refusal> {
-        let removed = || Refusal::new(Code::Storage, "a file of the library was removed from the disk");
+        let removed = || Refusal::new(Code::Storage, "a library file was removed from the disk");
         self.library.0.store.file(digest).ok_or_else(removed)
     }
 }

@@ -60,7 +60,7 @@ impl Counting {
             self.counted.contracts_ended.get_or_create(&labels).inc();
             if view.state == ContractState::Lost {
                 let other = if view.role == Side::Consumer { view.seller } else { view.buyer };
-                tracing::warn!(contract = %view.digest, %other, "a contract ended: the other party does not respond");
+                tracing::warn!(contract = %view.digest, %other, "a contract ended: the other party is not responding");
             }
         }
     }

@@ -120,7 +120,7 @@ fn result(managers: &Managers, id: &IntentId, started: Time, is_new: bool) -> Fo
 
 async fn send(collector: &Uri, body: Vec<u8>) -> Result<(), SendError> {
     let status = post(collector, body).await.map_err(SendError::Passing)?;
-    let answer = || anyhow!("the collector answered {status}");
+    let answer = || anyhow!("the collector responded with {status}");
     match status.as_u16() {
         200..=299 => Ok(()),
         // OTLP names these.

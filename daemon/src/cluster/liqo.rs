@@ -66,7 +66,7 @@ impl Seller {
             };
             if let Err(error) = liqo.reconcile(now, observed, sold.into_iter().filter_map(with_machine).collect()).await
             {
-                tracing::warn!(%error, "cannot update Liqo's objects in the cluster, and will try again");
+                tracing::warn!(%error, "cannot update Liqo's objects in the cluster (will retry)");
             }
             tokio::select! {
                 () = liqo.changed() => {}

@@ -56,7 +56,8 @@ impl Places {
         if !abroad || is_isolated.wait_for(Option::is_some).await.is_ok_and(|known| *known == Some(true)) {
             return Ok(());
         }
-        Err("this node runs containers of its own domain only: its cluster is not known to isolate pods on the network"
+        Err("this node runs containers of its own domain only: pod network isolation hasn't been confirmed in its \
+             cluster"
             .to_owned())
     }
 
@@ -105,7 +106,7 @@ impl Seller {
                 }
             });
             if let Err(error) = self.provider.cluster.hold_with(placeholders.collect(), guests).await {
-                tracing::warn!(%error, "cannot reserve cluster capacity for the contracts that this node has sold, and will try again");
+                tracing::warn!(%error, "cannot reserve cluster capacity for the contracts that this node has sold (will retry)");
             }
             tokio::select! {
                 () = contract_change(&mut changes) => {}

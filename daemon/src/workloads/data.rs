@@ -99,7 +99,7 @@ where
     loop {
         match request().await {
             Ok(value) => return Some(value),
-            Err(error) => tracing::warn!(%error, "cannot {action}, and will try again"),
+            Err(error) => tracing::warn!(%error, "cannot {action} (will retry)"),
         }
         tokio::select! {
             () = tokio::time::sleep(pause) => {}

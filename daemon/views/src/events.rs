@@ -31,7 +31,7 @@ pub fn of_intent(managers: &Managers, now: Time, id: &IntentId) -> Vec<IntentEve
             Change::Done => ("done", false, format!("{name} finished successfully")),
             Change::Lost(text) => ("lost", true, text.clone()),
             Change::Silent(node) => {
-                ("silent", true, format!("{}, which runs {name}, does not respond", provider(node)))
+                ("silent", true, format!("{}, which runs {name}, is not responding", provider(node)))
             }
             Change::Heard => ("heard", false, format!("the provider of {name} is reachable again")),
             // The text names the workload, which often has the name of its intent.

@@ -34,10 +34,10 @@ pub fn gpus(managers: &Managers) -> Vec<schema::Gpu> {
 pub(crate) fn warnings(managers: &Managers) -> impl Iterator<Item = Warning> {
     let offered = managers.rear.gpus().iter().filter(|device| managers.rear.offers_gpu(device));
     let faults = offered.filter_map(|device| {
-        let text = format!("the GPU {} {}, so this node doesn't sell it", device.name, device.fault?);
+        let text = format!("the GPU {} {}, so this node has stopped offering it", device.name, device.fault?);
         let remedy = match device.fault? {
             Fault::Gone | Fault::MemoryErrors => {
-                "reset the GPU, or restart the machine; the GPU is sold again once it is healthy"
+                "reset the GPU, or restart the machine; the GPU will be offered again once it is healthy"
             }
             Fault::Overheated => "check its cooling",
             Fault::Unchecked => "run `tombolo doctor` to see the cause",

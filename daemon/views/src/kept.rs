@@ -25,9 +25,9 @@ pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = W
         );
         Some(Warning::new(WarningKind::Data, text, remedy))
     };
-    let overdue = about(KeptData::is_overdue, "this node keeps overdue data (its retention period has ended)");
+    let overdue = about(KeptData::is_overdue, "this node is storing overdue data (its retention period has ended)");
     let unknown =
-        about(|it| it.expiry == Expiry::Never, "this node keeps data in volumes that its ledger has no record of");
+        about(|it| it.expiry == Expiry::Never, "this node is storing data in volumes that its ledger has no record of");
     overdue.into_iter().chain(unknown).chain(managers.rear.excesses().map(excess))
 }
 

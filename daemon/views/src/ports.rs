@@ -9,7 +9,7 @@ use kernel::IntentId;
 use orchestrator::intent::{Component, Port};
 
 const REMEDY: &str =
-    "remove `expose` from config.toml, restart the node, and open single ports with `tombolo port open`";
+    "remove `expose` from config.toml, restart the node, and open individual ports with `tombolo port open`";
 
 /// Returns the ports of an intent. `expose` is that setting; without it, only the ports of running services show its effect.
 pub fn published(managers: &Managers, id: &IntentId, expose: Option<IpAddr>) -> Vec<PublishedPort> {

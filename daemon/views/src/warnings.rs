@@ -17,13 +17,13 @@ const MAX_NAMES: usize = 3;
 /// Returns the warnings; `membership` are those about the node's membership.
 pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item = Warning>) -> Vec<Warning> {
     let disk = || {
-        let text = "the disk of this node is nearly full, so it refuses new contracts, and commands wait until there is \
-             space";
+        let text = "this node's disk is nearly full, so the node is refusing new contracts, and commands will wait until \
+             there is space";
         Warning::new(WarningKind::Disk, text, "free some disk space, or lower storage.floor-mib")
     };
     let engine = || {
-        let text = "the disk of the container engine is nearly full, so this node has stopped offering containers, \
-             and will stop pods that keep filling the disk";
+        let text = "the container engine's disk is nearly full, so this node has stopped offering containers, and will stop \
+             pods that keep filling the disk";
         Warning::new(
             WarningKind::Disk,
             text,
@@ -31,11 +31,11 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
         )
     };
     let drain = || {
-        let text = "this node is being drained: it offers nothing until its next start";
+        let text = "this node is being drained: it won't offer any capacity until it is restarted";
         Warning::new(WarningKind::Draining, text, "run `tombolo node drain --end` to stop draining")
     };
     let full = || {
-        let text = "a contract has reached the limit of open connections (`tombolo routers`)";
+        let text = "a contract has reached the limit of open connections (see `tombolo routers`)";
         Warning::new(WarningKind::Connections, text, "raise network.streams-per-contract on both nodes")
     };
     let is_full = managers.network.routers().any(|router| router.streams >= router.max_streams);
@@ -57,7 +57,7 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
 
 fn unusable_engine(managers: &Managers) -> Option<Warning> {
     let rear::EngineState::Unusable { cause, remedy } = managers.rear.engine()? else { return None };
-    Some(Warning::new(WarningKind::Engine, format!("this node offers no containers: {cause}"), remedy))
+    Some(Warning::new(WarningKind::Engine, format!("this node can't offer containers: {cause}"), remedy))
 }
 
 /// Returns the warnings about the data that this node's intents have at providers.
@@ -65,7 +65,7 @@ fn data_at_risk(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
     let risks = [
         (
             DataRisk::Overdue,
-            "is overdue, so its provider may delete it",
+            "is past its retention period, so its provider may delete it",
             "run the application again, or save the data with `tombolo volume export`",
         ),
         (
@@ -153,12 +153,12 @@ fn intents(managers: &Managers, now: Time) -> Option<Warning> {
     let seeks_place = waiting.iter().all(|(.., seeks_place)| *seeks_place);
     let text = match (&names[..], seeks_place) {
         ([], _) => return None,
-        ([name], true) => format!("intent {name} waits for capacity"),
-        ([name], false) => format!("intent {name} doesn't run"),
-        (_, true) => format!("{} intents wait for capacity: {}", names.len(), listed(&names)),
+        ([name], true) => format!("intent {name} is waiting for capacity"),
+        ([name], false) => format!("intent {name} isn't running"),
+        (_, true) => format!("{} intents are waiting for capacity: {}", names.len(), listed(&names)),
         (_, false) => format!("{} intents aren't running: {}", names.len(), listed(&names)),
     };
-    Some(Warning::new(WarningKind::Intents, text, format!("`tombolo explain {}` says why", names[0])))
+    Some(Warning::new(WarningKind::Intents, text, format!("run `tombolo explain {}` to see why", names[0])))
 }
 
 fn has_lost_loan(managers: &Managers, intent: &IntentId) -> bool {
@@ -189,7 +189,7 @@ fn schedules(managers: &Managers) -> Option<Warning> {
         _ => format!("the latest runs of {} schedules have failed: {}", names.len(), listed(&names)),
     };
     let run = name(managers, &failed[0].1);
-    Some(Warning::new(WarningKind::Schedules, text, format!("`tombolo logs {run}` shows its output")))
+    Some(Warning::new(WarningKind::Schedules, text, format!("run `tombolo logs {run}` to see its output")))
 }
 
 fn silence(managers: &Managers, now: Time) -> Option<Warning> {

@@ -22,5 +22,5 @@ fn remedy(partner: &PartnerView) -> Option<String> {
     let is_lost = *state == PartnerState::On
         && *grants_access != Some(false)
         && supernodes.iter().all(|(_, is_connected)| !is_connected);
-    is_lost.then(|| format!("wait for partner {name}: none of its supernodes is connected"))
+    is_lost.then(|| format!("wait for partner {name} to come online: none of its supernodes is connected"))
 }

@@ -272,9 +272,9 @@ fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<Str
             })
     };
     let offer = offers.iter().find(is_busy)?;
-    let start = if replicas.has_given_up { "submit it again" } else { "wait: the intent starts" };
+    let start = if replicas.has_given_up { "submit it again" } else { "wait: the intent will start" };
     if offer.is_lent && LendingTerms::read(&offer.terms.flavour.properties).closed.is_some() {
-        return Some(format!("{start} when {} lends again", offer.place));
+        return Some(format!("{start} when {} resumes lending", offer.place));
     }
     if !offer.is_lent && offer.terms.lacks_storage_despite_preemption(selector) {
         return Some(format!(
@@ -284,7 +284,7 @@ fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<Str
             offer.place
         ));
     }
-    Some(format!("{start} when other workloads have released enough capacity of {}", offer.place))
+    Some(format!("{start} when other workloads have released enough capacity on {}", offer.place))
 }
 
 /// Returns the remedies if no offer can run the program, whatever its size and place.
@@ -293,7 +293,7 @@ fn abilities(selector: &Selector, offers: &[Offer]) -> Vec<String> {
     let runtimes = Selector { filters: filters.cloned().collect() };
     let remedy = |offer: &Offer| {
         let unmet = Unmet::find(&runtimes, &offer.terms.flavour, None)?;
-        Some(format!("get a provider that can run it: {} {unmet}", offer.place))
+        Some(format!("find a provider that can run it: {} {unmet}", offer.place))
     };
     let all: BTreeSet<_> = offers.iter().map(remedy).collect::<Option<_>>().unwrap_or_default();
     all.into_iter().take(MAX_CHANGES).collect()
@@ -305,6 +305,6 @@ fn new_offer(selector: &Selector) -> String {
         Some(name) => {
             format!("offer the service '{name}' from a node that can connect to it: `tombolo flavours offer FILE`")
         }
-        None => "add a node with more capacity: `tombolo domain invite` prints a token for it".to_owned(),
+        None => "add a node with more capacity: run `tombolo domain invite` to invite it".to_owned(),
     }
 }

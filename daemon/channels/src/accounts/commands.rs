@@ -50,7 +50,7 @@ pub(super) async fn run(program: &Path, contract: ContractId) -> Result<String, 
     drop(group);
     match ended {
         Err(_) => Err(format!("took more than {} s", TIMEOUT.as_secs())),
-        Ok(Err(error)) => Err(format!("can't be followed: {error}")),
+        Ok(Err(error)) => Err(format!("could not be monitored: {error}")),
         Ok(Ok(status)) if !status.success() => Err(format!("failed ({status}); run it by hand to see its messages")),
         Ok(Ok(_)) if output.len() > MAX_ACCOUNT => Err(format!("printed more than {MAX_ACCOUNT} bytes")),
         Ok(Ok(_)) => String::from_utf8(output).map_err(|_| "printed something other than text".to_owned()),
@@ -92,7 +92,9 @@ fn read_lines(text: &str, read: impl Fn(&str) -> String) -> Result<BTreeMap<Stri
     let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'));
     let value = |(at, line): (usize, &str)| {
         let value = line.split_once('=').map(|(name, value)| (name.trim().to_ascii_uppercase(), read(value)));
-        value.filter(|(name, _)| is_name(name)).ok_or_else(|| format!("has no NAME=value in line {}", at + 1))
+        value
+            .filter(|(name, _)| is_name(name))
+            .ok_or_else(|| format!("has an invalid entry on line {} (expected NAME=value)", at + 1))
     };
     lines.map(value).collect()
 }
@@ -139,7 +141,7 @@ fn check_program(program: &str, folder: &Path) -> Result<(), String> {
     let path = folder.join(program);
     let file = fs::metadata(&path).map_err(|error| unreadable(program, &error))?;
     if file.permissions().mode() & 0o111 == 0 {
-        return Err(format!("{program} is not a program: make it executable with `chmod +x {program}`"));
+        return Err(format!("{program} is not executable: run `chmod +x {program}`"));
     }
     let mut start = Vec::new();
     let read = fs::File::open(&path).and_then(|file| file.take(256).read_to_end(&mut start));
@@ -173,7 +175,7 @@ mod tests {
             read.into_iter().collect::<Vec<_>>(),
             [("URI".to_owned(), "postgres://db?a=b".to_owned()), ("USERNAME".to_owned(), "shop".to_owned())]
         );
-        assert_eq!(values("A=1\ns3cret").unwrap_err(), "has no NAME=value in line 2");
+        assert_eq!(values("A=1\ns3cret").unwrap_err(), "has an invalid entry on line 2");
         assert!(values("s3cret name=1").is_err());
     }
 
@@ -205,7 +207,7 @@ mod tests {
             |create: &str| check(&AccountSource::Commands { create: create.to_owned(), remove: None }, folder.path());
         assert_eq!((file("good.env"), command("good.sh")), (Ok(()), Ok(())));
         for (result, part) in [
-            (file("bad.env"), "bad.env has no NAME=value in line 2"),
+            (file("bad.env"), "bad.env has an invalid entry on line 2"),
             (file("none.env"), "can't read none.env"),
             (command("/home/nobody/add.sh"), "such as /etc/tombolo"),
             (command("windows.sh"), "Windows line endings"),

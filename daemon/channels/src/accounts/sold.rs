@@ -252,7 +252,7 @@ impl SoldServices {
             }
             match self.remove_account(allocation, &stored).await {
                 Ok(()) => return,
-                Err(why) => tracing::warn!("cannot remove the account of an ended contract, and will try again: {why}"),
+                Err(why) => tracing::warn!("cannot remove the account of an ended contract (will retry): {why}"),
             }
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}

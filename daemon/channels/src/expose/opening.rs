@@ -110,10 +110,10 @@ impl Expose {
 fn explain(port: u16, error: &io::Error, is_own: bool) -> String {
     match error.kind() {
         io::ErrorKind::AddrInUse if is_own => {
-            format!("another workload of this node is using port {port} of this machine: choose another port")
+            format!("another workload on this node is using port {port} on this machine: choose another port")
         }
         io::ErrorKind::AddrInUse => {
-            format!("another program uses port {port} of this machine: stop it, or choose another port")
+            format!("another program is using port {port} on this machine: stop it, or choose another port")
         }
         io::ErrorKind::PermissionDenied => {
             format!("this node has no permission to listen on port {port}: choose port 1024 or higher")

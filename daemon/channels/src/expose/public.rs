@@ -165,7 +165,7 @@ impl PublicPorts {
             io::ErrorKind::AddrNotAvailable => {
                 format!("this machine doesn't have the address {address}: choose one of this machine's addresses")
             }
-            io::ErrorKind::AddrInUse => format!("another program uses {at}: stop it, or choose another port"),
+            io::ErrorKind::AddrInUse => format!("another program is using {at}: stop it, or choose another port"),
             _ => format!("cannot listen on {at}: {error}"),
         });
         self.outcomes.send_modify(|all| drop(all.insert(number, (address, problem))));

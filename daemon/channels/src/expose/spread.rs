@@ -57,7 +57,7 @@ impl Spread {
         protocol: Protocol,
         max_wait: Duration,
     ) -> io::Result<Box<dyn Stream>> {
-        let mut failure = io::Error::new(io::ErrorKind::ConnectionRefused, "no replica accepts connections");
+        let mut failure = io::Error::new(io::ErrorKind::ConnectionRefused, "no replica is accepting connections");
         let trying = async {
             let (mut changes, mut pause) = (self.ready.subscribe(), RETRY_PAUSES.0);
             loop {

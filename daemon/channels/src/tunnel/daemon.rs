@@ -188,7 +188,8 @@ impl Environment for Daemon {
         let name = workload.clone();
         let reading = self.agent.read(move |managers, _| managers.vfabric.instance_of(&contract, &name));
         let instance = reading.await.map_err(|_| Refusal::from(Code::Unavailable))?;
-        let none = || Refusal::new(Code::NotFound, format!("no workload '{workload}' runs under contract {contract}"));
+        let none =
+            || Refusal::new(Code::NotFound, format!("no workload '{workload}' is running under contract {contract}"));
         Ok(instance.ok_or_else(none)?.to_string())
     }
 

@@ -155,8 +155,9 @@ impl Tunnels {
         let mut stream = dial::accepted(&self.0, &router, purpose, Some(Arc::new(slot))).await?;
         let answer: String =
             timeout(TRANSFER_TIMEOUT, messages::read(&mut stream, MAX_MESSAGE)).await.map_err(Failure::from)??;
-        let malformed =
-            |error: serde_json::Error| Refusal::new(Code::Malformed, format!("the provider's answer: {error}"));
+        let malformed = |error: serde_json::Error| {
+            Refusal::new(Code::Malformed, format!("invalid response from the provider: {error}"))
+        };
         Ok((serde_json::from_str(&answer).map_err(malformed)?, Box::new(stream)))
     }
 }

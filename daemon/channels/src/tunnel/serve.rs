@@ -288,7 +288,7 @@ async fn receive(
     state.environment.check_capacity(router.contract).await.map_err(Failure::Refused)?;
     let limit = state.environment.largest_module();
     if size > limit {
-        let text = format!("the component has {size} bytes, which exceeds this node's limit of {limit}");
+        let text = format!("the component is {size} bytes, which exceeds this node's limit of {limit}");
         return Err(Failure::Refused(Refusal::new(Code::TooLarge, text)));
     }
     // Take the peer's slot first: a component that waits for it must not occupy one of the node's slots.

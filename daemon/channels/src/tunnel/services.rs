@@ -188,7 +188,7 @@ impl Tunnels {
         };
         let preferred = to.backend.and_then(|_| backends.iter().find(is_preferred));
         let Some(backend) = preferred.or_else(|| self.0.rotation.next(backends)) else {
-            let text = format!("no replica of the service '{}' accepts connections", to.service);
+            let text = format!("no replica of the service '{}' is accepting connections", to.service);
             return Err(Refusal::new(Code::Unavailable, text));
         };
         self.open_backend(protocol, backend).await
@@ -289,7 +289,7 @@ pub(super) async fn follow(
             _ = stream.read_u8() => return Ok(()),
         };
         let Some(services) = services else {
-            let refusal = Refusal::new(Code::NotFound, "no such workload runs under this contract");
+            let refusal = Refusal::new(Code::NotFound, "no such workload is running under this contract");
             return if seen.is_some() {
                 Ok(())
             } else {

@@ -177,7 +177,7 @@ async fn receive_piece(
             let broken = |why: String| Refusal::new(Code::Unavailable, format!("the partner's gateway {why}"));
             match timeout(SILENCE_TIMEOUT, body.frame()).await {
                 Ok(Some(Ok(frame))) => block.extend_from_slice(frame.data_ref().map_or(&[], |bytes| bytes)),
-                Ok(Some(Err(error))) => return Err(broken(format!("broke the connection: {error}"))),
+                Ok(Some(Err(error))) => return Err(broken(format!("dropped the connection: {error}"))),
                 Ok(None) => return Err(broken("sent only a part of a file".to_owned())),
                 Err(_) => return Err(Code::Timeout.into()),
             }
