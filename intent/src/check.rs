@@ -276,7 +276,8 @@ pub(super) fn label(path: &str, name: &str) -> Checked {
     {
         let shown: String = name.chars().take(MAX_LABEL).collect();
         let why = format!(
-            "invalid name '{}': use 1 to {MAX_LABEL} lower-case letters, digits and hyphens, no hyphen first or last",
+            "invalid name '{}': use 1 to {MAX_LABEL} lower-case letters, digits and hyphens, starting and ending with \
+             a letter or digit",
             shown.escape_debug(),
         );
         return wrong(path, why);

@@ -79,7 +79,7 @@ impl Intent {
         if self.place.gpu.0.len() > MAX_WORDS {
             return wrong(
                 "spec.where.gpu",
-                format!("there are {} conditions, at most {MAX_WORDS} are allowed", self.place.gpu.0.len()),
+                format!("there are {} conditions, but at most {MAX_WORDS} are allowed", self.place.gpu.0.len()),
             );
         }
         // The text must survive the intent's row.

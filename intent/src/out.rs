@@ -92,7 +92,7 @@ impl std::str::FromStr for Out {
             return Err(format!("'{shown}' is not in the working folder: use a path such as 'results' or '*.csv'"));
         };
         if shared == Some("") {
-            return Err(format!("'{shown}' lacks a folder after the colon"));
+            return Err(format!("'{shown}' is missing a folder after the colon"));
         }
         let is_folder = written.ends_with('/') && path != "." && !path.contains(['*', '?', '[', '{']);
         let kind = if is_folder { OutKind::Folder } else { OutKind::Any };

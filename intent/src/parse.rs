@@ -140,7 +140,7 @@ pub fn parse(text: &str) -> Result<Parsed, ParseError> {
 pub fn parse_many(text: &str) -> Result<Vec<Parsed>, ParseError> {
     if text.len() > MAX_TEXT {
         return Err(ParseError::whole(format!(
-            "the text has {} bytes, which exceeds the limit of {MAX_TEXT}",
+            "the text is {} bytes long, which exceeds the limit of {MAX_TEXT}",
             text.len()
         )));
     }
@@ -294,7 +294,8 @@ fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(C
     }
     if let Some(at) = fields.optional("command") {
         let command = fields.each("command", |at| at.text().map(str::to_owned))?;
-        let pod = workload.make_pod().ok_or_else(|| at.fail("a WebAssembly component has no command: use 'args'"))?;
+        let pod =
+            workload.make_pod().ok_or_else(|| at.fail("a WebAssembly component can't set 'command': use 'args'"))?;
         pod.containers.iter_mut().for_each(|container| container.command.clone_from(&command));
     }
     let replicas = match fields.optional("replicas") {

@@ -154,7 +154,7 @@ impl Intent {
         let mut jobs = self.workloads.iter().enumerate().filter_map(|(at, it)| Some((at, it, it.tasks.as_ref()?)));
         let Some((at, component, tasks)) = jobs.next() else { return Ok(()) };
         if let Some((at, ..)) = jobs.next() {
-            let why = "only one workload of an intent can have tasks: submit the others as intents of their own";
+            let why = "only one workload of an intent can have tasks: submit the others as separate intents";
             return wrong(format!("spec.workloads[{at}].tasks"), why);
         }
         if self.within.is_some() {
@@ -191,7 +191,7 @@ impl Component {
         if workload.restart == Restart::Always {
             return wrong(
                 format!("{path}.restart"),
-                "a task must end, so 'restart' cannot be 'always': use on-failure or never",
+                "tasks run to completion, so 'restart' cannot be 'always': use on-failure or never",
             );
         }
         if workload.all_ports || !self.shared.is_empty() {
@@ -222,7 +222,9 @@ impl Component {
             Image::Wasm { .. } => {
                 wrong(path, "WebAssembly components have no working folder: remove 'in', 'out', 'each' and 'setup'")
             }
-            Image::Pod(pod) if pod.containers.len() > 1 => wrong(path, "tasks with files need a single container"),
+            Image::Pod(pod) if pod.containers.len() > 1 => {
+                wrong(path, "tasks with files can only have a single container")
+            }
             Image::Oci(_) | Image::Pod(_) => {
                 let pod = self.worker_pod(worker, Key([0; 16]));
                 super::check::check_image(path, &pod.image)

@@ -21,7 +21,7 @@ pub(crate) fn read(
     top.check_keys(KEYS);
     let chosen = choose(top, project);
     if chosen.is_empty() {
-        top.refuse("there is nothing to run: add a service, or name a profile with '--profile'");
+        top.refuse("there is nothing to run: add a service, or select a profile with '--profile'");
         return None;
     }
     if chosen.len() > MAX_WORKLOADS {
@@ -80,7 +80,7 @@ fn choose<'a>(top: &Field<'a>, project: &Project) -> Vec<(&'a str, Field<'a>)> {
     let all = top.map("services");
     for name in project.without.iter().filter(|name| all.iter().all(|(known, _)| known != name)) {
         let known: Vec<_> = all.iter().map(|(name, _)| *name).collect();
-        top.cx.refuse("--without", format!("there is no service '{name}': name one of {}", known.join(", ")));
+        top.cx.refuse("--without", format!("there is no service '{name}': choose one of {}", known.join(", ")));
     }
     let wanted = all.into_iter().filter(|(name, _)| project.without.iter().all(|unwanted| unwanted != name));
     let mut services: Vec<_> = wanted.map(|(name, field)| (name, Field::new(top.cx, name, field.item))).collect();

@@ -123,7 +123,7 @@ impl<'a> Planner<'a, '_> {
             return false;
         }
         build::check_sources(field)
-            .map_err(|why| field.note(format!("the build is skipped, so the image {image} must exist already: {why}")))
+            .map_err(|why| field.note(format!("the build is skipped, so the image {image} must already exist: {why}")))
             .is_ok()
     }
 }

@@ -20,9 +20,9 @@ const NOTED: [(&str, &str); 9] = [
     ("external_links", "only services in this application can be reached by name"),
     (
         "blkio_config cgroup_parent cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpuset",
-        "'cpus' sets the limit",
+        "use 'cpus' to set the limit",
     ),
-    ("mem_swappiness memswap_limit oom_kill_disable oom_score_adj", "'mem_limit' sets the limit"),
+    ("mem_swappiness memswap_limit oom_kill_disable oom_score_adj", "use 'mem_limit' to set the limit"),
     ("stop_signal", "the image's stop signal is used"),
     ("pre_stop", "the stop signal is sent without running a hook first"),
 ];

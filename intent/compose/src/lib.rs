@@ -159,7 +159,7 @@ pub fn convert(
 
 fn read(project: &Project, cx: &Context<'_>, random: &mut dyn FnMut() -> [u8; 32]) -> Option<(Intent, Vec<Vec<u8>>)> {
     let Some((first, _)) = project.files.first() else {
-        cx.refuse("application", "there is no compose file: name one");
+        cx.refuse("application", "there is no compose file: specify one");
         return None;
     };
     let mut variables = Variables::default();

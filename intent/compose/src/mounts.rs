@@ -160,7 +160,7 @@ fn entry<'a>(field: &Field<'a>) -> Option<Entry<'a>> {
     let (source, target, options) = split(text);
     if target.is_empty() || (source.is_empty() && text.contains(':')) {
         return field.ok(Err(format!(
-            "'{text}' lacks a path: write SOURCE:TARGET, and check that any variables in this entry are set"
+            "'{text}' is missing a path: write SOURCE:TARGET, and check that any variables in this entry are set"
         )));
     }
     let is_path = source.starts_with(['.', '~', '/']) || source.contains('\\');

@@ -113,9 +113,9 @@ pub(crate) fn choose_local<'a, 'b: 'a>(
             let why = match taken.insert((port.protocol, local), name) {
                 Some(other) => format!("local port {local} is already forwarded to {other}"),
                 None if may_listen(local) => continue,
-                None => format!("this user may not listen on port {local}"),
+                None => format!("this user doesn't have permission to listen on port {local}"),
             };
-            port.field.note(format!("{why}: the service gets a free port, which 'tombolo intents' shows"));
+            port.field.note(format!("{why}: the service will use a free port instead (see 'tombolo intents')"));
             port.local = None;
         }
     }

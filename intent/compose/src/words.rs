@@ -42,7 +42,7 @@ fn split(text: &str) -> Result<Vec<String>, String> {
             (None, ' ' | '\t' | '\n' | '\r') => words.extend(word.take()),
             // Compose silently drops the rest of the command.
             (None, ';' | '&' | '|' | '<' | '>') => {
-                return Err(format!("only a shell understands '{letter}': put the command into sh -c '…'"));
+                return Err(format!("'{letter}' only works in a shell: wrap the command in sh -c '…'"));
             }
             _ => word.get_or_insert_default().push(letter),
         }

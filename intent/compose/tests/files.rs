@@ -18,7 +18,7 @@ volumes: { my_data: { x-tombolo: { size: 20Gi } }, bare: }";
     let resources = app.component("web").workload.resources;
     assert_eq!((resources.storage, resources.memory), (Quantity::bytes(24 << 30), Quantity::bytes((4096 + 128) << 20)));
     web("volumes: ['data:/data']").is_refused(&["there is no volume 'data'"]);
-    web("volumes: ['${UNSET}:/data']").is_refused(&["':/data' lacks a path"]);
+    web("volumes: ['${UNSET}:/data']").is_refused(&["':/data' is missing a path"]);
 }
 
 #[test]

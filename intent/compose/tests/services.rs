@@ -21,7 +21,7 @@ fn ports_are_read_in_all_forms() {
     ]);
     let app = web("ports: ['80:80', '8443:443']").with(|it| it.may_listen = |port| port >= 1024).runs();
     assert_eq!(app.local_ports("web"), [(None, 80), (Some(8443), 443)]);
-    app.has_note("may not listen on port 80");
+    app.has_note("doesn't have permission to listen on port 80");
 }
 
 #[test]

@@ -189,7 +189,7 @@ impl<'de> Deserializer<'de> for Reader<'_> {
             Value::Text { text, .. } => self.placed(visitor.visit_str(text)),
             Value::Null => self.placed(visitor.visit_str("")),
             Value::Bool { .. } | Value::Number { .. } => Err(self.wrong("expected a string: put the value in quotes")),
-            Value::List(_) | Value::Map(_) => Err(self.wrong("expected a text")),
+            Value::List(_) | Value::Map(_) => Err(self.wrong("expected a string")),
         }
     }
 
@@ -209,7 +209,7 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         if matches!(self.node.value, Value::Map(_)) {
             self.deserialize_any(visitor)
         } else {
-            Err(self.wrong("expected fields with values"))
+            Err(self.wrong("expected a mapping of keys to values"))
         }
     }
 

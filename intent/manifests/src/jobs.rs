@@ -24,7 +24,7 @@ impl Batch {
     /// Makes the pods of a template tasks.
     fn apply(self, template: &mut Template) {
         let Self { at, tasks, parallelism, retries } = self;
-        let text = format!("{} completions are not possible: use at most {MAX_TASKS}", tasks.count);
+        let text = format!("{} completions are too many: use at most {MAX_TASKS}", tasks.count);
         at.refuse_if(tasks.count > MAX_TASKS, "completions", &text);
         let wanted = parallelism.min(tasks.count);
         let slots = u16::try_from(wanted).unwrap_or(MAX_SLOTS).clamp(1, MAX_SLOTS);
@@ -47,7 +47,8 @@ impl Batch {
         let (count, parallelism) = (self.tasks.count, self.parallelism);
         if self.needs_tasks() {
             let text = format!(
-                "{count} completions are not possible, since {why}: {remedy}, or use at most {MAX_REPLICAS} completions"
+                "{count} completions aren't supported, because {why}: {remedy}, or use at most {MAX_REPLICAS} \
+                 completions"
             );
             self.at.field("completions").refuse(text);
         } else {

@@ -112,7 +112,7 @@ pub(crate) fn classify(api_version: &str, kind: &str) -> Class {
         _ => match CLUSTER_GROUPS.iter().find(|(known, _)| *known == group) {
             Some((_, note)) => Class::LeftOut(note),
             None => Class::Refused(format!(
-                "the kind {kind} of '{api_version}' is unknown here: replace it by the objects that its controller \
+                "the kind {kind} of '{api_version}' is not supported: replace it with the objects that its controller \
                  creates"
             )),
         },

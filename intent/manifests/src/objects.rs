@@ -46,7 +46,7 @@ pub(crate) fn read(sources: &[(String, String)], report: &Rc<Report>) -> Vec<Obj
     let size: usize = sources.iter().map(|(_, text)| text.len()).sum();
     if size > MAX_TEXT {
         let names = sources.iter().take(1).map(|(name, _)| name.as_str()).collect::<String>();
-        place(&names, None).refuse(format!("the manifests have {size} bytes, more than the limit of {MAX_TEXT}"));
+        place(&names, None).refuse(format!("the manifests total {size} bytes, more than the limit of {MAX_TEXT}"));
         return Vec::new();
     }
     let mut objects = Vec::new();

@@ -78,7 +78,8 @@ impl Conditions {
         }
         if shares.total.gpu.is_zero() && need.gpu.is_zero() {
             let needing = gpu_rules.iter().filter(|(rule, _)| !matches!(&*rule.operator, "NotIn" | "DoesNotExist"));
-            let text = "left out: the pod asks for no GPU, and gets none without a limit such as 'nvidia.com/gpu: 1'";
+            let text = "left out: the pod doesn't request a GPU, and won't get one without a limit such as 'nvidia.com/gpu: \
+                 1'";
             needing.for_each(|(_, at)| at.note(text));
             return need;
         }

@@ -178,7 +178,7 @@ fn check(spec: &PodSpec, at: &At) {
         "left out: the provider chooses the container runtime",
     );
     at.note_if(!matches!(scheduler_name.as_deref(), None | Some("" | "default-scheduler")), "schedulerName", place);
-    at.note_if(is_any(scheduling_gates.as_ref()), "schedulingGates", "left out: the pod starts at once");
+    at.note_if(is_any(scheduling_gates.as_ref()), "schedulingGates", "left out: the pod starts immediately");
     at.note_if(
         scheduling_group.is_some(),
         "schedulingGroup",

@@ -196,7 +196,9 @@ fn amounts(written: Option<&BTreeMap<String, Written>>, at: &At, gpu_resources: 
                 // Charts list the names of all vendors, with zero for the others.
                 let Some(count) = quantity(written, &at).filter(|count| !count.is_zero()) else { continue };
                 if !is_whole(count) {
-                    at.refuse("GPUs need a whole number: for a part of a card, use nvidia.com/mig-1g.5gb");
+                    at.refuse(
+                        "the number of GPUs must be a whole number: for part of a card, use nvidia.com/mig-1g.5gb",
+                    );
                 }
                 if !amounts.gpu.is_zero() {
                     at.refuse("a container can only use one kind of GPU: request only one GPU resource");
@@ -208,8 +210,8 @@ fn amounts(written: Option<&BTreeMap<String, Written>>, at: &At, gpu_resources: 
             }
             "nvidia.com/gpumem" | "nvidia.com/gpumem-percentage" | "nvidia.com/gpucores" => {
                 at.refuse(
-                    "providers don't divide cards as HAMi does: ask for a slice such as nvidia.com/mig-1g.5gb, or \
-                     ask for a whole card and choose its memory with the annotation tombolo.io/selector: \
+                    "providers don't support HAMi-style GPU sharing: ask for a slice such as nvidia.com/mig-1g.5gb, \
+                     or ask for a whole card and choose its memory with the annotation tombolo.io/selector: \
                      gpu-memory>=8Gi",
                 );
                 continue;

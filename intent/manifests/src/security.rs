@@ -125,7 +125,7 @@ pub fn capabilities(add: &[String], drop: &[String]) -> GivenCapabilities {
         added,
         dropped,
         note: (!optional.is_empty())
-            .then(|| format!("left out: {}, which programs can do without", optional.join(", "))),
+            .then(|| format!("left out: {}, which programs don't usually need", optional.join(", "))),
         refusal: (!unknown.is_empty()).then(|| {
             format!(
                 "containers cannot get the capabilities {}: remove them; the allowed capabilities are {}",

@@ -172,7 +172,7 @@ pub(crate) fn read(object: &Object, namespace: &str) -> Option<Template> {
     let Parts { template, path, instances, claims, subdomain, restart, retries, wall, schedule, batch } = parts;
     let template_at = if path.is_empty() { at.clone() } else { at.field(path) };
     let Some(spec) = template.spec else {
-        template_at.refuse("the specification of the pod is missing");
+        template_at.refuse("the pod specification is missing");
         return None;
     };
     let ObjectMeta { labels, annotations, .. } = template.metadata.unwrap_or_default();
@@ -229,7 +229,7 @@ fn replicas_of(name: &str, replicas: Option<i32>, at: &At) -> Option<Vec<Instanc
 fn count(replicas: i32, at: &At) -> Option<u16> {
     match u16::try_from(replicas) {
         Ok(replicas) if replicas <= MAX_REPLICAS => return Some(replicas),
-        _ => at.refuse(format!("{replicas} replicas are not possible: use at most {MAX_REPLICAS}")),
+        _ => at.refuse(format!("{replicas} replicas are too many: use at most {MAX_REPLICAS}")),
     }
     None
 }

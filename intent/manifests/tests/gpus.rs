@@ -114,7 +114,7 @@ fn invalid_labels_are_refused_by_name() {
 #[test]
 fn labels_of_a_pod_without_a_gpu_are_left_out() {
     let application = converted(&deployment("nodeSelector: { nvidia.com/gpu.product: NVIDIA-L4 }", ""));
-    assert!(application.intent.place.gpu.is_empty() && notes(&application).contains("the pod asks for no GPU"));
+    assert!(application.intent.place.gpu.is_empty() && notes(&application).contains("the pod doesn't request a GPU"));
     assert!(
         refused(&annotated(&deployment("", ""), "tombolo.io/selector: gpu-model=L4")).contains("nvidia.com/gpu: 1")
     );

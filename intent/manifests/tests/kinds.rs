@@ -46,7 +46,7 @@ fn equal_notes_on_several_objects_are_one() {
 fn schedules_and_unknown_kinds_are_refused_by_name() {
     let with = |other: String| refused(&documents(&[&deployment("", ""), &other]));
     let error = with(object("kafka.strimzi.io/v1", "Kafka"));
-    assert!(error.contains("Kafka other: the kind Kafka of 'kafka.strimzi.io/v1' is unknown here"), "{error}");
+    assert!(error.contains("Kafka other: the kind Kafka of 'kafka.strimzi.io/v1' is not supported"), "{error}");
     assert!(with(object("tombolo/v1", "Intent")).contains("an intent cannot be mixed"));
     assert!(with(object("kustomize.config.k8s.io/v1", "Kustomization")).contains("kubectl kustomize"));
 }

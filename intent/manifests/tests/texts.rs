@@ -138,7 +138,7 @@ fn unreadable_texts_are_named() {
     assert!(refused(&twice).contains("duplicate"), "{}", refused(&twice));
     let large = ("large.yaml".to_owned(), " ".repeat((4 << 20) + 1));
     let error = convert("shop", &[large], || [0; 32]).unwrap_err().to_string();
-    assert!(error.contains("large.yaml: the manifests have 4194305 bytes"), "{error}");
+    assert!(error.contains("large.yaml: the manifests total 4194305 bytes"), "{error}");
 }
 
 #[test]

@@ -37,7 +37,10 @@ pub(super) fn read_tasks(
         return Ok(());
     }
     if let Some(at) = fields.optional("replicas") {
-        return Err(at.fail("a workload with tasks or files has no replicas: use 'tasks: { count: 8, atOnce: 4 }'"));
+        return Err(at.fail(
+            "a workload with tasks or files can't set 'replicas': to run several tasks, use 'tasks: { count: 8, \
+             atOnce: 4 }'",
+        ));
     }
     let mut tasks = Tasks { count: 1, ..Tasks::default() };
     let mut out = one_or_more(fields, "out", |at| {

@@ -200,7 +200,7 @@ fn unknown_keys_are_refused_with_the_nearest_known_one() {
     refused(
         "wasm:",
         "command: [sh]\n      wasm:",
-        "spec.workloads[0].command (line 8, column 16): a WebAssembly component has no command: use 'args'",
+        "spec.workloads[0].command (line 8, column 16): a WebAssembly component can't set 'command': use 'args'",
     );
     refused(
         "spec:\n",
@@ -244,7 +244,8 @@ fn invalid_value_error_has_position() {
     refused(
         "name: web",
         "name: Web_1",
-        "spec.workloads[0].name (line 7, column 13): invalid name 'Web_1': use 1 to 63 lower-case letters, digits and hyphens, no hyphen first or last",
+        "spec.workloads[0].name (line 7, column 13): invalid name 'Web_1': use 1 to 63 lower-case letters, digits and \
+         hyphens, starting and ending with a letter or digit",
     );
     refused(
         "500m",
@@ -398,7 +399,7 @@ fn sizes_are_limited() {
     let long = parse(&format!("{LEAST}# {}", "x".repeat(MAX_TEXT))).unwrap_err();
     assert_eq!(
         long.to_string(),
-        format!("the text has {} bytes, which exceeds the limit of 65536", LEAST.len() + 2 + MAX_TEXT)
+        format!("the text is {} bytes long, which exceeds the limit of 65536", LEAST.len() + 2 + MAX_TEXT)
     );
 }
 
@@ -485,7 +486,7 @@ fn wrong_tasks_are_refused() {
         ("tasks: { count: 100001 }", "100000"),
         ("tasks: { atOnce: 4 }", "tasks need either 'count' or 'each'"),
         ("tasks: { count: 4, each: a.txt }", "tasks need either 'count' or 'each'"),
-        ("tasks: { count: 4 }\n      replicas: 2", "a workload with tasks or files has no replicas"),
+        ("tasks: { count: 4 }\n      replicas: 2", "a workload with tasks or files can't set 'replicas'"),
         ("out: ../results", "../results"),
         ("outFile: ../results", "../results"),
         ("out: '{#}.txt'", "placeholders only work in the command"),
