@@ -91,8 +91,8 @@ impl ClockProblem {
             ),
             WrongClock::Other(node) => (
                 format!(
-                    "the clock of node {} is {by} {off} this node's clock, which agrees with most others, so orders \
-                     between the two are refused",
+                    "the clock of node {} is {by} {off} this node's clock, which agrees with most others, so the two \
+                     nodes can't reserve capacity from each other",
                     node.short()
                 ),
                 "synchronise the clock of that node, for example with NTP",

@@ -36,7 +36,7 @@ pub enum GovernanceError {
         is_member: bool,
     },
     /// The federation has the maximum number of members.
-    #[error("the federation has the maximum number of members")]
+    #[error("the federation has reached the maximum number of members")]
     Full,
     /// The initiator is not among the first members of the federation that it wants to create.
     #[error("the initiator must be a member of the federation that it creates")]
@@ -50,7 +50,7 @@ pub enum GovernanceError {
         by: NodeId,
     },
     /// The domain has no vote on this proposal.
-    #[error("domain {0} has no vote on this proposal")]
+    #[error("domain {0} isn't allowed to vote on this proposal")]
     NoElector(DomainKey),
     /// The vote is on another proposal, out of time, or the second of its domain.
     #[error(
@@ -64,7 +64,7 @@ pub enum GovernanceError {
     #[error("the decision states the outcome {}, but its votes give a different result", .0.name())]
     Miscounted(Outcome),
     /// The federation has the maximum number of decisions.
-    #[error("the federation has the maximum number of decisions")]
+    #[error("the federation has reached the maximum number of decisions")]
     TooMany,
     /// The network has ended, or never existed.
     #[error("the federation has no such network")]

@@ -90,10 +90,10 @@ impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Contract { by: Side::Ours, partner, zone, contract } => {
-                write!(f, "an intent runs in zone {zone} of {partner} under contract {contract}")
+                write!(f, "an intent is running in zone {zone} of {partner} under contract {contract}")
             }
             Self::Contract { by: Side::Theirs, partner, zone, contract } => {
-                write!(f, "contract {contract} of {partner} runs in zone {zone}")
+                write!(f, "contract {contract} of {partner} is active in zone {zone}")
             }
             Self::Registration { partner, zone, is_over: true, .. } => {
                 write!(f, "{partner} has not confirmed yet that zone {zone} is deregistered")

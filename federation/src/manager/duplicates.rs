@@ -40,7 +40,7 @@ impl Duplicate {
         };
         Warning::new(
             WarningKind::DuplicateKey,
-            format!("another node runs with this node's key, at {address}; {why}"),
+            format!("another node is running with this node's key, at {address}; {why}"),
             remedy,
         )
     }

@@ -37,7 +37,7 @@ impl Manager {
     /// `NotFound` if the domain accepts no requests, `Closed` if the platform is known, `Overloaded` if too many wait.
     pub(super) fn handle_http_request(&mut self, now: Time, mut request: HttpRequest) -> Result<(), Refusal> {
         if !self.config.requests {
-            return Err(Refusal::new(Code::NotFound, "this domain accepts no requests to become a partner"));
+            return Err(Refusal::new(Code::NotFound, "this domain does not accept partnership requests"));
         }
         let key = DomainKey(request.certificate.fingerprint);
         let is_known = self.interconnect().with_certificate(&key.0, now).is_some();

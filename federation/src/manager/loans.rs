@@ -196,8 +196,8 @@ impl Manager {
     ) -> Result<Vec<Obstacle>, Refusal> {
         if let Some(Loan { borrower, pool: Some(pool), .. }) = self.find_loan(zone, to)? {
             let text = format!(
-                "{borrower} uses this machine as a member of pool {pool}: stop lending to all members with `tombolo lend \
-                 --stop --pool {pool}`, or keep only this one out with `tombolo partner suspend {borrower}`"
+                "{borrower} uses this machine as a member of pool {pool}: stop lending to all members with `tombolo \
+                 lend --stop --pool {pool}`, or block just this member with `tombolo partner suspend {borrower}`"
             );
             return Err(Refusal::new(Code::Closed, text));
         }

@@ -56,7 +56,7 @@ impl Manager {
     }
 
     pub(super) fn own_trust(&self) -> Result<&DomainTrust, Refusal> {
-        let text = "this node belongs to no domain: run 'tombolo init' first";
+        let text = "this node doesn't belong to a domain: run 'tombolo init' first";
         self.trust.as_ref().ok_or_else(|| Refusal::new(Code::NotFound, text))
     }
 
@@ -92,7 +92,8 @@ impl Manager {
         if partner_name(name).is_err() {
             let shown: String = name.chars().take(MAX_LABEL).collect();
             return malformed(format!(
-                "'{shown}' is not a valid partner name: use up to {MAX_LABEL} lower-case letters, digits and inner hyphens"
+                "'{shown}' is not a valid partner name: use up to {MAX_LABEL} lower-case letters, digits and hyphens, \
+                 starting and ending with a letter or digit"
             ));
         }
         if self.trust.as_ref().is_some_and(|trust| trust.domain().name == name) {

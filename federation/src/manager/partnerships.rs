@@ -83,7 +83,7 @@ impl Manager {
             self.check_known(&token.domain.key, name)?;
         }
         if self.accepting.len() >= MAX_ACCEPTANCES {
-            let text = format!("{MAX_ACCEPTANCES} invitations are being accepted already: wait for the responses");
+            let text = format!("{MAX_ACCEPTANCES} invitations are already being accepted: wait for the responses");
             return Err(Refusal::new(Code::Overloaded, text));
         }
         if let Some(message) = &message {

@@ -110,12 +110,13 @@ impl Manager {
         match all.iter().filter(is_meant).collect::<Vec<_>>()[..] {
             [pool] => Ok(pool.clone()),
             [] if all.is_empty() => Err(Refusal::new(Code::NotFound, "this domain is not in any pool")),
-            [] => {
-                Err(Refusal::new(Code::NotFound, format!("this domain is not in a pool '{name}', only in {}", names())))
-            }
+            [] => Err(Refusal::new(
+                Code::NotFound,
+                format!("this domain is not in a pool named '{name}'; it belongs to {}", names()),
+            )),
             _ => {
                 let text =
-                    format!("this domain is in several pools '{name}': use an id from `tombolo federation show`");
+                    format!("this domain is in several pools named '{name}': use an id from `tombolo federation show`");
                 Err(Refusal::new(Code::Malformed, text))
             }
         }

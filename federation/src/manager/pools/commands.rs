@@ -19,7 +19,8 @@ impl Manager {
     /// Creates a pool with this domain as its only member.
     pub(crate) fn found_pool(&mut self, cx: &mut Context<'_>, name: String) -> Result<(), Refusal> {
         if partner_name(&name).is_err() {
-            let text = "the name of a pool must have lower-case letters, digits and inner hyphens only";
+            let text = "a pool's name may only contain lower-case letters, digits and hyphens, and must start and end with a \
+                 letter or digit";
             return Err(Refusal::new(Code::Malformed, text));
         }
         let is_taken = |it: &crate::governance::Membership| {
@@ -68,7 +69,7 @@ impl Manager {
         if others + 1 >= MAX_POOL_MEMBERS {
             let text = format!(
                 "pool {} has reached the limit of {MAX_POOL_MEMBERS} members, including open invitations: withdraw an \
-                 invitation, remove a member, or found a second pool",
+                 invitation, remove a member, or create a second pool",
                 pool.name
             );
             return Err(Refusal::new(Code::TooLarge, text));
@@ -107,7 +108,7 @@ impl Manager {
             Some(_) if pool.is_founder && self.is_issuer() => return Ok(()),
             Some(_) if pool.is_founder => format!("run this command on the node that founded pool {name}"),
             Some(founder) => format!(
-                "only {founder}, the founder of pool {name}, invites new members: ask its operator to send the \
+                "only {founder}, the founder of pool {name}, can invite new members: ask its operator to send the \
                  invitation"
             ),
             None => format!(
