@@ -29,7 +29,8 @@ pub(crate) fn lapsed(name: &OrderName, reason: EndReason) -> Refusal {
 /// Returns the refusal for a buyer when the provider's disk is nearly full.
 pub(crate) fn full_disk_of(node: &NodeId) -> Refusal {
     let text = format!(
-        "the disk of the provider, node {node}, is nearly full; that node accepts no new orders until space is freed"
+        "the disk of the provider, node {node}, is nearly full; that node won't accept new reservations until space \
+         is freed"
     );
     Refusal::new(Code::Storage, text)
 }

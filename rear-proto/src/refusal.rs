@@ -51,7 +51,7 @@ macro_rules! codes {
 
 codes! {
     /// The requested object doesn't exist here.
-    NotFound = 1, "the requested object is not here";
+    NotFound = 1, "the requested object was not found";
     /// There is not enough capacity, or not now.
     Unavailable = 2, "not enough capacity is available";
     /// The partition is smaller than the flavour's minimum.
@@ -61,7 +61,7 @@ codes! {
     /// The partition or the message is larger than allowed.
     TooLarge = 5, "larger than allowed";
     /// The order's ceiling is below the price.
-    PriceTooLow = 6, "the price exceeds the ceiling";
+    PriceTooLow = 6, "the price exceeds the maximum price";
     /// The currencies differ.
     CurrencyMismatch = 7, "the currencies differ";
     /// The sender is not a member of the domain.
@@ -77,9 +77,9 @@ codes! {
     /// An earlier request with the same key had other content.
     KeyReused = 13, "the key was already used for a different request";
     /// The query has come back to a node that it had passed.
-    LoopDetected = 14, "the query has already passed this node";
+    LoopDetected = 14, "the query has already passed through this node";
     /// The query has passed too many nodes.
-    HopLimit = 15, "the query has passed too many nodes";
+    HopLimit = 15, "the query has passed through too many nodes";
     /// No response came in time.
     Timeout = 16, "timed out waiting for a response";
     /// The clocks of the two nodes differ by too much.

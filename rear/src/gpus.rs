@@ -13,13 +13,13 @@ use crate::offer::Offer;
 /// The reason why this machine can't supply all GPUs of an offer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GpuShortage {
-    #[error("has GPUs, but runs no containers, and only containers can use GPUs")]
+    #[error("has GPUs, but doesn't run containers, and only containers can use GPUs")]
     NoContainers,
     #[error("has {0} GPUs, which is not a whole number")]
     NotWhole(Quantity),
     #[error("has GPUs, but this node cannot make any GPU available to containers")]
     NoDevices,
-    #[error("describes GPUs that this machine lacks: it has {has}")]
+    #[error("describes GPUs that this machine doesn't have: the machine has {has}")]
     OtherKind { has: String },
     #[error("doesn't say which GPUs it has, and this machine has several kinds: {has}")]
     SeveralKinds { has: String },

@@ -57,7 +57,7 @@ impl Lending {
     pub(crate) fn apply(&mut self, now: Time, change: LendingChange) -> Result<(), Refusal> {
         match change {
             LendingChange::Notice(Some(notice)) if notice > MAX_NOTICE => {
-                let text = format!("a notice of {notice} is too long: choose at most {MAX_NOTICE}");
+                let text = format!("a notice period of {notice} is too long: choose at most {MAX_NOTICE}");
                 return Err(Refusal::new(Code::Malformed, text));
             }
             LendingChange::Notice(notice) => {

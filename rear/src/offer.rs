@@ -132,13 +132,15 @@ impl Offer {
 
     fn kind_problem(&self) -> Option<String> {
         match &self.kind {
-            Kind::K8Slice(slice) if slice.architecture.is_empty() => Some("names no architecture".to_owned()),
-            Kind::K8Slice(slice) if slice.runtimes.is_empty() => Some("names no runtime to run workloads".to_owned()),
-            Kind::Vm(vm) if vm.architecture.is_empty() => Some("names no architecture".to_owned()),
+            Kind::K8Slice(slice) if slice.architecture.is_empty() => Some("doesn't specify an architecture".to_owned()),
+            Kind::K8Slice(slice) if slice.runtimes.is_empty() => {
+                Some("doesn't specify a runtime for workloads".to_owned())
+            }
+            Kind::Vm(vm) if vm.architecture.is_empty() => Some("doesn't specify an architecture".to_owned()),
             Kind::Service(service) if service.name.is_empty() => Some("does not name its service".to_owned()),
             Kind::Service(_) => self.access.as_ref().and_then(Access::problem),
             _ if self.access.is_some() => Some("has 'endpoints', which only services have".to_owned()),
-            Kind::Sensor(sensor) if sensor.sensor_type.is_empty() => Some("names no sensor type".to_owned()),
+            Kind::Sensor(sensor) if sensor.sensor_type.is_empty() => Some("doesn't specify a sensor type".to_owned()),
             Kind::K8Slice(_) | Kind::Vm(_) | Kind::Sensor(_) => None,
         }
     }
@@ -154,14 +156,14 @@ impl Offer {
             ("hours of carbon forecast", carbon.as_ref().map_or(0, |carbon| carbon.operational.len())),
         ];
         if let Some((what, count)) = lists.into_iter().find(|(_, count)| *count > MAX_WORDS) {
-            return Some(format!("has {count} {what}, at most {MAX_WORDS} are allowed"));
+            return Some(format!("has {count} {what}, but at most {MAX_WORDS} are allowed"));
         }
         let networks = network.denied.iter().chain(&network.mandatory);
         let words =
             tags.iter().chain(security_standards).chain(additional.iter().flat_map(|(name, word)| [name, word]));
         let words = words.chain(networks.flat_map(|n| [&n.name, &n.source, &n.destination, &n.port, &n.protocol]));
         if words.chain(self.kind_words()).any(|word| word.len() > MAX_TEXT) {
-            return Some(format!("has a text of more than {MAX_TEXT} bytes"));
+            return Some(format!("has a text field longer than {MAX_TEXT} bytes"));
         }
         let place = self.location.as_ref()?;
         let is_out_of_range = |text: &Option<String>, most: f64| {

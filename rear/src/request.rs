@@ -382,7 +382,7 @@ impl Search {
             };
             return Refusal::new(
                 code,
-                format!("{problem}; `tombolo volume export` fetches the data that the provider keeps"),
+                format!("{problem}; use `tombolo volume export` to download the data that the provider still has"),
             );
         }
         if let Some((_, eviction)) = self.refusals.iter().find(|(_, refusal)| refusal.is_eviction()) {
@@ -390,14 +390,14 @@ impl Search {
         }
         let silent = match self.silent {
             0 => String::new(),
-            1 => "; one endpoint did not respond".to_owned(),
-            n => format!("; {n} endpoints did not respond"),
+            1 => "; one node did not respond to the search".to_owned(),
+            n => format!("; {n} nodes did not respond to the search"),
         };
         if self.refusals.is_empty() {
             let text = match self.selector.service() {
                 Some(service) => format!(
-                    "no node offers a service '{service}' with a free seat (room for another user): check the name, or ask \
-                     the service's operator for more seats{silent}"
+                    "no node offers a service '{service}' with room for another user: check the name, or ask the \
+                     service's operator for more seats{silent}"
                 ),
                 None => match crate::conditions(&self.selector) {
                     conditions if conditions.is_empty() => format!("no offer found{silent}"),
@@ -418,8 +418,8 @@ impl Search {
         let outcome = if has_response { "refused" } else { "unsuccessful" };
         let outcome = match self.tried.len() {
             0 => "no offer was suitable".to_owned(),
-            1 => format!("the only order was {outcome}"),
-            n => format!("all {n} orders were {outcome}"),
+            1 => format!("the only reservation request was {outcome}"),
+            n => format!("all {n} reservation requests were {outcome}"),
         };
         let text = format!("{outcome}: {}{silent}", reasons.join("; "));
         let mut refusal = Refusal::new(code.unwrap_or(Code::Unavailable), text);

@@ -148,8 +148,8 @@ impl StandbyRound {
     pub(crate) fn outlook(&self, ordinary: &Refusal) -> Option<(Outlook, Refusal)> {
         let (outlook, text) = if let Some(target) = self.preemption() {
             let machine = if matches!(target.machine, Machine::This) { "this node" } else { "a node of this domain" };
-            let notice = target.notice.map_or_else(String::new, |notice| format!(" (their notice is {notice})"));
-            (Outlook::Preempting, format!("borrowers are leaving {machine} to make room{notice}"))
+            let notice = target.notice.map_or_else(String::new, |notice| format!(" (their notice period is {notice})"));
+            (Outlook::Preempting, format!("borrowers' workloads are leaving {machine} to make room{notice}"))
         } else if self.accepted.is_empty() {
             (
                 Outlook::Closed { left: self.reopens_in },
@@ -162,7 +162,7 @@ impl StandbyRound {
             let lenders = Vec::from_iter(lenders).join(", ");
             (
                 Outlook::NextInLine,
-                format!("it is next in line at {lenders}, and starts when another {other}'s task ends"),
+                format!("it is first in the queue at {lenders}, and will start when another {other}'s task ends"),
             )
         };
         let mut refusal = Refusal::new(Code::Unavailable, text);

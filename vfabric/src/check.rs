@@ -93,7 +93,7 @@ pub(crate) fn fits<'a>(
         left = left.saturating_sub(&takes(other, partition));
     }
     if count >= most {
-        return Err(refused(format!("the limit of {most} pods is reached")));
+        return Err(refused(format!("the limit of {most} pods has been reached")));
     }
     left.holds(&takes(workload, partition)).map_err(|shortage| refused(shortage.to_string()))
 }

@@ -140,7 +140,8 @@ impl WorkloadRecord {
 }
 
 /// The reason for not starting a workload a second time.
-pub(crate) const RESTARTED: &str = "its node restarted while it ran, and 'restart: never' prevents running it again";
+pub(crate) const RESTARTED: &str =
+    "its node restarted while it was running, and 'restart: never' prevents running it again";
 
 /// Returns the key of an instance's row.
 pub(crate) fn key(instance: &Instance) -> Vec<u8> {

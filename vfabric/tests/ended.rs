@@ -11,7 +11,7 @@ use vfabric::{Input, messages::RuntimeEvent};
 
 use crate::common::*;
 
-const RESTARTED: &str = "its node restarted while it ran, and 'restart: never' prevents running it again";
+const RESTARTED: &str = "its node restarted while it was running, and 'restart: never' prevents running it again";
 
 /// A job that may run only once.
 fn run_once_job() -> Workload {

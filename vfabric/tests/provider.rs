@@ -314,7 +314,7 @@ fn there_are_no_more_workloads_than_pods_or_than_the_limit() {
         FabricRequest::Deploy(workload)
     };
     let refused = |ticket, most| {
-        format!("reply {ticket} TooLarge: workload 'c' does not fit: the limit of {most} pods is reached")
+        format!("reply {ticket} TooLarge: workload 'c' does not fit: the limit of {most} pods has been reached")
     };
     let mut test = ManagerTest::provider_with(Config { workloads_per_contract: 2, ..Config::default() });
     let started = |name| format!("start {name} within cpu 2, memory 128Mi");
@@ -357,7 +357,7 @@ fn workload_name_cannot_change_content() {
     other.env.insert("GREETING".into(), "hello".into());
     test.receives(
         FabricRequest::Deploy(other.clone()),
-        &["reply 3 KeyReused: a different workload named 'web' runs under this contract"],
+        &["reply 3 KeyReused: a different workload named 'web' is already running under this contract"],
     )
     .receives(undeploy_request("web"), &["stop web in 10s"])
     .receives(FabricRequest::Deploy(other.clone()), &["reply 5 Unavailable: workload 'web' is being stopped"])
@@ -505,7 +505,7 @@ fn log_followers_are_limited() {
         .receives(logs(1), &["read web from 1 wait 30s"])
         .receives(
             FabricRequest::Logs { workload: "none".into(), from: 0, wait: Span::ZERO },
-            &["reply 8 NotFound: no such workload runs under this contract"],
+            &["reply 8 NotFound: no such workload is running under this contract"],
         );
     let ended = format!("Closed: contract {CONTRACT} has ended");
     test.on(closed(), &[&format!("reply 4 {ended}"), &format!("reply 7 {ended}"), "stop web in 10s"]);

@@ -22,7 +22,7 @@ impl Manager {
     /// If this node has not signed the manifest, or one of its contracts is live.
     pub fn remove_archived(&mut self, manifest: &[u8]) -> Result<Vec<Row>, Refusal> {
         let refusal =
-            |why: &dyn std::fmt::Display| Refusal::new(Code::Malformed, format!("the archive is refused: {why}"));
+            |why: &dyn std::fmt::Display| Refusal::new(Code::Malformed, format!("the archive was rejected: {why}"));
         let removal = Removal::of(manifest, &self.me).map_err(|error| refusal(&error))?;
         if let Some(id) = removal.contracts().find(|id| self.contracts.live(id).is_some()) {
             return Err(refusal(&format_args!("contract {id} has not ended")));

@@ -244,7 +244,10 @@ fn label(what: &str, text: &str) -> Checked {
     if is_label && !text.starts_with('-') && !text.ends_with('-') {
         return Ok(());
     }
-    Err(format!("invalid {what} '{}': use lower-case letters, digits and inner hyphens", text.escape_debug()))
+    Err(format!(
+        "invalid {what} '{}': use lower-case letters, digits and hyphens, starting and ending with a letter or digit",
+        text.escape_debug()
+    ))
 }
 
 fn argument(text: &str) -> Checked {

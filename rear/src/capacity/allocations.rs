@@ -147,7 +147,7 @@ impl Capacity {
         }
         let mut offered = self
             .unpaused(&flavour)
-            .ok_or_else(|| Refusal::new(Code::NotFound, format!("offer {flavour} is not offered here")))?;
+            .ok_or_else(|| Refusal::new(Code::NotFound, format!("offer {flavour} is not available from this node")))?;
         self.check_shortfalls(cx.now, flavour, part, consumer, kept)?;
         let is_extra = is_storage_only(part) && kept.is_some_and(|it| it.is_slot);
         if is_extra {

@@ -115,8 +115,8 @@ impl Capacity {
             return Ok(());
         };
         let text = format!(
-            "the provider keeps too much of your data to accept new {refused}: delete some data with `tombolo delete ID \
-             --delete-data`"
+            "the provider is already storing too much of your data to accept new {refused}: delete some data with \
+             `tombolo delete ID --delete-data`"
         );
         Err(Refusal::new(Code::QuotaExceeded, text))
     }

@@ -38,7 +38,7 @@ impl Manager {
         let result = if self.capacity.withdraw(cx, &flavour) {
             Ok(CommandResponse::Withdrawn)
         } else {
-            Err(Refusal::new(Code::NotFound, format!("offer {flavour} is not offered here")))
+            Err(Refusal::new(Code::NotFound, format!("offer {flavour} is not available from this node")))
         };
         cx.emit(Effect::Respond { ticket, result });
     }

@@ -365,9 +365,9 @@ impl Manager {
     /// Ends a look-up for which this node is making room.
     pub(super) fn report_preemption(cx: &mut Context<'_>, request: RequestId, outlook: Outlook, retry_after: Span) {
         let text = if outlook == Outlook::Preempting {
-            "borrowers are leaving this node to make room"
+            "borrowers' workloads are leaving this node to make room"
         } else {
-            "it is next in line on this node, and starts when another user's task ends"
+            "it is first in the queue on this node, and will start when another user's task ends"
         };
         let refusal = Refusal::new(Code::Unavailable, text).retry_after(retry_after);
         cx.emit(Effect::Orchestrator(ToOrchestrator::Outlook { request, outlook }));

@@ -41,7 +41,7 @@ fn invalid_offers_are_refused_with_a_reason() {
     refused(|o| o["characteristics"]["cpu"] = json!("-1"), "negative");
     refused(|o| o["characteristics"]["cpus"] = json!("1"), "unknown field `cpus`");
     refused(|o| o["characteristics"]["os"] = json!("linux"), "offer 'edge' is of kind K8Slice, which has no 'os'");
-    refused(|o| o["characteristics"]["runtimes"] = json!([]), "offer 'edge' names no runtime");
+    refused(|o| o["characteristics"]["runtimes"] = json!([]), "offer 'edge' doesn't specify a runtime");
     refused(|o| o["policies"]["partitionable"]["min"]["cpu"] = json!(5), "cpu 5, which exceeds its total of 4");
     refused(|o| o["policies"]["partitionable"]["step"]["gpu"] = json!(1), "gpu 1, which exceeds its total of 0");
     refused(|o| o["policies"]["aggregatable"] = json!({"minCount": 3, "maxCount": 2}), "combine 3 to 2 instances");

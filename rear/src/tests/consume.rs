@@ -155,7 +155,7 @@ fn refusals_lead_to_the_next_candidate_and_then_to_a_discovery() {
     let out = n.handle(found(vec![candidate(2), candidate(3), candidate(4)]));
     check(&out, "Failed(Storage)");
     let text = refusal_text(&out);
-    assert!(text.starts_with("all 3 orders were refused: "), "{text}");
+    assert!(text.starts_with("all 3 reservation requests were refused: "), "{text}");
     assert!(text.contains("its disk is full") && text.contains(&node(4).short()), "{text}");
     assert_eq!(n.manager.pending(), 0);
 }
@@ -181,7 +181,7 @@ fn no_second_discovery_without_a_new_candidate() {
     n.handle(Input::Manager(ToRear::Discovered { request: request(1), partial: true, silent: 2 }));
     let out = n.handle(found(vec![]));
     check(&out, "Failed(Unavailable)");
-    assert_eq!(refusal_text(&out), "no offer found for 'cpu>=1, memory>=1Gi'; 2 endpoints did not respond");
+    assert_eq!(refusal_text(&out), "no offer found for 'cpu>=1, memory>=1Gi'; 2 nodes did not respond to the search");
 }
 
 #[test]

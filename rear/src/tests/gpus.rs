@@ -119,11 +119,11 @@ fn offer_that_the_machine_cannot_supply_is_refused() {
     n.config.offers = vec![with_gpus("edge", &json!({ "gpuModel": "L4" }))];
     n.restart();
     for (characteristics, sentence) in [
-        (json!({ "gpu": 1, "runtimes": ["wasm"] }), "runs no containers"),
+        (json!({ "gpu": 1, "runtimes": ["wasm"] }), "doesn't run containers"),
         (json!({ "gpu": "1500m" }), "not a whole number"),
         (json!({ "gpu": 1 }), "doesn't say which GPUs"),
-        (json!({ "gpu": 1, "gpuModel": "A100" }), "describes GPUs that this machine lacks"),
-        (json!({ "gpu": 1, "gpuModel": "L40S", "gpuMemory": "48Gi" }), "describes GPUs that this machine lacks"),
+        (json!({ "gpu": 1, "gpuModel": "A100" }), "describes GPUs that this machine doesn't have"),
+        (json!({ "gpu": 1, "gpuModel": "L40S", "gpuMemory": "48Gi" }), "describes GPUs that this machine doesn't have"),
         (json!({ "gpu": 2, "gpuModel": "L40S" }), "has 2 GPUs, but this machine has 1 × NVIDIA L40S"),
         (json!({ "gpu": 1, "gpuModel": "L4" }), "that are already in other offers"),
     ] {

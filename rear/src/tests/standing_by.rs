@@ -161,7 +161,7 @@ fn a_closed_lender_gets_no_order_and_explains_the_wait() {
 #[test]
 fn a_replica_with_data_stands_by_at_its_lender_and_learns_why_it_waits() {
     for (accepts, expected) in
-        [((|_| true) as fn(u8) -> bool, "next in line at lab5"), (|_| false, "lab5 has no free capacity")]
+        [((|_| true) as fn(u8) -> bool, "first in the queue at lab5"), (|_| false, "lab5 has no free capacity")]
     {
         let mut n = Node::new(Config::default());
         let mut input = acquire("cpu>=1", Mode::Direct);

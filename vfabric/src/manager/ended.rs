@@ -139,7 +139,7 @@ impl Manager {
         }
         hosted.data.unread_log = Part::END.of(lines);
         if hosted.runs_once() && !hosted.log.is_closed() {
-            let text = "its contract ended while it ran, and 'restart: never' prevents running it again";
+            let text = "its contract ended while it was running, and 'restart: never' prevents running it again";
             hosted.status = Some(Status::Failed { reason: Reason::new(Cause::Lost, text) });
         }
     }

@@ -56,7 +56,7 @@ impl Manager {
             }
             if hosted.workload != workload {
                 let text = format!(
-                    "another workload named '{}' already runs on the same reserved capacity",
+                    "another workload named '{}' is already running on the same reserved capacity",
                     instance.workload
                 );
                 return Err(Refusal::new(Code::KeyReused, text));

@@ -94,7 +94,7 @@ impl Manager {
     ) -> Result<(), Refusal> {
         let instance = Instance { allocation: self.open_allocation(contract)?, workload };
         if self.hosted(&instance).is_none() {
-            return Err(Refusal::new(Code::NotFound, "no such workload runs under this contract"));
+            return Err(Refusal::new(Code::NotFound, "no such workload is running under this contract"));
         }
         // The end of the log, if it ended before this node restarted and has no line for this response.
         let end = match self.lines_from_disk(&instance, from) {

@@ -246,7 +246,7 @@ impl Manager {
             let is_same = |one: &Workload| without_stdin(one.clone()) == without_stdin(workload.clone());
             // A consumer has left out the field `stdin` while this node didn't know it.
             if *hosted.workload != workload && !is_same(&hosted.workload) {
-                let text = format!("a different workload named '{name}' runs under this contract");
+                let text = format!("a different workload named '{name}' is already running under this contract");
                 return Err(Refusal::new(Code::KeyReused, text));
             }
             hosted.deploy_version = hosted.deploy_version.max(version);
