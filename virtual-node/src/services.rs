@@ -266,7 +266,7 @@ async fn listen(settings: &Settings) -> io::Result<TcpListener> {
             result => return result,
         }
     }
-    Err(io::Error::other("all ports for Services are taken: enlarge virtual-nodes.service-ports"))
+    Err(io::Error::other("all ports for Services are in use: widen the range in virtual-nodes.service-ports"))
 }
 
 /// Connects to any of several remote pods.

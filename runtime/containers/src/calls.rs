@@ -155,7 +155,7 @@ impl Engine {
         let id = match self.docker.create_exec(name, options).await {
             Ok(created) => created.id,
             Err(_) if !self.runs(name).await => {
-                return Err("the container isn't running: `tombolo exec --new` starts a separate one".to_owned());
+                return Err("the container isn't running: use `tombolo exec --new` to start a separate one".to_owned());
             }
             Err(error) => return Err(refused(error)),
         };

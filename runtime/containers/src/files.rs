@@ -123,7 +123,8 @@ impl Workload {
             if size > limit {
                 let limit = Quantity::bytes(self.disk_limit());
                 return Err(format!(
-                    "the files exceed the workload's storage of {limit}: copy fewer files at a time, and copy each volume separately"
+                    "the files exceed the workload's storage limit of {limit}: copy fewer files at a time, and copy \
+                     each volume separately"
                 ));
             }
             if self.engine.disk.spare_at(self.temporary_folder()) < piece.len() as u64 {
@@ -138,7 +139,7 @@ impl Workload {
     async fn destination(&self, name: &str, path: &str) -> Result<Destination, Refused> {
         let (folder, is_folder) = self.engine.find_path(name, path).await?;
         if !is_folder {
-            return Err((404, format!("{path} is no folder")));
+            return Err((404, format!("{path} is not a folder")));
         }
         let found = self.engine.inspect(name).await.map_err(|error| (503, refusal(&error)))?;
         let is_writable = !found.host_config.and_then(|host| host.readonly_rootfs).unwrap_or_default();
@@ -223,7 +224,7 @@ impl Engine {
 }
 
 fn not_stored(error: &io::Error) -> String {
-    tracing::warn!(%error, "cannot store the archive of a copy");
+    tracing::warn!(%error, "cannot store the temporary archive for a file copy");
     "the provider cannot store the files".to_owned()
 }
 

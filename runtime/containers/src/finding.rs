@@ -65,12 +65,12 @@ pub fn open_engine(socket: &Path) -> Result<(), EngineProblem> {
                  group after a restart. Membership of this group is equivalent to root access"
             };
             Err(EngineProblem {
-                found: format!("this user may not use the container engine at {shown}"),
+                found: format!("this user doesn't have permission to use the container engine at {shown}"),
                 remedy: remedy.to_owned(),
             })
         }
         Err(error) => Err(EngineProblem {
-            found: format!("no container engine responds at {shown} ({error})"),
+            found: format!("no container engine is responding at {shown} ({error})"),
             remedy: start_remedy(is_podman(socket)).to_owned(),
         }),
     }

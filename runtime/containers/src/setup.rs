@@ -76,7 +76,7 @@ pub(super) async fn send_first(engine: &Engine, name: &str, folder: &Path, comma
             result => return result,
         }
     }
-    Err(io::Error::other("the pod's helper doesn't respond"))
+    Err(io::Error::other("the pod's helper isn't responding"))
 }
 
 /// Starts a container again to read its output, since the engine keeps no log of helpers.

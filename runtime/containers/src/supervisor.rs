@@ -284,6 +284,8 @@ fn ended_by(exit: Result<Exit, Error>) -> Ended {
             let text = "another program on the provider's machine restarted the container";
             Ended::Failure(Reason::new(Cause::Lost, text))
         }
-        Err(_) => Ended::Failure(Reason::new(Cause::Lost, "the container engine lost the container")),
+        Err(_) => {
+            Ended::Failure(Reason::new(Cause::Lost, "the container engine no longer has any record of the container"))
+        }
     }
 }

@@ -124,7 +124,7 @@ impl Trial {
         let result = tokio::select! {
             result = pod::check(&driver, events, &workspace.id, runtime) => result,
             _ = timeout(POD_TIMEOUT, self.closing.cancelled()) => {
-                Err((TrialStep::Deadline, format!("it had {} s", POD_TIMEOUT.as_secs())))
+                Err((TrialStep::Deadline, format!("the time limit is {} s", POD_TIMEOUT.as_secs())))
             }
         };
         tokio::select! {

@@ -47,7 +47,7 @@ pub fn container_path(text: &str) -> Result<PathBuf, Refused> {
 
 /// Returns the reason for a message of an engine or of `tar`, if it is a usual one.
 pub fn known_reason(message: &str) -> Option<&'static str> {
-    const MISMATCH: &str = "a file can't replace a folder, nor a folder a file";
+    const MISMATCH: &str = "cannot replace a folder with a file, or a file with a folder";
     const KNOWN: [(&str, &str); 5] = [
         ("read-only", "the destination is read-only"),
         ("no space left", "the destination is full"),

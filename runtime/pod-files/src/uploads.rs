@@ -25,7 +25,7 @@ const OF_SYSTEM: [&str; 3] = ["/dev", "/proc", "/sys"];
 /// Why an upload is refused, for the customer.
 #[derive(Debug, thiserror::Error)]
 pub enum Refused {
-    #[error("{0:?} leads out of the folder")]
+    #[error("{0:?} points outside the folder")]
     Outside(PathBuf),
     #[error("{0:?} is read-only")]
     ReadOnly(PathBuf),
@@ -186,8 +186,8 @@ mod tests {
     #[test]
     fn archives_beyond_the_rights_of_the_container_are_refused() {
         for (entry, reason) in [
-            (("../a", EntryType::Regular, 1), "leads out"),
-            (("/a", EntryType::Regular, 1), "leads out"),
+            (("../a", EntryType::Regular, 1), "points outside"),
+            (("/a", EntryType::Regular, 1), "points outside"),
             (("models/a", EntryType::Regular, 1), "read-only"),
             (("disk", EntryType::Block, 0), "is not a file"),
             (("a", EntryType::Link, 0), "is not a file"),

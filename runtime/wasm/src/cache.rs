@@ -51,7 +51,7 @@ pub enum CacheError {
         found: Digest,
     },
     /// The module exceeds the size limit.
-    #[error("module has {size} bytes, over the limit of {limit}")]
+    #[error("module is {size} bytes, over the limit of {limit}")]
     TooLarge {
         /// Size of the module.
         size: u64,

@@ -65,7 +65,9 @@ pub(crate) fn not_started(program: &Path, error: &io::Error) -> String {
         Some(line) if line.ends_with('\r') => {
             "it has Windows line endings (CRLF): save it with LF, or run dos2unix on it".to_owned()
         }
-        Some(line) => format!("the image lacks its interpreter, {}: choose another image with --image", line.trim()),
+        Some(line) => {
+            format!("the image doesn't contain its interpreter, {}: choose another image with --image", line.trim())
+        }
         None => error.to_string(),
     }
 }

@@ -295,7 +295,7 @@ fn state(
     let waiting = requests.iter().filter(|request| !yields && request.may_use(&claim.place, Some(&gpus)));
     let waiting: Vec<_> = waiting.map(|request| request.resources).collect();
     let allocatable = allocatable(&claim.resources, running, &waiting, daemon_pods);
-    let problem = (!claim.is_connected).then(|| ("ProviderUnreachable", "the provider doesn't respond".to_owned()));
+    let problem = (!claim.is_connected).then(|| ("ProviderUnreachable", "the provider isn't responding".to_owned()));
     NodeState { capacity: claim.resources, allocatable, gpus, problem }
 }
 

@@ -96,7 +96,7 @@ impl Liqo {
             match with_timeout(self.carry_out(step, &mut actions)).await {
                 // The next decision sees the object as it is.
                 Err(Error::Api(status)) if status.code == 409 => {}
-                Err(error) => tracing::warn!(%error, "cannot update a ResourceSlice of Liqo yet"),
+                Err(error) => tracing::warn!(%error, "cannot update a Liqo ResourceSlice yet"),
                 Ok(()) => {}
             }
         }
@@ -119,7 +119,7 @@ impl Liqo {
                 Ok(_) => {}
                 Err(Error::Api(status)) if matches!(status.code, 403 | 404) => return Some(Vec::new()),
                 Err(error) => {
-                    tracing::warn!(%error, "cannot list the ResourceSlices of Liqo yet");
+                    tracing::warn!(%error, "cannot list Liqo's ResourceSlices yet");
                     return None;
                 }
             }

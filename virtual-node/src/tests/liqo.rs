@@ -198,7 +198,7 @@ async fn denied_slice_is_given_up_with_its_reason_and_the_next_contract_does_wit
     let denial = json!([{"type": "Resources", "status": "Denied", "message": "other amounts"}]);
     cluster.api.edit(&slice, |slice| slice["status"]["conditions"] = denial);
     cluster.until_gone(&slice).await;
-    assert!(cluster.has_event("web", "denies the ResourceSlice of the contract: other amounts"));
+    assert!(cluster.has_event("web", "denied the contract's ResourceSlice: other amounts"));
     cluster.until_running("web").await;
     assert!(cluster.has_event("web", "did not create a node for the last contract") && purchases(&cluster) == 1);
 }
@@ -222,10 +222,10 @@ async fn pod_gets_a_node_of_this_program_and_the_reason_if_liqo_cannot_run_it() 
     let cases: [(Change, &str); 6] = [
         (|cluster| cluster.agent.state().liqo = Some(Err(Obstacle::Off)), "runtime.liqo"),
         (|cluster| cluster.agent.state().liqo = Some(Err(Obstacle::Relay)), "relayed through another node"),
-        (|cluster| cluster.agent.state().liqo = None, "doesn't answer"),
+        (|cluster| cluster.agent.state().liqo = None, "isn't responding"),
         (|cluster| cluster.api.edit(BETA, |it| it["status"]["role"] = json!("Consumer")), "has not peered"),
-        (|cluster| cluster.liqo = Some("elsewhere".to_owned()), "finds no Liqo"),
-        (|cluster| cluster.api.fail(|call| call.contains("liqo.io").then_some(Fault::Refused(404))), "finds no Liqo"),
+        (|cluster| cluster.liqo = Some("elsewhere".to_owned()), "can't find Liqo"),
+        (|cluster| cluster.api.fail(|call| call.contains("liqo.io").then_some(Fault::Refused(404))), "can't find Liqo"),
     ];
     for (change, reason) in cases {
         let mut cluster = peered().await;

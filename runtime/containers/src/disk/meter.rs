@@ -36,7 +36,8 @@ impl Excess {
                 (
                     Cause::DiskLimit,
                     format!(
-                        "the pods of its contract together exceeded their storage of {storage}: request more storage"
+                        "the pods of its contract together exceeded their storage limit of {storage}: request more \
+                         storage"
                     ),
                 )
             }

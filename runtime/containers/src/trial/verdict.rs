@@ -117,7 +117,7 @@ impl TrialFailure {
     }
 
     pub(super) fn silent(socket: &Path, error: &str) -> Self {
-        let found = format!("the container engine at {} doesn't respond ({error})", socket.display());
+        let found = format!("the container engine at {} isn't responding ({error})", socket.display());
         Self::new(TrialStep::Connection, found, format!("{READ_LOG}, and restart it"))
     }
 

@@ -27,7 +27,7 @@ pub(super) enum Reason {
     Refused(String, String),
     #[error("contracts with GPUs don't use Liqo")]
     Gpus,
-    #[error("this node finds no Liqo in its cluster: run `tombolo doctor`")]
+    #[error("this node can't find Liqo in its cluster: run `tombolo doctor`")]
     NoLiqo,
     #[error("Liqo has not peered this cluster with the provider's cluster {0}: run `liqoctl peer`")]
     NotPeered(ClusterId),
@@ -64,7 +64,8 @@ pub(super) async fn choose(
     let own = with_timeout(own_cluster(&context.client, namespace)).await.map_err(failed)?;
     let own = own.filter(|_| has_slices).ok_or(Reason::NoLiqo)?;
     let answer = context.pool.ask_for_liqo(contract, &own).await;
-    let provider = answer.map_err(|refusal| Reason::NoAnswer(format!("the provider doesn't answer: {refusal}")))??;
+    let provider =
+        answer.map_err(|refusal| Reason::NoAnswer(format!("the provider isn't responding: {refusal}")))??;
     match with_timeout(tenant_namespace(&context.client, &provider)).await.map_err(failed)? {
         Some(tenant) => Ok(new_slice(&contract, &claim.resources, &own, &provider, &tenant)),
         None => Err(Reason::NotPeered(provider)),

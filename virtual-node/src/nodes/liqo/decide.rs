@@ -197,7 +197,7 @@ impl State {
         let is_denied = lasts(&mut self.denied_since, denial.is_some(), now, DENIAL_TIMEOUT);
         let is_missing = lasts(&mut self.unready_since, !is_ready, now, NODE_TIMEOUT);
         match denial.filter(|_| is_denied) {
-            Some(denial) => Some(format!("the provider denies the ResourceSlice of the contract: {}", denial.message)),
+            Some(denial) => Some(format!("the provider denied the contract's ResourceSlice: {}", denial.message)),
             None => is_missing.then(|| {
                 format!(
                     "the contract's Liqo node has been missing or not ready for {NODE_TIMEOUT}: run `liqoctl info \
