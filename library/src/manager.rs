@@ -126,7 +126,7 @@ impl Manager {
             Command::Release { item, revision, licence, description } => {
                 let known = self.existing(&item, &revision)?;
                 if known.state != State::Draft {
-                    return Err(Refusal::new(Code::Closed, format!("{item}:{revision} is released already")));
+                    return Err(Refusal::new(Code::Closed, format!("{item}:{revision} has already been released")));
                 }
                 let blobs = known.blobs.clone();
                 let credentials = credentials.ok_or_else(|| Refusal::from(Code::NotAMember))?;

@@ -21,7 +21,7 @@ pub enum StoreError {
         free: u64,
     },
     /// The content would fill the disk up to the space that stays for others.
-    #[error("the disk of the library is nearly full: {needed} bytes needed, {free} free")]
+    #[error("the library's disk is nearly full: {needed} bytes needed, {free} free")]
     DiskFull {
         /// The bytes that the operation adds.
         needed: u64,
@@ -64,7 +64,7 @@ pub enum StoreError {
         offset: u64,
     },
     /// The copy lacks pieces.
-    #[error("the copy of blob {digest} lacks {missing} bytes")]
+    #[error("the copy of blob {digest} is missing {missing} bytes")]
     Incomplete {
         /// The blob.
         digest: Digest,

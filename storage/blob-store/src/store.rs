@@ -142,7 +142,7 @@ impl Store {
             Err(error) => error.kind() == io::ErrorKind::NotFound,
         };
         if is_damaged {
-            self.discard(digest, "somebody has deleted the blob's file or changed its size");
+            self.discard(digest, "the blob's file was deleted or resized by another program");
             state.forget(digest);
         }
         state.blobs.get_mut(&digest)

@@ -174,7 +174,7 @@ impl Store {
     /// Removes an upload whose file is missing or too short: it could never end.
     fn drop_damaged(&self, id: UploadId, error: &io::Error) {
         if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof) {
-            tracing::warn!(%id, "somebody deleted or changed the file of an upload");
+            tracing::warn!(%id, "an upload's file was deleted or changed by another program");
             self.cancel_upload(id);
         }
     }

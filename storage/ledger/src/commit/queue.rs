@@ -10,7 +10,7 @@ use crate::row::Row;
 
 /// Committing has ended, so the node can't promise anything any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("committing has ended")]
+#[error("the ledger is no longer accepting writes")]
 pub struct CommitEnded;
 
 /// A batch, and the output to release when it is durable.
