@@ -315,8 +315,8 @@ impl Driver {
         probe(address)?;
         if let Some(before) = former.first() {
             tracing::warn!(
-                "another program uses {before}, where this node listened before: this node now listens on another port, \
-                 and will announce the new port to every reachable node. To use a fixed port, set it in `listen`"
+                "another program is using {before}, this node's previous address: this node now listens on another \
+                 port, and will announce the new port to every reachable node. To use a fixed port, set it in `listen`"
             );
         }
         self.swarm.listen_on(address.clone()).map_err(|error| listen::refused(address, &error))

@@ -51,11 +51,11 @@ pub(crate) struct Place {
 /// Why a node takes no part in a relayed connection. The numbers are those of the protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
-    #[error("the nodes are not in one pool")]
+    #[error("the nodes are not in the same pool")]
     NoMember = 1,
     #[error("the relay has no direct connection to the peer")]
     NotConnected = 2,
-    #[error("the relay carries too many connections")]
+    #[error("the relay is handling too many connections")]
     Full = 3,
     #[error("the peer doesn't accept this kind of connection")]
     Unsupported = 4,

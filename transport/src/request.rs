@@ -57,7 +57,7 @@ pub enum RequestError {
         source: FrameError,
     },
     /// The stream or the connection broke; the peer may have processed the request.
-    #[error("the connection to {0} broke before the response arrived")]
+    #[error("the connection to {0} was lost before the response arrived")]
     Closed(NodeId),
 }
 

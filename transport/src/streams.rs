@@ -83,7 +83,7 @@ pub enum OpenError {
     #[error("timed out opening a stream to {0}")]
     Timeout(NodeId),
     /// The connection broke in the meantime.
-    #[error("the connection to {0} broke")]
+    #[error("the connection to {0} was lost")]
     Closed(NodeId),
     /// This node's transport has stopped.
     #[error("the transport has stopped")]
