@@ -231,7 +231,7 @@ pub(crate) fn silence(Silent { node, since, until }: &Silent) -> String {
     let (now, node) = (clock::wall(), short_node_id(node));
     let lasts = now.since(*since).rounded();
     let until = until.map(|until| format!("; the workload moves in {}", now.until(until).rounded()));
-    format!("silent: {node} has not answered for {lasts}{}", until.unwrap_or_default())
+    format!("silent: {node} has not responded for {lasts}{}", until.unwrap_or_default())
 }
 
 /// Says where an intent is in the queue, and when it may start.
@@ -244,7 +244,7 @@ pub(crate) fn position(Position { number, starts_at }: &Position) -> String {
 pub(crate) fn waiting(intent: &Intent) -> Option<String> {
     let reason = problem(intent).map(|problem| format!(": {problem}"));
     let left = intent.queue_deadline.map(|deadline| duration(clock::wall().until(deadline).as_secs()));
-    let deadline = left.map(|left| format!("; gives up in {left}"));
+    let deadline = left.map(|left| format!("; times out in {left}"));
     Some(position(intent.position.as_ref()?) + &reason.unwrap_or_default() + &deadline.unwrap_or_default())
 }
 
@@ -304,8 +304,8 @@ pub(crate) fn places_of_kept(Intent { kept, .. }: &Intent) -> Vec<String> {
                  may delete the data"
             ),
             (true, false) => format!(
-                "the data of {workload} was left on {node}, and becomes overdue in {left}, \
-                 after which its provider may delete it"
+                "the data of {workload} was left on {node}, and will be kept for another {left}, after which its \
+                 provider may delete it"
             ),
             (false, _) => format!("the data of {workload} was left on {node}, and expires in {left}"),
         }

@@ -424,7 +424,7 @@ pub fn main() -> ExitCode {
         Err(error) => error.exit(),
     };
     if let Command::RunTasks { command } = cli.command {
-        return Exit::from_result(worker::run(command).context("the worker of the job has failed")).report();
+        return Exit::from_result(worker::run(command).context("the job's worker failed")).report();
     }
     if let Command::ReadTables { folder } = &cli.command {
         return daemon::read_tables(folder);

@@ -46,7 +46,7 @@ pub(crate) struct AlreadyReported;
 
 /// A job has failed with this exit code; the reason has been printed already.
 #[derive(Debug, thiserror::Error)]
-#[error("the job has failed with code {0}")]
+#[error("the job failed with exit code {0}")]
 pub(crate) struct JobFailed(pub(crate) u8);
 
 /// An error of a command that otherwise ends with the code of a program.

@@ -55,7 +55,7 @@ async fn commands_report_a_missing_node_or_daemon() {
     // A killed daemon leaves its address file behind.
     node.start().await.unwrap();
     node.kill().await.unwrap();
-    refused(&node.command(&["status"]).await.unwrap(), 3, &["no daemon answers at http://127.0.0.1:"]);
+    refused(&node.command(&["status"]).await.unwrap(), 3, &["no daemon is responding at http://127.0.0.1:"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -278,7 +278,7 @@ async fn submit_does_not_report_a_server_as_running_between_two_crashes() {
     let submit = ["submit", "--replace", "--name=web", "--image", IMAGE, "--memory=64Mi", "--", "sh", "-c", script];
     pair.consumer.command(&submit).await.unwrap();
     // The second command certainly sees a crash, followed by a start.
-    crate::engine_disk::until_it_says(&pair.consumer, "web", "next try in 8 s").await;
+    crate::engine_disk::until_it_says(&pair.consumer, "web", "retrying in 8 s").await;
     support::refused(&pair.consumer.command(&submit).await.unwrap(), 1, &["keeps failing", "with code 3"]);
     pair.consumer.expect(&["delete", "web", "--delete-data", "--wait"]).await.unwrap();
 }

@@ -108,7 +108,7 @@ async fn pods_without_a_request_share_the_storage_of_their_contract() {
         let args = ["submit", file.to_str().unwrap(), "--contract", text(&contract, "contract")];
         ids.push(text(&consumer.json(&args).await.unwrap(), "id").to_owned());
     }
-    let is_ended = |intent: &Value| intent.to_string().contains("exceeded their storage of 600Mi");
+    let is_ended = |intent: &Value| intent.to_string().contains("exceeded their storage limit of 600Mi");
     consumer.until("/v1/intents", |all| rows(all).iter().any(is_ended)).await.unwrap();
     running(consumer, &ids[0]).await;
     // The order of their measurements decides which of the large ones ends.
@@ -233,7 +233,7 @@ async fn below_its_floor_an_engine_sells_nothing_frees_images_then_stops_a_pod_a
     disk.fill(FLOOR_MIB).unwrap();
     small.until_it_sells(false).await;
     until_it_says(node, &writer, "the provider's disk is nearly full").await;
-    assert!(node.expect(&["status"]).await.unwrap().contains("container engine is nearly full"));
+    assert!(node.expect(&["status"]).await.unwrap().contains("container engine's disk is nearly full"));
     assert!(node.command(&["doctor"]).await.unwrap().stdout.contains("this node has stopped offering containers"));
 
     disk.clear().unwrap();

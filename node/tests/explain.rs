@@ -61,7 +61,7 @@ async fn remedies_outside_of_the_intent_are_named() {
     assert!(explanation.contains("needs runtime=wasm, cpu>="), "{explanation}");
 
     let second = submit(&pair.consumer, &pages(&pair.sandbox, "second", 1)).await;
-    let wait = "wait: the intent starts when other workloads have released enough capacity of home";
+    let wait = "wait: the intent will start when other workloads have released enough capacity on home";
     assert_eq!(remedies(&pair.consumer, &second).await, [wait]);
     pair.consumer.expect(&["delete", &first]).await.unwrap();
     running(&pair.consumer, &second).await;
@@ -74,7 +74,7 @@ async fn remedies_outside_of_the_intent_are_named() {
     pair.stop().await;
     pair.consumer.start().await.unwrap();
     let alone = remedies(&pair.consumer, &third).await;
-    let node = "add a node with more capacity: `tombolo domain invite` prints a token for it";
+    let node = "add a node with more capacity: run `tombolo domain invite` to invite it";
     assert!(alone.iter().any(|remedy| remedy == node), "{alone:?}");
     let named: Value = pair.consumer.json(&["explain", "third"]).await.unwrap();
     assert_eq!(text(&named, "id"), third);

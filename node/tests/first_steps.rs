@@ -46,7 +46,7 @@ async fn an_image_runs_without_a_file_and_its_options_can_become_one() {
     let printed = node.expect(&line(&[], &server)).await.unwrap();
     let address = printed.lines().last().unwrap().strip_prefix("test http ").unwrap();
     assert_eq!(reqwest::get(address).await.unwrap().text().await.unwrap(), "page of a container\n");
-    refused(&node.command(&line(&[], &server)).await.unwrap(), 1, &["'test' exists already", "--replace", "--name"]);
+    refused(&node.command(&line(&[], &server)).await.unwrap(), 1, &["'test' already exists", "--replace", "--name"]);
 
     let file = pair.sandbox.path().join("saved.yaml");
     fs::write(&file, node.expect(&line(&["--dry-run", "-o", "yaml"], &server)).await.unwrap()).unwrap();

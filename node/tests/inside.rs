@@ -114,7 +114,7 @@ async fn copies_work(pair: &Pair, node: &Node) {
 
     refused(&copy("box:/missing", &path("back")).await, 1, &["has no /missing"]);
     refused(&copy(&path("data"), "box:/missing/deep").await, 1, &["has no /missing"]);
-    refused(&copy(&path("data"), "box:/renamed").await, 1, &["can't replace"]);
+    refused(&copy(&path("data"), "box:/renamed").await, 1, &["cannot replace"]);
     refused(&copy(&path("data"), &path("back")).await, 2, &["NAME:PATH"]);
     refused(&copy(&path("data"), "box:/models").await, 1, &["read-only"]);
     shell(node, "busybox ln -s / /root-link").await;

@@ -19,9 +19,9 @@ async fn concurrent_jobs_wait_for_an_offline_member_under_their_own_names() {
     let is_offline = |problem: &str| problem.ends_with("is offline");
     let job = node.follow("echo-4", |job| job["problem"].as_str().is_some_and(is_offline)).await.unwrap();
     let shown = node.expect(&["job", "show", "echo-4"]).await.unwrap();
-    assert!(shown.contains("is offline; gives up in 24h"), "{shown}");
+    assert!(shown.contains("is offline; times out in 24h"), "{shown}");
     let status = node.expect(&["status"]).await.unwrap();
-    assert!(status.contains("job echo-4 is still waiting"), "{status}");
+    assert!(status.contains("job echo-4 hasn't finished (state: waiting)"), "{status}");
 
     let again = node.command(&[&run[..], &["--name", "echo-4", "echo"]].concat()).await.unwrap();
     assert!(again.stdout == "echo-4\n" && again.stderr.contains(text(&job, "id")), "{again:?}");

@@ -108,9 +108,9 @@ async fn two_labs_get_from_nothing_to_a_container_at_the_other_one() {
 
     let large = "job run --detach --name large --image library.internal/lent:1 --cpu 100m --memory 512Mi --disk 64Mi";
     mira.run(&large.split(' ').collect::<Vec<_>>()).await;
-    while !mira.run(&["job", "show", "large"]).await.contains("never fit") {}
+    while !mira.run(&["job", "show", "large"]).await.contains("is too large for") {}
     let explained = mira.run(&["explain", "large"]).await;
-    assert!(explained.contains("never fit the loan") && !explained.contains("released enough"), "{explained}");
+    assert!(explained.contains("too large for the loan") && !explained.contains("released enough"), "{explained}");
 
     assert!(ben.run(&["lend", "--stop"]).await.contains("ended the loan to mira, and 1 contract"));
     assert!(ben.active_contracts().await.is_empty());
@@ -372,7 +372,7 @@ async fn evicted_workload_stays_away_and_holds_up_no_other() {
     let [ben, mira] = loan_with_a_page(&sandbox).await;
     ben.run(&["evict", "page", "--reason", "too loud"]).await;
     let problem = async || mira.0.json(&["intents", "show", "page"]).await.unwrap()["problem"].to_string();
-    until(async || problem().await.contains("waits for another machine")).await;
+    until(async || problem().await.contains("waiting for another machine")).await;
     assert!(problem().await.contains("too loud") && ben.run(&["evict", "--list"]).await.contains("too loud"));
     mira.run(&["submit", "--wait", page(&sandbox, "other").to_str().unwrap()]).await;
     assert_eq!(rows(&ben.0.json(&["contracts"]).await.unwrap()).len(), 2);

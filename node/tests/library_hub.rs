@@ -200,7 +200,7 @@ async fn publish_takes_the_files_of_a_model_in_a_clients_cache() {
         symlink(format!("../../blobs/{commit}"), cached.join("snapshots").join(commit).join("weights")).unwrap();
     }
     let publish = ["library", "publish", "heart:1", cached.to_str().unwrap()];
-    refused(&node.command(&publish).await.unwrap(), 1, &["no revision main", "snapshots"]);
+    refused(&node.command(&publish).await.unwrap(), 1, &["no 'main' revision", "snapshots"]);
     fs::write(cached.join("refs/main"), "0b").unwrap();
     node.expect(&publish).await.unwrap();
     let hub = Hub::of(&node).await;

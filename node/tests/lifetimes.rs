@@ -171,7 +171,7 @@ async fn restore_by_name_finds_the_data_that_an_ended_application_has_passed_on(
 async fn service_can_be_changed_while_its_only_provider_is_drained() {
     let Some(mut service) = Service::start("restart: always").await else { return };
     service.pair.provider.expect(&["node", "drain"]).await.unwrap();
-    until_it_says(&service.pair.consumer, &service.id, "waits for").await;
+    until_it_says(&service.pair.consumer, &service.id, "waiting for its data").await;
     service.submit("restart: always, environment: [A=1]").await;
     service.pair.provider.expect(&["node", "drain", "--end"]).await.unwrap();
     service.until_starts("cvv").await;

@@ -9,7 +9,7 @@ use crate::{
 };
 
 const NAME: &str = "tombolo-built-web";
-const NOTE: &str = "providers get your local image";
+const NOTE: &str = "providers will receive your local image";
 const PROJECT: &str = "name: tombolo-built
 services:
   web:

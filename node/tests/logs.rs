@@ -59,7 +59,7 @@ async fn a_followed_log_goes_on_over_restarts_of_both_daemons() {
     }
 
     pair.consumer.stop().await.unwrap();
-    line_with(&mut notes, "the daemon doesn't answer").await;
+    line_with(&mut notes, "the daemon isn't responding").await;
     pair.consumer.start().await.unwrap();
     visit(&running(&pair.consumer, &id).await, "four").await;
     line_with(&mut lines, "served /four").await;

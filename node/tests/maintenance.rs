@@ -304,9 +304,9 @@ async fn a_node_reports_a_full_disk_and_starts_again() {
     // Fill the disk to the last byte, so that nothing can be recorded.
     let mut filler = fs::File::create(node.dir().join("filler")).unwrap();
     while std::io::Write::write_all(&mut filler, &[0; 4096]).is_ok() {}
-    node.until("/v1/status", |status| text(&status[0], "warning").contains("disk of this node")).await.unwrap();
+    node.until("/v1/status", |status| text(&status[0], "warning").contains("this node's disk")).await.unwrap();
     let output = node.expect(&["status"]).await.unwrap();
-    assert!(output.contains("warning: the disk of this node is nearly full"), "{output}");
+    assert!(output.contains("warning: this node's disk is nearly full"), "{output}");
     // This does not fit into the rest of the ledger's last page. So its record must wait, and all later ones, too.
     let greeting = "x".repeat(8 << 10);
     let spec = format!(
@@ -319,7 +319,7 @@ async fn a_node_reports_a_full_disk_and_starts_again() {
     refused(&deleted, 1, &["within 1s"]);
     node.kill().await.unwrap();
     node.start().await.unwrap();
-    assert!(text(&node.json(&["status"]).await.unwrap()[0], "warning").contains("disk of this node"));
+    assert!(text(&node.json(&["status"]).await.unwrap()[0], "warning").contains("this node's disk"));
     // An open file would keep its disk space.
     drop(filler);
     fs::remove_file(node.dir().join("filler")).unwrap();

@@ -20,7 +20,7 @@ async fn opened_port_stays_open_until_it_is_closed() {
 
     let open = ["port", "open", "site", "web", "--address", OTHER];
     let other_program = std::net::TcpListener::bind(address).unwrap();
-    refused(&node.command(&open).await.unwrap(), 1, &["another program uses"]);
+    refused(&node.command(&open).await.unwrap(), 1, &["another program is using"]);
     assert!(node.json(&["port", "list", "site"]).await.unwrap()[0]["openAt"].is_null());
     drop(other_program);
     refused(&node.command(&["port", "open", "site", "81"]).await.unwrap(), 1, &["only `web http`"]);

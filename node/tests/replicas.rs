@@ -127,7 +127,7 @@ async fn chosen_port_at_the_configured_address_serves_several_replicas_once_it_i
     let port = taken.local_addr().unwrap().port();
     let id = submit(&node, &at_local_port(&sandbox, port)).await;
     let is_told =
-        |intent: &Value| intent["reason"].as_str().is_some_and(|why| why.contains("another program uses port"));
+        |intent: &Value| intent["reason"].as_str().is_some_and(|why| why.contains("another program is using port"));
     assert_ne!(node.follow(&id, is_told).await.unwrap()["phase"], "Running");
     drop(taken);
     let url = address(&running(&node, &id).await);

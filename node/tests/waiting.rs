@@ -106,7 +106,7 @@ async fn intent_waits_for_its_chosen_port() {
 "
     );
     let id = submit(&pair.consumer, &intent(&pair.sandbox, "chosen", &spec)).await;
-    let expected = format!("cannot open port 'http' on this machine: another program uses port {port}");
+    let expected = format!("cannot open port 'http' on this machine: another program is using port {port}");
     let waiting = pair.consumer.follow(&id, |intent| text(intent, "reason").contains(&expected)).await.unwrap();
     assert_eq!(waiting["phase"], "Deploying", "{waiting:#}");
     drop(occupied);

@@ -152,7 +152,7 @@ fn size(text: &str, least: u64) -> anyhow::Result<Quantity> {
         // Kubernetes prints 1.2Gi as 1288490188800m.
         _ if size.is_zero() || size.to_units() >= least => Ok(size),
         "" => bail!("a number without a unit means bytes: write {number}Mi or {number}Gi"),
-        "b" | "B" => bail!("{number} bytes are too few: write {number}Mi or {number}Gi"),
+        "b" | "B" => bail!("{number} bytes is too small: write {number}Mi or {number}Gi"),
         "m" | "u" | "n" => bail!("{unit} means a fraction of a byte: write {number}Mi"),
         _ => Ok(size),
     }

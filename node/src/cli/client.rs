@@ -32,7 +32,7 @@ pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The daemon has accepted a request, but not answered it.
 #[derive(Debug, thiserror::Error)]
-#[error("the daemon did not answer within {} s: restart it, and read its log", READ_TIMEOUT.as_secs())]
+#[error("the daemon did not answer within {} s: check its log, then restart it", READ_TIMEOUT.as_secs())]
 pub(super) struct Unresponsive;
 
 /// Holds the daemon's address and API token.
@@ -92,13 +92,15 @@ impl Client {
                 if let Some(user) = user {
                     return NoDaemon(format!("root has no node in {dir}: leave out `sudo` to use the node of {user}"));
                 }
-                NoDaemon(format!("no daemon is running on {dir}: start one with `{start}`, or name another --data-dir"))
+                NoDaemon(format!(
+                    "no daemon is running on {dir}: start one with `{start}`, or choose another --data-dir"
+                ))
             })?,
         };
         let base = Url::parse(&base)
             .ok()
             .filter(Url::has_host)
-            .with_context(|| format!("{base} is not a valid address of a daemon"))?;
+            .with_context(|| format!("{base} is not a valid daemon address"))?;
         let token = match own_token() {
             Some(token) => token,
             None => data.token()?.to_string(),
@@ -121,7 +123,7 @@ impl Client {
         let read = |name| {
             let join = "join the node's group with `sudo adduser $USER tombolo`, and log in again";
             fs::read_to_string(folder.join(name))
-                .with_context(|| format!("this user may not use the system's node; {join}"))
+                .with_context(|| format!("this user doesn't have permission to use the system's node; {join}"))
         };
         let base = Url::parse(read(system::ADDRESS)?.trim())?;
         match own_token() {
@@ -301,7 +303,7 @@ impl Client {
         let at = self.base.as_str().trim_end_matches('/');
         let response = request.send().await.map_err(|error| {
             if error.is_connect() {
-                anyhow::Error::from(NoDaemon(format!("no daemon answers at {at}")))
+                anyhow::Error::from(NoDaemon(format!("no daemon is responding at {at}")))
             } else {
                 anyhow::Error::from(error).context(format!("the daemon at {at} did not answer"))
             }
@@ -309,7 +311,11 @@ impl Client {
         let status = response.status();
         let bytes = response.bytes().await.context("cannot read the daemon's response")?;
         if status == StatusCode::NO_CONTENT || bytes.is_empty() {
-            return if status.is_success() { Ok(Value::Null) } else { anyhow::bail!("the daemon answered {status}") };
+            return if status.is_success() {
+                Ok(Value::Null)
+            } else {
+                anyhow::bail!("the daemon responded with {status}")
+            };
         }
         let value: Value = serde_json::from_slice(&bytes).context("the daemon's response is not valid JSON")?;
         if status.is_success() {

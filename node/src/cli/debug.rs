@@ -97,7 +97,7 @@ pub(crate) async fn debug(global: &Global, args: &DebugArgs) -> anyhow::Result<(
         return Ok(terminal::print_line(&written.to_string())?);
     }
     terminal::print_line(&format!(
-        "{}: this file has no keys, tokens or data of workloads{}",
+        "{}: this file contains no keys, tokens or workload data{}",
         path.display(),
         if args.anonymous { ", names or addresses" } else { ", but it does include names and addresses" }
     ))?;

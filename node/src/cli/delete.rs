@@ -72,8 +72,8 @@ async fn request_deletion(client: &Client, id: IntentId, deletes_data: bool, tim
     let recorded = tokio::time::timeout(timeout, client.delete(call)).await;
     recorded.with_context(|| {
         format!(
-            "the daemon did not respond within {timeout:?} while deleting intent {id}: `tombolo status` shows whether \
-             its disk is full"
+            "the daemon did not respond within {timeout:?} while deleting intent {id}: run `tombolo status` to check \
+             whether its disk is full"
         )
     })??;
     Ok(())

@@ -39,7 +39,7 @@ pub(crate) async fn drain(global: &Global, DrainArgs { end, delete_data, timeout
         }
     };
     let Ok(response) = tokio::time::timeout(timeout.to_std(), ended).await else {
-        bail!("workloads still run on this node after {timeout}: `tombolo ps` lists them");
+        bail!("workloads are still running on this node after {timeout}: run `tombolo ps` to list them");
     };
     if global.json() {
         return terminal::print_json(&response?);
@@ -48,6 +48,6 @@ pub(crate) async fn drain(global: &Global, DrainArgs { end, delete_data, timeout
     Ok(terminal::print_line(if end {
         "this node is offering its capacity again"
     } else {
-        "this node is drained, and accepts no workloads until you restart it or run `tombolo node drain --end`"
+        "this node is drained, and won't accept workloads until you restart it or run `tombolo node drain --end`"
     })?)
 }

@@ -54,9 +54,9 @@ impl EmptyTable {
         };
         let nodes: Vec<_> = status.supernodes.iter().map(|supernode| supernode.node.to_string()).collect();
         Some(if nodes.is_empty() {
-            format!("{what}; this node knows of no supernode of the domain")
+            format!("{what}; this node doesn't know any of the domain's supernodes")
         } else {
-            format!("{what}: run this command at {} (`tombolo peers` shows its address)", nodes.join(" or "))
+            format!("{what}: run this command on {} (`tombolo peers` shows its address)", nodes.join(" or "))
         })
     }
 }
@@ -81,7 +81,7 @@ mod tests {
         };
         let table = |kept| EmptyTable { text: "there are none", remedy: None, kept };
         let text = format!(
-            "this node isn't a supernode of domain alpha, and only supernodes have this list: run this command at \
+            "this node isn't a supernode of domain alpha, and only supernodes have this list: run this command on \
              {supernode} (`tombolo peers` shows its address)"
         );
         assert_eq!(table(EntriesAt::SupernodesOnly).supernode_hint(&status("node")), Some(text));

@@ -31,8 +31,8 @@ fn lines(explanation: &Explanation, is_verbose: bool) -> Vec<String> {
     let mut lines = vec![format!("{HEADING}{}{HEADING:#} is {}", name.cell(), phase.cell())];
     if let Some(waited) = waited_s.map(Span::secs) {
         lines.push(match remaining_s.map(Span::secs) {
-            Some(remaining) => format!("It has waited for {waited}, and gives up in {remaining}."),
-            None => format!("It has waited for {waited}, and is still trying."),
+            Some(remaining) => format!("It has been waiting for {waited}, and will time out in {remaining}."),
+            None => format!("It has been waiting for {waited}, and is still trying."),
         });
     }
     lines.extend(position.as_ref().map(|it| format!("It is {}.", super::cells::position(it))));
@@ -74,7 +74,9 @@ fn workload_lines(workload: &ExplainedWorkload, has_ended: bool, is_verbose: boo
         lines.push(format!("  {verb} on {}", nodes.join(", ")));
         lines.extend(paths.iter().map(|path| match (&*path.kind, name_of(&path.via)) {
             ("supernode", via) => format!("  traffic is relayed by the supernode {via}"),
-            ("relayed", via) => format!("  traffic to {via} passes another member of the pool, which can't read it"),
+            ("relayed", via) => {
+                format!("  traffic to {via} is relayed by another member of the pool, which can't read it")
+            }
             ("punched", via) => format!("  traffic goes directly to {via}, using hole punching"),
             (_, via) => format!("  traffic goes directly to {via}"),
         }));

@@ -226,7 +226,9 @@ async fn propose(global: &Global, command: ProposeCommand) -> anyhow::Result<()>
             let StatuteArgs { policy, closed, least_term } = statute;
             let statute = StatuteBody { policy, closed, least_term };
             if statute == StatuteBody::default() {
-                return Err(WrongUsage("nothing to change: give --policy, --closed or --least-term".to_owned()).into());
+                return Err(
+                    WrongUsage("nothing to change: specify --policy, --closed or --least-term".to_owned()).into()
+                );
             }
             (federation, ProposeBody::ChangePolicy { statute, lasts: Some(lasts) })
         }
@@ -255,7 +257,9 @@ async fn only_federation(global: &Global, network: Option<&str>) -> anyhow::Resu
     fitting.retain(|it| it.state == State::Activated.name() && has_network(it));
     match (fitting.as_slice(), network) {
         ([only], _) => Ok(only.id.to_string()),
-        ([], Some(name)) => anyhow::bail!("no federation of this domain has a network '{}'", name.escape_debug()),
+        ([], Some(name)) => {
+            anyhow::bail!("none of this domain's federations has a network named '{}'", name.escape_debug())
+        }
         ([], None) => anyhow::bail!(
             "a network needs an activated federation: create one with `tombolo federation propose create NAME --members PARTNERS`"
         ),

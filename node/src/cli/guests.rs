@@ -13,9 +13,10 @@ use super::{
 /// Returns the lines for `status`.
 pub(super) fn summary(lending: &LendingStatus) -> impl Iterator<Item = String> {
     let preemptible = || lending.guests.iter().filter(|guest| guest.notice.is_some() && guest.deadline.is_none());
-    let running = named(preemptible())
-        .zip(preemptible().filter_map(|guest| guest.notice).max())
-        .map(|(names, notice)| format!("hosts {names}: `tombolo lend --pause` takes the machine back within {notice}"));
+    let running =
+        named(preemptible()).zip(preemptible().filter_map(|guest| guest.notice).max()).map(|(names, notice)| {
+            format!("hosting {names}: run `tombolo lend --pause` to get the machine back within {notice}")
+        });
     let hours = lending.hours.as_deref().map(|text| format!("the machine is lent {}", hours(text)));
     let withheld = Some(lending.withheld.0).filter(|amounts| *amounts != Resources::default());
     let withheld = withheld.map(|it| format!("capacity reserved for programs outside Tombolo: {}", capacity(&it, &[])));
@@ -35,7 +36,7 @@ pub(super) fn closure(lending: &LendingStatus) -> Option<String> {
     lending.closed.then(|| match lending.resumes_at {
         Some(time) => format!("the machine is outside its lending hours until {}", time_of_day(time)),
         None => {
-            "the machine is never lent, because no period of its lending hours is longer than the notice: lengthen \
+            "the machine is never lent, because none of its lending periods is longer than the notice period: extend \
              the hours with `tombolo lend --hours`, or shorten the notice with `--notice`"
                 .to_owned()
         }
@@ -61,8 +62,8 @@ pub(super) fn leaving(lending: &LendingStatus) -> Option<String> {
 pub(super) fn staying(lending: &LendingStatus) -> Option<String> {
     let names = named(lending.guests.iter().filter(|guest| lending.closed && guest.notice.is_none()))?;
     Some(format!(
-        "{names} will keep running, because contracts without a notice can't be preempted: `tombolo node drain` stops \
-         all workloads"
+        "{names} will keep running, because contracts without a notice period can't be preempted: run `tombolo node \
+         drain` to stop all workloads"
     ))
 }
 

@@ -28,7 +28,7 @@ const HABITS: [(&[&str], &str); 19] = [
         "workload ports are already reachable on this machine: `tombolo port` lists them, and can open a port to \
          other machines",
     ),
-    (&["plan", "validate", "config", "diff"], "`tombolo submit --dry-run FILE` checks a file, and runs nothing"),
+    (&["plan", "validate", "config", "diff"], "`tombolo submit --dry-run FILE` checks a file without running it"),
     (&["attach", "ssh", "shell"], "`tombolo exec NAME -- sh` opens a shell in a container"),
     (
         &["images", "image", "push", "pull", "login"],
@@ -51,10 +51,10 @@ const EXEC_ADVICE: &str =
 
 /// A command, an option of other programs, and the advice for it. An empty option stands for a word too many.
 const ARGUMENTS: [(&str, &str, &str); 4] = [
-    ("submit", "-f", "name the files without `-f`: `tombolo submit FILE`"),
+    ("submit", "-f", "list the files without `-f`: `tombolo submit FILE`"),
     ("exec", "", EXEC_ADVICE),
     ("scale", "--replicas", "write only the number: `tombolo scale NAME 3`"),
-    ("delete", "--all", "name the intents: `tombolo delete NAME NAME`; `tombolo intents` lists them"),
+    ("delete", "--all", "list the intents to delete: `tombolo delete NAME NAME`; `tombolo intents` lists them"),
 ];
 
 /// Commands that are lists themselves, so that `list` after them adds nothing.

@@ -144,7 +144,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
         let usage = usage.iter().flat_map(|usage| &usage.replicas).find(|it| it.workload == workload.name);
         terminal::print_line(&format!("{name}: {}", describe(workload, usage)))?;
         if let Some(names) = services::sharing(&services, &workload.workload) {
-            terminal::print_line(&format!("{name}: has the services {names}"))?;
+            terminal::print_line(&format!("{name}: runs the services {names}"))?;
         }
         workload.notes.iter().try_for_each(|note| terminal::print_line(&format!("{name}: {}", note.cell())))?;
         if let Some(silent) = &workload.silent {

@@ -66,12 +66,12 @@ fn outcome(job: &Intent, tasks: &Tasks) -> String {
             .filter(|workload| workload.status == "Failed")
             .find_map(|workload| workload.reason.as_ref());
         let reason =
-            names::in_text(&own.or(job.reason.as_ref()).map_or_else(|| "it is deleted".to_owned(), Cell::cell));
+            names::in_text(&own.or(job.reason.as_ref()).map_or_else(|| "it was deleted".to_owned(), Cell::cell));
         text = if tasks.count == 1 { reason } else { format!("{text}, {left} left: {reason}") };
     }
     match (tasks.succeeded == tasks.count, tasks.count) {
         (true, 1) => "succeeded".to_owned(),
-        (false, 2..) if job.phase != "Deleted" => format!("{text}; `tombolo job retry {name}` runs them again"),
+        (false, 2..) if job.phase != "Deleted" => format!("{text}; run `tombolo job retry {name}` to try them again"),
         _ => text,
     }
 }

@@ -93,7 +93,7 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
     if !node.can_be_supernode() {
         client.learn_names().await;
         bail!(
-            "only a supernode accepts invitations of other domains: run the same command {}. All members can \
+            "only a supernode can accept invitations from other domains: run the same command {}. All members can \
              then use the lender's capacity",
             node.place_of_supernode()
         );
@@ -133,7 +133,7 @@ async fn accept(client: &Client, body: &BorrowBody, lends: bool) -> anyhow::Resu
         && let Ok(response) = client.post("/v1/loans/reply", body).await
     {
         let InvitationReply { token, to } = response::read(&response)?;
-        let (to, then) = (to.cell(), if lends { ", and then repeat yours" } else { "" });
+        let (to, then) = (to.cell(), if lends { ", and then run your own command again" } else { "" });
         terminal::eprint_line(&format!(
             "note: if {to} can't be reached but this machine can, send {to} this command{then}:\ntombolo join {token}\n"
         ));
@@ -173,7 +173,9 @@ async fn describe_loan(
     };
     terminal::print_line(&fact("borrows", &format!("{amounts}\n{}", prices(&offers))))?;
     if let Some(notice) = offers.iter().filter_map(|offer| lending_terms(offer).notice).min() {
-        let text = format!("of {notice} for your workloads to save and leave, whenever the owner needs the machine");
+        let text = format!(
+            "of {notice} for your workloads to save their work and shut down when the owner needs the machine back"
+        );
         terminal::print_line(&fact("notice", &text))?;
     }
     terminal::print_line(&fact("from", &format!("{name}, whose operator can read the data of your workloads")))?;
@@ -239,8 +241,8 @@ async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow
     let name = domain.name.cell();
     ensure!(
         node.status.domain.key == domain.key,
-        "this machine has a node of another domain already, and a node can't change its domain: to add a second \
-         node as a member of {name}, choose another --data-dir; to only borrow capacity, ask for an invitation from \
+        "this machine already has a node in another domain, and a node can't change its domain: to add a second node \
+         as a member of {name}, choose another --data-dir; to only borrow capacity, ask for an invitation from \
          `tombolo lend`"
     );
     if !is_new && node.status.warnings.iter().any(|warning| warning.kind == WarningKind::Certificate.name()) {
@@ -253,7 +255,10 @@ async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow
     if global.json() {
         return terminal::print_json(&node.status);
     }
-    terminal::print_line(&fact("member", &format!("of domain {name}, whose nodes use each other's offers")))?;
+    terminal::print_line(&fact(
+        "member",
+        &format!("of domain {name}, whose nodes share their capacity with each other"),
+    ))?;
     let own: Vec<Flavour> = node.client()?.read("/v1/flavours").await?;
     for offer in own.iter().filter(|offer| offer.characteristics.runtimes.is_some()) {
         terminal::print_line(&fact("offers", &capacity(&offer.characteristics.base.0, &[offer])))?;

@@ -144,7 +144,7 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
 
 fn confirm_replacement(to: &str) -> anyhow::Result<()> {
     if io::stdin().is_terminal() && io::stderr().is_terminal() {
-        let question = format!("Stop the workloads of {to}, and give its loans and data to a new key?");
+        let question = format!("Stop the workloads of {to}, and transfer its loans and data to a new key?");
         anyhow::ensure!(terminal::confirm(&question)?, "the loan was not changed");
     }
     Ok(())
@@ -160,8 +160,8 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
     let lends = args.to.is_none() || is_new && !args.no_offer && (has_offer || args.has_terms());
     if !lends && args.has_terms() && node.can_be_supernode() {
         let text = format!(
-            "an invitation to a pool has no terms of its own: set the terms for all members with `tombolo lend \
-             --pool {name}`, or for a member that has joined with `tombolo lend --to NAME`"
+            "an invitation to a pool can't set lending terms: set the terms for all members with `tombolo lend --pool \
+             {name}`, or for a member that has joined with `tombolo lend --to NAME`"
         );
         return Err(WrongUsage(text).into());
     }
@@ -243,7 +243,7 @@ async fn prepare(node: &mut ReadyNode<'_>, args: &LendArgs, offers: bool) -> any
         }
         node.client()?.learn_names().await;
         anyhow::bail!(
-            "only a supernode invites other domains: run `{}` {}",
+            "only a supernode can invite other domains: run `{}` {}",
             args.for_member(&node.status.id.to_string()),
             node.place_of_supernode()
         );

@@ -308,7 +308,7 @@ async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow:
     }
     if found.len() > MAX_FILES {
         bail!(
-            "{} files are too many: a revision may have at most {MAX_FILES}, so pack them into an archive",
+            "too many files ({}): a revision can have at most {MAX_FILES}, so pack them into an archive",
             found.len()
         );
     }
@@ -363,7 +363,7 @@ fn snapshot(path: &Path) -> anyhow::Result<PathBuf> {
     }
     let commit = std::fs::read_to_string(path.join("refs/main")).unwrap_or_default();
     if commit.is_empty() || !commit.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        bail!("the cached model has no revision main: publish one of the folders in {}", snapshots.display());
+        bail!("the cached model has no 'main' revision: publish one of the folders in {}", snapshots.display());
     }
     Ok(snapshots.join(commit))
 }

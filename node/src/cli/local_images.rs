@@ -259,7 +259,8 @@ async fn send(
 ) -> anyhow::Result<Digest> {
     let name = unescaped(name).cell();
     terminal::eprint_line(&format!(
-        "note: providers get your local image {name} and can read its contents, even in another organisation"
+        "note: providers will receive your local image {name} and can read its contents, even if they are in another \
+         organisation"
     ));
     let imported = import(client, input, item, revision).await.with_context(|| format!("cannot import {name}"))?;
     if imported.new_bytes > 0 {

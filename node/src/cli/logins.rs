@@ -40,8 +40,8 @@ impl LoginArgs {
     pub(crate) async fn refresh(&self, client: &Client, tasks: &Tasks, retry: &mut RetryBody) {
         if tasks.shares_logins && !self.with_registry_auth {
             return terminal::eprint_line(
-                "note: providers get the registry logins that were sent earlier; pass --with-registry-auth to send \
-                 your current ones",
+                "note: providers will receive the registry logins that were sent earlier; pass --with-registry-auth \
+                 to send your current ones",
             );
         }
         let mut uploader = Uploader::new(client, self);

@@ -91,7 +91,9 @@ pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()>
         let replica = source.intent.workloads.iter().find(|it| Some(&it.name) == log.workload.as_ref());
         let replica = replica.map(|it| services::name_of(&services, it)).filter(|name| workload != Some(*name));
         if let Some(replica) = replica.filter(|_| !std::mem::replace(&mut has_noted, true)) {
-            note(&format!("this is the log of '{replica}', one of {replicas} replicas; --workload NAME shows another"));
+            note(&format!(
+                "this is the log of '{replica}', one of {replicas} replicas; use --workload NAME to see another"
+            ));
         }
         let reread = match position.last.as_ref().filter(|_| args.follow && !log.lines.is_empty()) {
             Some(last) => source.line(last.seq).await,

@@ -58,7 +58,7 @@ fn notes(report: &audit::Report) -> Vec<String> {
         notes.push(format!("archived: {} in {}", count(contracts, "contract"), count(report.archives.len(), "file")));
     }
     for archive in &report.absent_archives {
-        notes.push(format!("not verified: {}; name its folder with --archives", described(archive)));
+        notes.push(format!("not verified: {}; specify its folder with --archives", described(archive)));
     }
     if report.not_compared > 0 {
         notes.push(format!("not compared: {}, because an archive is missing", count(report.not_compared, "contract")));
@@ -118,20 +118,20 @@ fn print_copied(global: &Global, copied: &CopyReport) -> anyhow::Result<()> {
     }
     let CopyReport { node, dir, last_batch, components, library, results, left_out, bytes, absent_archives } = copied;
     terminal::print_line(&format!("node    {node}"))?;
-    let library = if *library > 0 { format!("{library} files of the library, ") } else { String::new() };
+    let library = if *library > 0 { format!("{library} library files, ") } else { String::new() };
     let results = if *results > 0 { format!("the results of {}, ", count(*results, "job")) } else { String::new() };
     let content = format!(
         "{bytes} bytes: the ledger up to batch {last_batch}, {components} components, {library}{results}keys, settings"
     );
     terminal::print_line(&format!("copied  {} ({content})", dir.display()))?;
     if left_out.library {
-        terminal::print_line("lacks   the files of the library and the input of jobs; pass --library to include them")?;
+        terminal::print_line("skipped library files and job inputs; pass --library to include them")?;
     }
     if left_out.results {
-        terminal::print_line("lacks   the results and checkpoints of jobs; pass --results to include them")?;
+        terminal::print_line("skipped job results and checkpoints; pass --results to include them")?;
     }
     for archive in absent_archives {
-        terminal::print_line(&format!("lacks   {}, which is not in the node's folder `archives`", described(archive)))?;
+        terminal::print_line(&format!("skipped {}, which is not in the node's `archives` folder", described(archive)))?;
     }
     Ok(())
 }

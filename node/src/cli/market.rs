@@ -192,12 +192,12 @@ async fn offer(global: &Global, file: &Path) -> anyhow::Result<()> {
     offer.resolve_paths(|named| {
         let path = path::absolute(folder.join(home::expand(Path::new(named))))?;
         fs::metadata(&path).with_context(|| format!("cannot find {}, which {name} refers to", path.display()))?;
-        path.to_str().map(str::to_owned).with_context(|| format!("the path {} is not Unicode", path.display()))
+        path.to_str().map(str::to_owned).with_context(|| format!("the path {} is not valid UTF-8", path.display()))
     })?;
     if let Some(Access { account: AccountSource::Commands { create, remove }, .. }) = &offer.access {
         for program in iter::once(create).chain(remove) {
             let is_program = fs::metadata(program).is_ok_and(|file| file.permissions().mode() & 0o111 != 0);
-            ensure!(is_program, "{program} is not a program: make it executable with `chmod +x {program}`");
+            ensure!(is_program, "{program} is not executable: run `chmod +x {program}`");
         }
     }
     let response = Client::find(global)?.post("/v1/flavours", &offer).await?;

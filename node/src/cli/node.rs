@@ -205,7 +205,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         ))?;
     }
     if !created.has_usual_port {
-        terminal::print_line("port    another program uses port 7401, so this node will listen on other ports")?;
+        terminal::print_line("port    another program is using port 7401, so this node will listen on other ports")?;
     }
     if let Some(offered) = created.offered {
         let amounts = if in_cluster {
@@ -303,7 +303,7 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
         tracing::warn!(
             files,
             needed,
-            "the limit of open files is too low for the maximum number of connections (see `ulimit -n`)"
+            "the open file limit is too low for the maximum number of connections (see `ulimit -n`)"
         );
     }
     if let Some(role) = role.or_else(|| configured.map(Role::from)) {

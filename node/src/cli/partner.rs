@@ -247,7 +247,7 @@ async fn invite(global: &Global, name: String, ttl: Span) -> anyhow::Result<()> 
     let body = PartnerInviteBody { name, ttl: Some(ttl) };
     let response = Client::find(global)?.post("/v1/partners/invite", &body).await?;
     let PartnerInvited { token, command, warning, .. } = response::read(&response)?;
-    let place = format!("at a supernode of the other domain within {ttl}");
+    let place = format!("on a supernode of the other domain within {ttl}");
     Invitation { token, command, warning, place }.print(global, &response)
 }
 
@@ -301,7 +301,7 @@ async fn leave_plan(global: &Global, name: &str) -> anyhow::Result<()> {
     let response = Client::find(global)?.get(path(name)?.push("leave-plan")).await?;
     response::print_response(global, &response, |obstacles: Vec<Obstacle>| {
         let steps = (1..).zip(&obstacles).map(|(number, Obstacle { what, command })| {
-            let how = command.as_ref().map_or_else(|| format!("only {name} can end this"), Cell::cell);
+            let how = command.as_ref().map_or_else(|| format!("only {name} can do this step"), Cell::cell);
             format!("\n  {number}. {}\n       {how}", what.cell())
         });
         format!("steps to end the partnership with {name}, in this order:{}", steps.collect::<String>())

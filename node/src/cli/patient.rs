@@ -40,7 +40,7 @@ impl<'a> PatientClient<'a> {
             match self.client.get(path.clone()).await {
                 Err(error) if self.has_answered && is_restarting(&error) => {
                     if !std::mem::replace(&mut is_away, true) {
-                        terminal::eprint_line("tombolo: the daemon doesn't answer: waiting for it");
+                        terminal::eprint_line("tombolo: the daemon isn't responding: waiting for it");
                     }
                 }
                 answer => {

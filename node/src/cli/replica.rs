@@ -22,7 +22,7 @@ impl ReplicaArgs {
         let (name, workload) = match name.split_once('/') {
             None => (name, self.workload.clone()),
             Some(_) if self.workload.is_some() => {
-                return Err(WrongUsage(format!("{name} names a task, so leave out --workload")).into());
+                return Err(WrongUsage(format!("{name} refers to a single task, so leave out --workload")).into());
             }
             Some((name, task)) => (name, Some(replica_of_task(client, name, task).await?)),
         };

@@ -83,7 +83,7 @@ fn by_workload(counts: Vec<Count>, known: &BTreeMap<String, u16>) -> Result<BTre
             (None, [first, ..]) => {
                 let all = names.join(", ");
                 return Err(WrongUsage(format!(
-                    "the intent has the workloads {all}: name one, as in {first}={number}"
+                    "the intent has several workloads ({all}): choose one, as in {first}={number}"
                 )));
             }
         };

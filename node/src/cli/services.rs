@@ -32,7 +32,7 @@ pub(super) fn print_restarts(IntentServices { services, .. }: &IntentServices, b
         let mut changed = services.iter().filter(|it| before.contains(&it.name) != after.contains(&it.name));
         if let Some(other) = changed.find(|it| it.workload == service.workload) {
             let [name, other] = [service, other].map(|it| it.name.cell());
-            terminal::eprint_line(&format!("note: {name} restarts, because it shares a workload with {other}"));
+            terminal::eprint_line(&format!("note: {name} will restart too, because it shares a workload with {other}"));
         }
     }
 }

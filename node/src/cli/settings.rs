@@ -67,7 +67,8 @@ impl Settings {
         if text != self.text {
             ensure!(
                 !self.is_read_only,
-                "cannot change {name}, because {path} is read-only: change it at the file's source, and restart the node"
+                "cannot change {name}, because {path} is read-only: change it wherever that file is managed, and \
+                 restart the node"
             );
             self.text = text;
             self.changes.push(name.to_owned());
@@ -105,8 +106,9 @@ impl Settings {
         }
         ensure!(
             !self.is_read_only,
-            "only a supernode has partners, and {} is read-only: set `role = \"supernode\"` at the file's source, and \
-             restart the node. With the Helm chart, run `helm upgrade` with `--reuse-values --set role=supernode`",
+            "only a supernode can have partners, and {} is read-only: set `role = \"supernode\"` wherever that file \
+             is managed, and restart the node. With the Helm chart, run `helm upgrade` with `--reuse-values --set \
+             role=supernode`",
             self.path.display()
         );
         self.change("role to supernode", |text| with_setting(text, "", "role", Role::Supernode.name()))
@@ -120,7 +122,7 @@ impl Settings {
             [] => ((*last).to_owned(), "its value"),
             _ => (format!("{} and {last}", others.join(", ")), "their values"),
         };
-        Some(format!("{names} of {}, until you change {them} there", self.path.display()))
+        Some(format!("{names} in {}, until you change {them} there", self.path.display()))
     }
 }
 

@@ -77,7 +77,7 @@ impl<'a> ReadyNode<'a> {
             if !data.has_node()? {
                 create(global, data, new, domain, offers).await?;
             } else if new.domain.is_some() || !new.listen.is_empty() {
-                terminal::eprint_line("note: this machine has a node already, so --domain and --listen are ignored");
+                terminal::eprint_line("note: this machine already has a node, so --domain and --listen are ignored");
             }
             started = background::ensure_running(global, data).await?;
         }

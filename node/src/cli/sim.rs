@@ -95,8 +95,8 @@ pub(crate) fn start() -> anyhow::Result<()> {
     }
     let program = program::find(PROGRAM).with_context(|| {
         format!(
-            "found no program {PROGRAM}: run `cargo install --path {SOURCE} --locked` in Tombolo's source folder, or `cargo install \
-             --git URL {PROGRAM}` with the URL from which you installed tombolo"
+            "cannot find the program {PROGRAM}: run `cargo install --path {SOURCE} --locked` in Tombolo's source \
+             folder, or `cargo install --git URL {PROGRAM}` with the URL from which you installed tombolo"
         )
     })?;
     let error = Command::new(&program).args(without_sim(env::args_os().skip(1))).exec();
@@ -118,8 +118,8 @@ fn build(own: &Path, root: &Path) -> anyhow::Result<()> {
             command.env_remove(&name);
         }
     }
-    let status = command.status().context("cannot build the simulator: cargo does not start")?;
-    if status.success() { Ok(()) } else { bail!("cannot build the simulator: cargo ended with {status}") }
+    let status = command.status().context("cannot build the simulator: cargo could not be started")?;
+    if status.success() { Ok(()) } else { bail!("cannot build the simulator: cargo failed with {status}") }
 }
 
 /// Returns this program's arguments without the word `sim`.

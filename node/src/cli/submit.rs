@@ -272,7 +272,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     if !args.waits() {
         if !global.json() && io::stdout().is_terminal() {
             let list = global.command("tombolo intents");
-            terminal::eprint_line(&format!("{DIM}`{list}` shows its state and its address{DIM:#}"));
+            terminal::eprint_line(&format!("{DIM}run `{list}` to see its state and address{DIM:#}"));
         }
         return Ok(());
     }
@@ -291,8 +291,8 @@ async fn refuse_taken_names(client: &Client, intents: &[Described]) -> anyhow::R
         if intents::named(client, &intent.name).await?.iter().any(intents::is_live) {
             let name = intent.name.cell();
             bail!(
-                "the intent '{name}' exists already: pass `--replace` to update it, or `--name NAME` to run a \
-                 second one"
+                "the intent '{name}' already exists: pass `--replace` to update it, or `--name NAME` to run a second \
+                 one"
             )
         }
     }
@@ -343,7 +343,7 @@ async fn print_notes(
     let (all, name) = (intents::named(client, &intent.name).await?, intent.name.cell());
     if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|it| intents::is_live(it)).count() > 1 {
         terminal::eprint_line(&format!(
-            "note: another intent '{name}' is live, and the name refers to the new one from now on; pass \
+            "note: another intent named '{name}' is still active, but the name now refers to the new one; pass \
              `--replace` to update an existing intent instead"
         ));
     }
@@ -363,7 +363,7 @@ async fn print_notes(
             .for_each(|note| terminal::eprint_line(&format!("note: {}: {}", replica.name.cell(), note.cell())));
     }
     for note in all.iter().filter(|it| !ids.contains(&it.id)).flat_map(intents::notes_of_kept) {
-        terminal::eprint_line(&format!("note: an earlier '{name}' has left data: {note}"));
+        terminal::eprint_line(&format!("note: an earlier '{name}' left data behind: {note}"));
     }
     Ok(())
 }
@@ -417,7 +417,9 @@ fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     for path in paths {
         if is_like_image(path) && path.try_exists().is_ok_and(|exists| !exists) {
             let word = path.display();
-            bail!("cannot read {word}: there is no such file; `tombolo submit --image {word}` runs an image");
+            bail!(
+                "cannot read {word}: there is no such file; if you meant an image, run `tombolo submit --image {word}`"
+            );
         }
         if !path.is_dir() {
             files.push(path.clone());
@@ -435,7 +437,7 @@ fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
         inside.retain(is_text);
         if inside.iter().any(|file| file.file_stem().is_some_and(|name| name == "kustomization")) {
             let folder = path.display();
-            bail!("{folder} is for Kustomize: run `kubectl kustomize {folder} | tombolo submit --name NAME -`");
+            bail!("{folder} is a Kustomize folder: run `kubectl kustomize {folder} | tombolo submit --name NAME -`");
         }
         if path.join("Chart.yaml").exists() {
             let folder = path.display();

@@ -72,7 +72,7 @@ pub(crate) async fn subscription(global: &Global, command: SubscriptionCommand) 
             response::print_response(global, &response, |Subscription { offers, last, .. }| {
                 let (new, changed, vanished) =
                     last.map_or((0, 0, 0), |last| (last.new.len(), last.changed.len(), last.vanished.len()));
-                format!("{offers} offers: {new} new, {changed} changed, {vanished} vanished")
+                format!("{offers} offers: {new} new, {changed} changed, {vanished} removed")
             })
         }
         SubscriptionCommand::Remove { id } => {

@@ -35,9 +35,7 @@ pub(crate) fn init(needs_docker: bool) -> anyhow::Result<()> {
         ensure!(has_group, "there is no group 'docker': install Docker first");
         fs::create_dir_all(Path::new(WITH_DOCKER).parent().unwrap_or(Path::new("/")))?;
         fs::write(WITH_DOCKER, "[Service]\nSupplementaryGroups=docker\n").context("cannot change the service")?;
-        terminal::eprint_line(
-            "the service belongs to the group docker from now on, which is equivalent to root access",
-        );
+        terminal::eprint_line("the service is now in the docker group, which is equivalent to root access");
         command.args(["-g", USER, "-G", "docker"]);
     }
     let arguments = std::env::args().skip(1).filter(|argument| argument != "--system");
@@ -196,7 +194,7 @@ fn folder_check(home: &Path, folder: &Path) -> Check {
             .map(|path| shell_words::quote(&path.to_string_lossy()).into_owned());
         format!("`mkdir -p {parent}; printf '%s\\n' {lines} >{file}`")
     };
-    let remedy = format!("{change}; then `systemctl --user daemon-reload`, and restart the service");
+    let remedy = format!("{change}; then run `systemctl --user daemon-reload`, and restart the service");
     Check::warning(ID, found, remedy)
 }
 

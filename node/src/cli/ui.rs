@@ -35,7 +35,7 @@ pub(crate) async fn ui(global: &Global, args: &UiArgs) -> anyhow::Result<()> {
         let name = format!("screen-{:06x}", rand::random::<u32>() >> 8);
         let body = TokenBody { name: name.clone(), user: None, scope: Scope::Read, ttl: Some(args.ttl) };
         let NewToken { token, .. } = response::read(&client.post("/v1/tokens", &body).await?)?;
-        let revoke = format!("`tombolo token revoke {name}` disables this link");
+        let revoke = format!("to disable this link, run `tombolo token revoke {name}`");
         return show(global, &client.link(&format!("token={token}&scope=read")), &revoke);
     }
     let tunnel = tunnel(client.port());
@@ -48,7 +48,7 @@ pub(crate) async fn ui(global: &Global, args: &UiArgs) -> anyhow::Result<()> {
     if is_here {
         let link = link(None).await?;
         if open(&link) {
-            return show(global, &link, "the dashboard opens in your browser; the link works once");
+            return show(global, &link, "opening the dashboard in your browser; the link only works once");
         }
     }
     let link = link(Some(BY_HAND)).await?;

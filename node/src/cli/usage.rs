@@ -113,7 +113,7 @@ pub(crate) async fn usage(global: &Global, args: UsageArgs) -> anyhow::Result<()
     } else if !rows.is_empty() {
         print_table(&by, &rows)?;
     } else if filters.iter().any(|(_, value)| value.is_some()) {
-        terminal::print_line("no usage matches these options: `tombolo usage` lists all of it")?;
+        terminal::print_line("no usage matches these options: run `tombolo usage` to list all usage")?;
     } else {
         terminal::print_line("there is no usage yet")?;
     }

@@ -32,7 +32,8 @@ pub(crate) async fn user(global: &Global, command: UserCommand) -> anyhow::Resul
             let changed = client.post(path, &limit.body()).await?;
             if known.iter().all(|user| user.name != name) {
                 terminal::eprint_line(&format!(
-                    "note: the user '{name}' was unknown until now: check the name with `tombolo user list`"
+                    "note: '{name}' is a new user: if you meant an existing one, check the name with `tombolo user \
+                     list`"
                 ));
             }
             if global.json() {

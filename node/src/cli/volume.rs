@@ -139,7 +139,7 @@ async fn list(global: &Global, ListArgs { hosted, table }: &ListArgs) -> anyhow:
 
 fn parse_size(text: &str) -> anyhow::Result<Quantity> {
     let size = amounts::bytes(text)?;
-    anyhow::ensure!(size >= Quantity::bytes(1 << 20), "give at least 1Mi, such as 500Mi or 20Gi");
+    anyhow::ensure!(size >= Quantity::bytes(1 << 20), "use a size of at least 1Mi, such as 500Mi or 20Gi");
     Ok(size)
 }
 

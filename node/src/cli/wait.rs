@@ -50,7 +50,7 @@ pub(crate) async fn wait(global: &Global, args: WaitArgs) -> anyhow::Result<()> 
             None => client.get(path).await?,
             Some(limit) => timeout(remaining + MARGIN, client.get(path))
                 .await
-                .map_err(|_| anyhow::anyhow!("the daemon still doesn't answer after {limit}"))??,
+                .map_err(|_| anyhow::anyhow!("the daemon still isn't responding after {limit}"))??,
         };
         let intent: Intent = read(&response)?;
         after = intent.version.unwrap_or(0);

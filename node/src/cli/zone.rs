@@ -199,7 +199,7 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
             print_confirmation(global, &response, &format!("stopped sharing zone {zone} with federation {federation}"))
         }
         ZoneCommand::Share { partner: None, .. } | ZoneCommand::Unshare { partner: None, .. } => {
-            Err(WrongUsage("give --partner, or a zone and --federation".to_owned()).into())
+            Err(WrongUsage("specify --partner, or a zone and --federation".to_owned()).into())
         }
         ZoneCommand::Share { zone, partner: Some(partner), limit, guaranteed, .. } => {
             let what = format!("shared {} with {partner}", name_or_all(zone.as_deref()));

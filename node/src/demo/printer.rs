@@ -97,9 +97,9 @@ impl Printer {
 
     /// Names the commands with which a reader goes on.
     pub(super) fn next_steps(self) -> anyhow::Result<()> {
-        self.print(&format!("All these nodes and their pages are gone now. {HEADING}Next:{HEADING:#}"))?;
+        self.print(&format!("The demo's nodes and their web pages have been removed. {HEADING}Next:{HEADING:#}"))?;
         if std::env::var_os("CARGO").is_some() {
-            self.print(&format!("  {DIM}(in this folder, `cargo run --` stands for `tombolo`){DIM:#}"))?;
+            self.print(&format!("  {DIM}(in this folder, use `cargo run --` in place of `tombolo`){DIM:#}"))?;
         }
         let width = NEXT_STEPS.iter().map(|(command, _)| command.len()).max().unwrap_or_default();
         NEXT_STEPS

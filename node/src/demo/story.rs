@@ -272,7 +272,7 @@ fn contains_any(directory: &Path, needles: &[Vec<u8>]) -> anyhow::Result<bool> {
 /// Fetches the workload's page from the address that the consumer returns.
 pub(super) async fn fetch(printer: &Printer, intent: &Intent) -> anyhow::Result<String> {
     let endpoint = intent.workloads.first().and_then(|workload| workload.endpoints.first());
-    let url = &endpoint.context("the workload runs, but has no endpoint")?.url;
+    let url = &endpoint.context("the workload is running, but has no endpoint")?.url;
     let response = reqwest::get(url).await.with_context(|| format!("cannot fetch {url}"))?.error_for_status()?;
     let page = response.text().await?.trim_end().to_owned();
     printer.verbose().print_detail("address", url)?;

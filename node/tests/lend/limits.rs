@@ -136,5 +136,5 @@ async fn loans_tell_stored_data_from_reserved_storage() {
         "  workloads: [{ name: web, wasm: ./hello.wasm, resources: { cpu: 100m, memory: 64Mi, storage: 500Mi } }]\n";
     mira.run(&["submit", "--wait", support::intent(&sandbox, "large", spec).to_str().unwrap()]).await;
     let listed = ben.run(&["loans"]).await;
-    assert!(listed.contains("/1Gi") && listed.contains("mira really stores 0"), "{listed}");
+    assert!(listed.contains("/1Gi") && listed.contains("mira is only using 0"), "{listed}");
 }

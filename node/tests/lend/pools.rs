@@ -31,7 +31,7 @@ async fn members_trade_directly_until_the_loan_to_the_pool_ends() {
     let [ben, carla, mira] = campus(&sandbox).await;
     until(async || loans(&mira).await == ["borrowed carla active"]).await;
     let typo = ben.0.command(&["lend", "--pool", "campsu", "--to", "dan"]).await.unwrap();
-    refused(&typo, 1, &["only in campus", "--yes"]);
+    refused(&typo, 1, &["it belongs to campus", "--yes"]);
     refused(&mira.0.command(&["lend", "--pool", "campus", "--to", "dan"]).await.unwrap(), 1, &["only ben"]);
     ben.run(&["node", "stop"]).await;
 

@@ -62,7 +62,7 @@ async fn a_new_laptop_gets_the_limit_and_the_data_of_a_stolen_one() {
 
     let token = ben.run(&["lend", "--to", "mira", "--replace"]).await;
     until(async || ben.active_contracts().await.is_empty()).await;
-    refused(&stolen.0.command(&["join", &token]).await.unwrap(), 1, &["for a new key"]);
+    refused(&stolen.0.command(&["join", &token]).await.unwrap(), 1, &["with a new key"]);
     let (joined, _) = new.first(&["join", &token]).await;
     assert!(joined.contains("cpu 1,"), "{joined}");
     new.run(&submit).await;

@@ -31,7 +31,7 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
     let sells = config.runtime.containers == ContainerEngine::Kubernetes;
     let buys = config.virtual_nodes.enabled;
     if !sells && !buys {
-        return vec![Check::skipped(ID, "this node uses no Kubernetes cluster")];
+        return vec![Check::skipped(ID, "this node doesn't use a Kubernetes cluster")];
     }
     let roles = [(sells, PROVIDER), (buys, VIRTUAL_NODES)].into_iter().filter(|(used, _)| *used);
     let wanted = roles.flat_map(|(_, (manifest, role))| rights(manifest, role));
@@ -96,7 +96,7 @@ fn access(missing: &[Right]) -> Check {
         return Check::ok(ID, "this node's service account has all the permissions in the chart");
     }
     let names: Vec<_> = missing.iter().map(ToString::to_string).collect();
-    let found = format!("the account of this node may not {}", names.join(", "));
+    let found = format!("this node's service account isn't allowed to {}", names.join(", "));
     Check::failed(ID, found, "apply the ClusterRoles of `deploy/kubernetes` again, or update the chart")
 }
 
@@ -115,7 +115,7 @@ fn purchases(config: &Config, autoscaler: Option<&str>) -> Check {
             )
         }
         Some(pod) => Check::ok(ID, format!("{pod} tries first")),
-        None => Check::ok(ID, "no autoscaler runs in the cluster"),
+        None => Check::ok(ID, "no autoscaler is running in the cluster"),
     }
 }
 
@@ -137,7 +137,7 @@ mod tests {
         assert_eq!(access(&[]).result, Outcome::Ok);
         assert_eq!(
             access(&[right("list"), right("watch")]).found,
-            "the account of this node may not list nodes, watch nodes"
+            "this node's service account isn't allowed to list nodes, watch nodes"
         );
     }
 

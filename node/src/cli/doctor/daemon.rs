@@ -38,7 +38,7 @@ pub(super) async fn checks(global: &Global, config: Option<&Config>) -> Vec<Chec
     let read = async {
         let client = Client::find(global)?;
         let status: Vec<Status> = client.read("/v1/status").await?;
-        let status = status.into_iter().next().context("the daemon belongs to no domain")?;
+        let status = status.into_iter().next().context("the daemon doesn't belong to a domain")?;
         let zones: Vec<Value> = client.read("/v1/zones").await?;
         // Earlier daemons don't have this table.
         let virtual_nodes = client.read("/v1/virtual-nodes").await.unwrap_or_default();
@@ -118,7 +118,7 @@ fn version(status: &Status) -> Check {
         return Check::ok("daemon", format!("version {own} runs"));
     }
     let found = format!("the daemon has version {}, but this command has version {own}", status.version);
-    Check::warning("daemon", found, "restart the daemon with the new program")
+    Check::warning("daemon", found, "restart the daemon so that it runs the same version")
 }
 
 fn warning(kind: &'static str, is_failure: bool, warnings: &[Warning]) -> Check {
@@ -135,7 +135,7 @@ fn supernodes(status: &Status) -> Check {
         return Check::skipped(ID, "the domain has no other supernode");
     }
     if status.warnings.iter().any(|warning| matches!(&*warning.kind, "removed" | "duplicate-key")) {
-        return Check::skipped(ID, "supernodes refuse this node");
+        return Check::skipped(ID, "the supernodes are rejecting this node");
     }
     let connected = status.supernodes.iter().filter(|supernode| supernode.connected).count();
     let found = format!("{connected} of {} are connected", status.supernodes.len());
@@ -170,7 +170,7 @@ fn members(status: &Status, peers: &[Peer]) -> Check {
 
 fn overload(status: &Status) -> Check {
     match status.refused_requests.max(status.turned_away) {
-        0 => Check::ok("overload", "no request was refused"),
+        0 => Check::ok("overload", "no requests have been refused"),
         count => {
             let found = format!("{count} requests were refused since the daemon started, because its queue was full");
             Check::warning("overload", found, "add a supernode, or run this one on a faster machine")
@@ -207,7 +207,7 @@ fn isolation(flavours: &[Flavour]) -> Check {
     if !flavours.iter().filter(|it| !is_time_sliced(it)).any(is_closed) {
         return Check::ok(ID, "partners may use the capacity of the cluster");
     }
-    let found = "the network of the cluster is not known to isolate pods, so only this domain may use its capacity";
+    let found = "pod network isolation hasn't been confirmed in this cluster, so only this domain may use its capacity";
     let remedy = "install a network plugin that enforces NetworkPolicies, such as Calico or Cilium; if the cluster \
          already has one, set `runtime.isolates-pods = true`";
     Check::warning(ID, found, remedy)
@@ -222,9 +222,9 @@ fn zones(zones: &[Value]) -> Vec<Check> {
 
 fn virtual_node(node: &VirtualNode) -> Check {
     let phase = node.phase.to_lowercase();
-    let why = node.reason.as_deref().unwrap_or("its provider doesn't answer yet");
+    let why = node.reason.as_deref().unwrap_or("its provider hasn't responded yet");
     let found = format!("a virtual node with {} CPU cores is {phase}: {why}", node.resources.0.cpu);
-    Check::warning("virtual-nodes", found, "`tombolo candidates` lists the known offers")
+    Check::warning("virtual-nodes", found, "run `tombolo candidates` to see which offers are available")
 }
 
 fn partner(listed: &ListedPartner) -> Check {

@@ -28,7 +28,7 @@ const LIMITS: &str = "control-groups";
 pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
     let Some(config) = config else { return Vec::new() };
     if !config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME) {
-        return vec![Check::skipped(CONTAINERS, "this node runs no containers")];
+        return vec![Check::skipped(CONTAINERS, "this node doesn't run containers")];
     }
     if config.runtime.containers == ContainerEngine::Kubernetes {
         return vec![Check::skipped(CONTAINERS, "this node runs containers in a cluster")];
@@ -78,7 +78,7 @@ fn registries(engine: &Path, allowed: &[String]) -> Check {
     const ID: &str = "registries";
     let images = match get(engine, "/images/json", TIMEOUT) {
         Ok((_, images)) => images,
-        Err(error) => return Check::skipped(ID, format!("the engine doesn't list its images: {error}")),
+        Err(error) => return Check::skipped(ID, format!("cannot list the engine's images: {error}")),
     };
     let used = allowed.iter().filter_map(|registry| Some((registry, image_of(&images, registry)?)));
     let tests: Vec<_> = used

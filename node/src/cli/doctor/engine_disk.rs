@@ -34,7 +34,7 @@ fn judge(space: DiskSpace, config: &Config) -> Check {
             format!("{free} MiB free, below the minimum of {floor} MiB: this node has stopped offering containers");
         Check::failed(ID, found, remedy)
     } else if let Some(warning) = measure::oversold_engine(&config.offer, space.size) {
-        Check::warning(ID, warning, "lower the storage in [[offer]] of config.toml")
+        Check::warning(ID, warning, "reduce `storage` under [[offer]] in config.toml")
     } else if free < floor.saturating_mul(2) {
         Check::warning(ID, format!("only {free} MiB free"), remedy)
     } else {

@@ -47,7 +47,12 @@ pub(super) fn of_daemon(gpus: &[Gpu]) -> impl Iterator<Item = Check> {
     let unread = gpus.iter().any(is_unread).then(|| {
         let remedy = "check that `nvidia-smi` works. If the node runs as a system service, run `sudo systemctl edit \
             tombolo`, write `PrivateDevices=no` and `ProtectClock=no` under [Service], and restart the service";
-        Check::warning("gpu-readings", "the daemon gets no answer from nvidia-smi, so it can't monitor GPU usage or faults, or see other programs on lent GPUs", remedy)
+        Check::warning(
+            "gpu-readings",
+            "the daemon gets no response from nvidia-smi, so it can't monitor GPU usage or faults, or see other \
+             programs on lent GPUs",
+            remedy,
+        )
     });
     unoffered.into_iter().chain(unread)
 }

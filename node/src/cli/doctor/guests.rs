@@ -23,7 +23,7 @@ fn cpu(facts: &EngineFacts, config: &Config) -> Check {
     let can_change = facts.can_change_weights && config.runtime.oci_runtime.is_empty();
     let fixed =
         if can_change { "" } else { "; this runtime can't raise the containers' priority while they start or stop" };
-    Check::ok("guest-cpu", format!("the containers of guests {others}{fixed}"))
+    Check::ok("guest-cpu", format!("borrowers' containers {others}{fixed}"))
 }
 
 fn disk(facts: &EngineFacts) -> Check {

@@ -58,7 +58,7 @@ pub(super) fn checks(global: &Global) -> (Vec<Check>, Option<Config>) {
     checks.push(
         match measure::oversold_offers(&config.offer).or_else(|| measure::oversold_storage(&config.offer, data.path()))
         {
-            Some(warning) => Check::warning("offers", warning, "lower the amounts in [[offer]] of config.toml"),
+            Some(warning) => Check::warning("offers", warning, "reduce the amounts under [[offer]] in config.toml"),
             None => Check::ok("offers", "within the capacity of this machine"),
         },
     );
@@ -75,7 +75,7 @@ fn node(global: &Global, data: &DataDir) -> Check {
     const ID: &str = "data-directory";
     let dir = data.path().display();
     match data.has_node().and_then(|has_node| data.check_access().map(|()| has_node)) {
-        Err(error) => return Check::failed(ID, chain(&error), "run this command as the user of the daemon"),
+        Err(error) => return Check::failed(ID, chain(&error), "run this command as the user who runs the daemon"),
         Ok(false) => {
             let create = global.command("tombolo init");
             return Check::failed(ID, format!("there is no node in {dir}"), format!("create one: `{create}`"));
@@ -98,7 +98,7 @@ fn open_files() -> Check {
                 format!("raise the limit to {FILES} with `ulimit -n`, or with LimitNOFILE in the systemd unit");
             Check::warning("open-files", format!("this user can have at most {files} files open at once"), remedy)
         }
-        _ => Check::ok("open-files", "the limit suffices"),
+        _ => Check::ok("open-files", "the limit is high enough"),
     }
 }
 
@@ -133,10 +133,10 @@ fn speed(data: &DataDir) -> Check {
     let _ = fs::remove_file(&path);
     match stored {
         Ok(time) if time > SLOW => {
-            let found = format!("storing 4 KiB takes {} ms", time.as_millis());
+            let found = format!("writing 4 KiB takes {} ms", time.as_millis());
             Check::warning(ID, found, "move the data directory to a faster disk")
         }
-        Ok(time) => Check::ok(ID, format!("storing 4 KiB takes {} ms", time.as_millis())),
+        Ok(time) => Check::ok(ID, format!("writing 4 KiB takes {} ms", time.as_millis())),
         Err(error) => Check::failed(
             ID,
             format!("cannot write a file: {error}"),
@@ -163,9 +163,9 @@ fn ledger(data: &DataDir) -> Check {
             "the ledger is too large to check here: verify it with `tombolo audit`, or shrink it with `tombolo archive`",
         );
     }
-    let remedy = "`tombolo audit` lists the damage; `tombolo restore` brings back a backup";
+    let remedy = "run `tombolo audit` to see what is damaged, or `tombolo restore` to restore a backup";
     match ledger::verify(&path) {
-        Ok(report) if report.ok => Check::ok(ID, format!("{} frames are intact", report.frames)),
+        Ok(report) if report.ok => Check::ok(ID, format!("{} ledger records are intact", report.frames)),
         Ok(report) => Check::failed(ID, report.problems.join("; "), remedy),
         Err(error) => Check::failed(ID, chain(&error), remedy),
     }

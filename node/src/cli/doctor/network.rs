@@ -50,7 +50,11 @@ fn incoming_quic(tests: &[Reachability]) -> Option<Check> {
         !test.reached.is_empty() && !test.reached.iter().any(is_quic) && test.missed.iter().any(is_quic)
     })?;
     let found = format!("{} reaches this node over TCP, but not over QUIC", name(blocked));
-    Some(Check::warning("quic", found, "open the UDP port of `listen`, too: QUIC is faster"))
+    Some(Check::warning(
+        "quic",
+        found,
+        "also open the UDP port that is set in `listen`, because QUIC is faster than TCP",
+    ))
 }
 
 /// Connections to other nodes that show whether UDP gets through: nodes dial QUIC and TCP at once, and either may be the first.
@@ -64,12 +68,12 @@ fn quic(open: &[(&Peer, &Connection)]) -> Check {
     let dialled: Vec<_> = open.iter().filter(|(peer, it)| it.dialled && offers_quic(peer)).collect();
     let fast = dialled.iter().filter(|(_, connection)| is_quic(&connection.address)).count();
     match (fast, dialled.len() - fast) {
-        (0, 0) => Check::skipped(ID, "this node hasn't connected to any node that offers QUIC"),
+        (0, 0) => Check::skipped(ID, "this node hasn't connected to any node that supports QUIC"),
         (0, count) if count < ENOUGH => {
             Check::skipped(ID, "this node has too few connections to tell whether QUIC works")
         }
         (0, count) => {
-            let found = format!("{count} nodes offer QUIC, but all connections use TCP");
+            let found = format!("{count} nodes support QUIC, but all connections use TCP");
             Check::warning(ID, found, "allow outgoing UDP in the firewall")
         }
         (count, _) => Check::ok(ID, format!("connections over QUIC: {count}")),

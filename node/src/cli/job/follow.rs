@@ -132,12 +132,12 @@ impl Follow {
             if stops {
                 Client::find(global)?.post_empty(stop.clone()).await?;
                 if has_reader && follower.follow_stop(Signals::watch(interrupt, Client::find(global)?, stop)?).await? {
-                    terminal::eprint_line(&format!("{name}: stopped; `tombolo job retry {name}` resumes it"));
+                    terminal::eprint_line(&format!("{name}: stopped; run `tombolo job retry {name}` to resume it"));
                 } else {
                     terminal::eprint_line(&format!("{name}: stopped; {}", stop::next_steps(&name)));
                 }
             } else {
-                terminal::eprint_line(&format!("{name}: still running; `tombolo job attach {name}` follows it"));
+                terminal::eprint_line(&format!("{name}: still running; run `tombolo job attach {name}` to follow it"));
             }
             Err(JobFailed(INTERRUPTED).into())
         })
@@ -399,7 +399,7 @@ impl<'a> Follower<'a> {
 
     fn note_partial_output(&mut self) {
         let note = format!(
-            "tasks that resumed on an older version of Tombolo lack their earlier output; `tombolo job logs \
+            "tasks that resumed on an older version of Tombolo are missing their earlier output; `tombolo job logs \
              {}/TASK` shows that output",
             full_name(&self.job)
         );

@@ -75,7 +75,7 @@ impl Sources {
             .find(|name| !files.contains_key(*name))
             .map(|name| format!("pass --follow-links to include the targets of links such as {}", name.display()));
         let replaced =
-            replaced.map(|name| format!("a later --in replaces files of an earlier one, such as {}", name.display()));
+            replaced.map(|name| format!("a later --in replaces files from an earlier one, such as {}", name.display()));
         let files: Vec<_> = files.into_values().collect();
         if let Some([file, inner]) =
             files.array_windows().find(|[one, next]| !one.is_folder && next.name.starts_with(&one.name))
@@ -218,7 +218,9 @@ impl Walk {
 
 fn clash(one: &File, other: &File) -> anyhow::Error {
     let (name, one, other) = (one.name.display(), one.path.display(), other.path.display());
-    anyhow::anyhow!("{one} and {other} both need the path {name} in the working folder: move one with --in SOURCE:PATH")
+    anyhow::anyhow!(
+        "{one} and {other} would both be copied to {name} in the working folder: move one with --in SOURCE:PATH"
+    )
 }
 
 fn rules(root: &Path) -> anyhow::Result<Gitignore> {

@@ -152,8 +152,8 @@ pub(super) fn details(job: &Intent) -> anyhow::Result<Vec<String>> {
         .map(|it| format!("  {name}/{} runs on {}, in {}", it.task, short_node_id(&it.node), it.workload.cell()));
     let failed = tasks.failures.iter().map(|it| format!("  {name}/{} failed: {}", it.task, it.failure.reason.cell()));
     let more = (tasks.failed as usize).checked_sub(tasks.failures.len()).filter(|more| *more > 0);
-    let more =
-        more.map(|more| format!("  {more} more have failed: `tombolo job fetch {name}` writes a table of all tasks"));
+    let more = more
+        .map(|more| format!("  {more} more have failed: run `tombolo job fetch {name}` to get a table of all tasks"));
     let interruptions = (tasks.interruptions > 0).then(|| {
         format!("{} by providers that needed their machines back", count(tasks.interruptions as usize, "interruption"))
     });
@@ -170,10 +170,10 @@ mod tests {
         let mut printed = Printed::default();
         for (obstacle, tenth, is_new) in [
             (Some("starting"), 0, true),
-            (Some("no image; next try in 1 s"), 0, true),
+            (Some("no image; retrying in 1 s"), 0, true),
             (Some("no image"), 0, false),
             (Some("starting"), 0, false),
-            (Some("no image; next try in 16 s"), 0, false),
+            (Some("no image; retrying in 16 s"), 0, false),
             (Some("no image"), 1, true),
             (None, 1, false),
             (Some("no image"), 1, true),

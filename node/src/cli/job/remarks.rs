@@ -51,7 +51,7 @@ impl Remarks {
                 1,
             ),
             list("left out because of an unsafe name, file type or link target:", &self.left_out, NAMED),
-            self.lacks_attributes.then(|| "could not set the permissions or times of some files".to_owned()),
+            self.lacks_attributes.then(|| "could not set the permissions or timestamps of some files".to_owned()),
         ];
         notes.into_iter().flatten().collect()
     }

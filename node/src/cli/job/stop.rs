@@ -51,5 +51,5 @@ pub(super) fn waiting(job: &Intent) -> Option<String> {
 }
 
 pub(super) fn next_steps(name: &str) -> String {
-    format!("`tombolo job fetch {name}` writes its files, and `tombolo job retry {name}` resumes it")
+    format!("run `tombolo job fetch {name}` to get its files, or `tombolo job retry {name}` to resume it")
 }

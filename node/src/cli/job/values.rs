@@ -94,14 +94,15 @@ impl Reader<'_> {
                 return Some(table);
             }
             self.notes.push(format!(
-                "every line of {source} is a task, because the command has {{}}; remove that placeholder to use the \
-                 file's columns"
+                "every line of {source} becomes a task, because the command contains {{}}; remove that placeholder to \
+                 use the file's columns"
             ));
             return None;
         }
         if let Some(first) = names.first().filter(|_| is_table) {
             self.notes.push(format!(
-                "every line of {source} is a task, including the first; to use its columns, name one in the command, such as {{{first:.40}}}"
+                "every line of {source} becomes a task, including the first; to use its columns, name one in the \
+                 command, such as {{{first:.40}}}"
             ));
         }
         None
@@ -141,15 +142,15 @@ fn check(task: usize, value: &str) -> anyhow::Result<()> {
     let size = value.len();
     ensure!(
         size <= MAX_VALUE,
-        "the value has {size} bytes, and the limit is {MAX_VALUE}: put it into a file and send the file with --in"
+        "the value is {size} bytes long, but the limit is {MAX_VALUE}: put it into a file and send the file with --in"
     );
-    ensure!(!value.contains('\0'), "it has a zero byte, which isn't allowed in a command's arguments");
+    ensure!(!value.contains('\0'), "it contains a zero byte, which isn't allowed in a command's arguments");
     Ok(())
 }
 
 fn matching(pattern: &str, files: Option<&[File]>) -> anyhow::Result<Vec<String>> {
     let Some(files) = files else {
-        bail!("a pattern selects files in the working folder: specify the folder with --in")
+        bail!("patterns are matched against files in the working folder: specify the folder with --in")
     };
     let glob = Glob::new(pattern.trim_start_matches("./"))?.compile_matcher();
     let found = files.iter().filter(|file| !file.is_folder && glob.is_match(&file.name));

@@ -40,12 +40,12 @@ pub(super) async fn joined(
     }
     if !pool.is_member && !node.status.issuer {
         terminal::eprint_line(
-            "note: only the node that created your domain can confirm that it joins the pool: run \
-             `tombolo federation show` there to see the pending vote",
+            "note: only the node that created your domain can approve joining the pool: run `tombolo federation show` \
+             there to see the pending vote",
         );
     }
     let borrows = match &lenders[..] {
-        [] => "nothing yet, since no other member lends a machine".to_owned(),
+        [] => "nothing yet, since no other member is lending a machine".to_owned(),
         _ => format!("from {}, whose operators can read the data of your workloads", lenders.join(", ").cell()),
     };
     let facts =

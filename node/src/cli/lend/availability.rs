@@ -27,7 +27,8 @@ const DEFAULT_NOTICE: &str = "2m";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time after a guest's deadline in which even a busy engine has removed its containers.
 const REMOVAL_TIMEOUT: Span = Span::secs(60);
-const OLD_DAEMON: &str = "the running daemon is too old for notices, lending hours and pauses: restart it";
+const OLD_DAEMON: &str =
+    "the running daemon is too old to support notice periods, lending hours and pauses: restart it";
 const NOT_FREED: &str = "borrowers' containers may still be running";
 /// The options that can't be combined with a pause or its end.
 const OTHERS: [&str; 18] = [
@@ -82,8 +83,8 @@ impl AvailabilityArgs {
         }
         if is_first && self.notice.is_none() && !node.can_be_supernode() {
             terminal::eprint_line(&format!(
-                "note: borrowers now get a notice of {DEFAULT_NOTICE} to leave when you need this machine, even if \
-                 your supernode has already lent the machine: pass --notice none to never preempt borrowers"
+                "note: borrowers now get {DEFAULT_NOTICE} to shut down their workloads when you need this machine, \
+                 even if your supernode has already lent the machine: pass --notice none to never preempt borrowers"
             ));
         }
         Ok(())
@@ -164,7 +165,7 @@ fn notice(text: &str) -> Result<String, String> {
         return Ok("none".to_owned());
     }
     let notice = duration(text).filter(|span| *span <= MAX_NOTICE);
-    notice.map(|span| span.to_string()).ok_or_else(|| format!("write a duration from 0s to {MAX_NOTICE}, or none"))
+    notice.map(|span| span.to_string()).ok_or_else(|| format!("use a duration from 0s to {MAX_NOTICE}, or none"))
 }
 
 /// Parses a duration, including everyday spellings such as `0`, `1.5h` and `30min`.
@@ -191,7 +192,7 @@ fn hours(text: &str) -> anyhow::Result<String> {
 
 fn pause_length(text: &str) -> Result<Span, &'static str> {
     let length = duration(text).or_else(|| until(text, &cells::local(clock::wall())));
-    length.filter(|length| *length > Span::ZERO).ok_or("write a duration like 3h, or a time of day like 18:00")
+    length.filter(|length| *length > Span::ZERO).ok_or("use a duration like 3h, or a time of day like 18:00")
 }
 
 /// Returns how long it is until the clocks next show a time of day.

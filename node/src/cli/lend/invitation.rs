@@ -27,11 +27,11 @@ impl Line {
     pub(super) fn print_for_pool(self, ttl: Span, has_new_address: bool) -> anyhow::Result<()> {
         let to = self.to.cell();
         if self.token.is_none() {
-            terminal::eprint_line(&format!("note: {to} has already joined, and needs no invitation"));
+            terminal::eprint_line(&format!("note: {to} has already joined and doesn't need an invitation"));
         }
         let text = format!(
-            "Send this command to {to}, and treat it like a password. It works once, within {ttl}.\n\
-             With --lend at the end, {to} also lends its machine to the pool:"
+            "Send this command to {to}, and treat it like a password. It works once, within {ttl}.\nTo also lend a \
+             machine to the pool, {to} can add --lend at the end:"
         );
         self.print_with(&text, has_new_address)
     }

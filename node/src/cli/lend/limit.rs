@@ -22,7 +22,7 @@ pub(super) async fn is_ambiguous(client: &Client) -> bool {
 pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) -> anyhow::Result<()> {
     ensure!(
         body.change.is_none() || !client.predates_0_4().await?,
-        "the running daemon is too old for --cpu, --memory, --gpu and --storage: restart it"
+        "the running daemon is too old to support --cpu, --memory, --gpu and --storage: restart it"
     );
     let Some(new) = body.limit else { return Ok(()) };
     let mut path = ApiPath::from("/v1/loans/limit");
@@ -68,7 +68,7 @@ fn warn_of(loan: &LoanStatus) {
     let is_exceeded = |it: &Resource| loan.limit.get(it.name()).is_some_and(|limit| loan.used.0.of(*it) > *limit);
     for resource in Resource::ALL.into_iter().filter(is_exceeded) {
         let effect = match resource {
-            Resource::Storage => "its data stays, but a workload that writes beyond the limit is stopped",
+            Resource::Storage => "its data is kept, but a workload that writes beyond the limit will be stopped",
             Resource::Cpu | Resource::Memory | Resource::Gpu | Resource::Pods => {
                 "its workloads keep running until they end or you evict them"
             }

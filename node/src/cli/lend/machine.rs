@@ -113,8 +113,8 @@ pub(super) async fn offer_machine(settings: &mut Settings, data: &DataDir, clien
     }
     if settings.is_read_only {
         terminal::eprint_line(&format!(
-            "note: borrowers can't run containers, because {} is read-only. To allow them, add \"{RUNTIME}\" to `runtimes` in \
-             [vfabric] and in each offer at the file's source, and restart the node",
+            "note: borrowers can't run containers, because {} is read-only. To allow them, add \"{RUNTIME}\" to \
+             `runtimes` in [vfabric] and in each offer wherever that file is managed, and restart the node",
             settings.path.display()
         ));
         return Ok(());
@@ -135,7 +135,7 @@ fn host(text: &str) -> Result<String, &'static str> {
         !text.is_empty() && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.:*[]".contains(letter));
     is_host
         .then(|| text.to_owned())
-        .ok_or("write one host without a scheme or a path, like example.org or example.org:8443")
+        .ok_or("specify a single host without a scheme or a path, like example.org or example.org:8443")
 }
 
 /// Parses a host with an optional port.
@@ -143,7 +143,7 @@ fn external_addresses(text: &str) -> Result<Addresses, String> {
     if text == NONE {
         return Ok(Addresses(Vec::new()));
     }
-    let wrong = || "write it like lab.example.org, 192.0.2.1:7401 or [2001:db8::1]:7401".to_owned();
+    let wrong = || "use an address such as lab.example.org, 192.0.2.1:7401 or [2001:db8::1]:7401".to_owned();
     let (host, port) = match text.rsplit_once(':').filter(|_| text.parse::<IpAddr>().is_err()) {
         Some((host, port)) => (host, port.parse().map_err(|_| wrong())?),
         None => (text, USUAL_PORT),

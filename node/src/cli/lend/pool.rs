@@ -12,7 +12,9 @@ use crate::cli::{Global, api_path::ApiPath, cells::Cell as _, client::Client, re
 /// Parses the name or the id of a pool.
 pub(super) fn name(text: &str) -> Result<String, &'static str> {
     let is_valid = limits::partner_name(text).is_ok() || text.parse::<kernel::FederationId>().is_ok();
-    is_valid.then(|| text.to_owned()).ok_or("use up to 63 lower-case letters, digits and inner hyphens")
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or("use up to 63 lower-case letters, digits and hyphens, starting and ending with a letter or digit")
 }
 
 fn is_meant(pool: &Pool, name: &str) -> bool {
@@ -27,7 +29,7 @@ pub(in crate::cli) async fn find(client: &Client, name: &str) -> anyhow::Result<
 
 /// Returns whether a pool has to be founded. If the domain is in other pools, the name may be mistyped, so it asks first.
 pub(super) async fn is_new(client: &Client, name: &str, is_confirmed: bool) -> anyhow::Result<bool> {
-    ensure!(!client.predates_0_4().await?, "the running daemon is too old for pools: restart it");
+    ensure!(!client.predates_0_4().await?, "the running daemon is too old to support pools: restart it");
     let pools: Vec<Pool> = client.read("/v1/pools").await?;
     if pools.iter().any(|pool| is_meant(pool, name)) {
         return Ok(false);
@@ -46,7 +48,7 @@ pub(super) async fn is_new(client: &Client, name: &str, is_confirmed: bool) -> a
     }
     if !pools.is_empty() && !is_confirmed {
         let names = pools.iter().map(|pool| pool.name.cell()).collect::<Vec<_>>().join(", ");
-        let text = format!("this domain is not in a pool '{name}', only in {names}");
+        let text = format!("this domain is not in a pool named '{name}'; it belongs to {names}");
         ensure!(
             io::stdin().is_terminal() && io::stderr().is_terminal(),
             "{text}: to create a new pool with that name, add --yes"
@@ -64,7 +66,7 @@ pub(super) fn invitations(pool: &str) -> Result<ApiPath, ApiError> {
 pub(super) async fn uninvite(global: &Global, pool: &str, to: &str) -> anyhow::Result<()> {
     let response = Client::find(global)?.delete(invitations(pool)?.push_name("--to", to)?).await?;
     response::print_response(global, &response, |pool: Pool| {
-        format!("withdrew the invitation of {to} to pool {}", pool.name.cell())
+        format!("withdrew the invitation for {to} to join pool {}", pool.name.cell())
     })
 }
 
@@ -73,19 +75,20 @@ pub(in crate::cli) fn describe(pool: &Pool, is_new: bool) -> String {
     let (name, founder) = (pool.name.cell(), pool.founder.cell());
     let list = |names: &[String]| names.join(", ").cell();
     let mut lines = vec![match &pool.members[..] {
-        _ if is_new => format!("{name}, founded; you invite its members"),
+        _ if is_new => format!("{name}, newly created; you can now invite members"),
         _ if !pool.is_member => {
             format!(
-                "{name}, which admits you once half of its members have been online; until then, you can only share machines with {founder}"
+                "{name}, which you will join once half of its members have come online to confirm; until then, you \
+                 can only share machines with {founder}"
             )
         }
         [] => format!("{name}, which has no other members yet"),
         members if pool.is_founder || pool.founder.is_none() => format!("{name}, with {}", list(members)),
-        members => format!("{name}, with {}; {founder} invites further members", list(members)),
+        members => format!("{name}, with {}; {founder} can invite new members", list(members)),
     }];
     for (names, text) in [
         (&pool.unmet, "not partners yet"),
-        (&pool.joining, "joining, once half of the members have been online"),
+        (&pool.joining, "waiting for half of the members to come online and admit them"),
         (&pool.invited, "invited"),
     ] {
         lines.extend((!names.is_empty() && pool.is_member).then(|| format!("{text}: {}", list(names))));
@@ -95,5 +98,5 @@ pub(in crate::cli) fn describe(pool: &Pool, is_new: bool) -> String {
 
 pub(in crate::cli) fn lends_nothing(global: &Global, pool: &Pool) -> String {
     let command = global.command(&format!("tombolo lend --pool {}", pool.name.cell()));
-    format!("nothing; `{command}` lends this machine to the members")
+    format!("nothing; run `{command}` to lend this machine to the pool")
 }

@@ -46,7 +46,7 @@ pub(super) async fn stop(global: &Global, body: &EndLoanBody) -> anyhow::Result<
             let ended = match kept {
                 _ if deleted > 0 => format!("{ended}\ndeleted the borrower's data"),
                 Some(1..) => format!(
-                    "{ended}\nthe borrower's data stays here: `{}` lists it\nto delete it, run `{}`",
+                    "{ended}\nthe borrower's data stays here: run `{}` to list it\nto delete it, run `{}`",
                     global.command("tombolo ps --disk"),
                     global
                         .command(&format!(
@@ -56,7 +56,9 @@ pub(super) async fn stop(global: &Global, body: &EndLoanBody) -> anyhow::Result<
                         .cell(),
                 ),
                 None if contracts > 0 => {
-                    format!("{ended}\n`tombolo ps --disk` on that machine lists the data that stays there")
+                    format!(
+                        "{ended}\nrun `tombolo ps --disk` on that machine to list the data that is still stored there"
+                    )
                 }
                 Some(0) | None => ended,
             };
@@ -81,8 +83,8 @@ fn end_for_pool(global: &Global, pool: &str, contracts: usize, borrowers: &[Stri
         ),
     };
     format!(
-        "ended the loan to pool {pool}{contracts}{others}\nthe members' data stays on the machine: `{}` lists it\n\
-         your domain is still a member, and can use the machines of the others",
+        "ended the loan to pool {pool}{contracts}{others}\nthe members' data stays on the machine: run `{}` to list \
+         it\nyour domain is still a member, and can use the other members' machines",
         global.command("tombolo ps --disk")
     )
 }

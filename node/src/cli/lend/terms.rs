@@ -14,7 +14,7 @@ use crate::cli::{
     settings::Settings,
 };
 
-const FULL_CLUSTER: &str = "nothing yet, since no machine of the cluster has capacity to spare\n\
+const FULL_CLUSTER: &str = "nothing yet, since no machine in the cluster has capacity to spare\n\
     lower `keep` in the Helm chart, or runtime.keep-percent; cordoned and tainted machines are never lent";
 
 /// Returns the facts of a loan, each with its label. `settings` and `status` are the machine's, if known, and `command`
@@ -57,7 +57,10 @@ pub(super) fn describe(
     if lent.inherits {
         facts.push((
             "replaces",
-            format!("the earlier key of {name}, which can no longer use your machines; the new one gets its data"),
+            format!(
+                "the previous key of {name}, which can no longer use your machines; its data is transferred to the \
+                 new key"
+            ),
         ));
     }
     if !other_zones.is_empty() {
@@ -89,7 +92,9 @@ pub(super) fn closed_cluster(cluster: &ClusterStatus) -> Option<String> {
     match (&cluster.problem, &cluster.remedy) {
         (Some(problem), Some(remedy)) => Some(format!("nothing yet, since {}\n{}", problem.cell(), remedy.cell())),
         _ if cluster.is_testing() => Some(
-            "nothing yet, since the node is still examining the cluster: `tombolo doctor` checks its access".to_owned(),
+            "nothing yet, since the node is still examining the cluster: run `tombolo doctor` to check that it has \
+             access"
+                .to_owned(),
         ),
         _ => None,
     }
@@ -123,7 +128,7 @@ pub(super) fn availability(lending: Option<&LendingStatus>, offers: &[Flavour]) 
     let place = if lending.is_some() { "" } else { " on that machine" };
     let firm = "when the borrower's workloads end";
     let mut returns = match (notice, offers().any(is_priced)) {
-        (Some(notice), false) => format!("within {notice} when you need it; --notice{place} changes that"),
+        (Some(notice), false) => format!("within {notice} when you need it; use --notice{place} to change this"),
         (Some(notice), true) => format!("within {notice} when you need it, except for offers with a price"),
         (None, true) => format!("{firm}, because paid workloads can't be preempted"),
         (None, false) if offers().any(|offer| offer.properties.additional.contains_key(rear::FIRM_PROPERTY)) => {

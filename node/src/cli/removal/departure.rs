@@ -48,7 +48,7 @@ async fn delete_applications(client: &Client) -> anyhow::Result<()> {
     if timeout(DELETION_TIMEOUT, deleted).await.is_err() {
         let names: Vec<_> = remaining().await?.into_iter().map(|it| it.name).collect();
         terminal::eprint_line(&format!(
-            "note: other machines may still have data of {}: ask their owners to delete it",
+            "note: other machines may still be storing data for {}: ask their owners to delete it",
             listed(&names)
         ));
     }

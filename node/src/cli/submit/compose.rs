@@ -53,7 +53,7 @@ impl ComposeArgs {
     ) -> anyhow::Result<Option<Described>> {
         if !sources.iter().any(|source| compose::is_compose(&source.text)) {
             if self.build || !(self.profile.is_empty() && self.without.is_empty() && self.allow.is_empty()) {
-                bail!("--build, --profile, --without and --allow are for compose files: leave them out");
+                bail!("--build, --profile, --without and --allow only apply to compose files: leave them out");
             }
             return Ok(None);
         }

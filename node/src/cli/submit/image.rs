@@ -152,7 +152,7 @@ impl FromStr for PortOption {
             None => (text.strip_suffix("/tcp").unwrap_or(text), None),
         };
         let number = |text: &str| {
-            text.parse().ok().filter(|port| *port > 0).ok_or("write PORT or LOCAL:PORT with numbers from 1 to 65535")
+            text.parse().ok().filter(|port| *port > 0).ok_or("use PORT or LOCAL:PORT with numbers from 1 to 65535")
         };
         match text.strip_prefix("127.0.0.1:").unwrap_or(text).split_once(':') {
             Some((local, port)) => Ok(Self { port: number(port)?, local: Some(number(local)?), protocol }),

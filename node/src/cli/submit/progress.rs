@@ -206,9 +206,9 @@ fn report_failure(global: &Global, intent: &Intent, outcome: &str) {
     let command = |verb| global.command(&format!("tombolo {verb} {name}"));
     let has_started = intent.workloads.iter().any(|it| it.exit_code.is_some() || it.restarts > 0);
     let help = if has_started {
-        format!("`{}` prints its log", command("logs"))
+        format!("run `{}` to see its log", command("logs"))
     } else {
-        format!("`{}` shows more details", command("explain"))
+        format!("run `{}` for more details", command("explain"))
     };
     match &*intent.phase {
         "Deleted" => {}

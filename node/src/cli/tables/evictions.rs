@@ -11,7 +11,7 @@ use crate::{
 
 pub(crate) const EVICTIONS: Table<Eviction> = Table {
     path: "/v1/evictions",
-    empty: EmptyTable { text: "no workloads are evicted from this machine", ..NOTHING },
+    empty: EmptyTable { text: "no workloads have been evicted from this machine", ..NOTHING },
     columns: &[
         ("OWNER", |it| it.owner.cell()),
         ("NAME", |it| it.name.cell()),

@@ -12,7 +12,7 @@ use crate::{
 pub(crate) const LIBRARY: Table<Revision> = Table {
     path: "/v1/library",
     empty: EmptyTable {
-        text: "the library of this node is empty",
+        text: "this node's library is empty",
         remedy: Some("tombolo library publish NAME:REVISION FILE"),
         kept: EntriesAt::Everywhere,
     },

@@ -59,7 +59,7 @@ fn storage(loan: &LoanStatus) -> Option<String> {
     let stored =
         loan.stored_bytes.filter(|stored| *stored < counted.to_units() && short_size(*stored) != bytes(counted))?;
     Some(format!(
-        "{} really stores {}; the rest of the {} is reserved",
+        "{} is only using {} of storage; the rest of the {} is reserved but unused",
         loan.partner.cell(),
         short_size(stored),
         bytes(counted)

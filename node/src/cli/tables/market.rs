@@ -13,7 +13,7 @@ use crate::{
 
 pub(crate) const FLAVOURS: Table<Flavour> = Table {
     path: "/v1/flavours",
-    empty: EmptyTable { text: "this node offers nothing", ..NOTHING },
+    empty: EmptyTable { text: "this node isn't offering anything", ..NOTHING },
     columns: &[
         ("FLAVOUR", |it| it.id.cell()),
         ("DOMAIN", |it| it.domain.cell()),
@@ -39,7 +39,11 @@ pub(crate) const FLAVOURS: Table<Flavour> = Table {
 
 pub(crate) const CANDIDATES: Table<Candidate> = Table {
     path: "/v1/candidates",
-    empty: EmptyTable { text: "no other node's offers are known", remedy: Some("tombolo discover"), ..NOTHING },
+    empty: EmptyTable {
+        text: "no offers from other nodes have been found",
+        remedy: Some("tombolo discover"),
+        ..NOTHING
+    },
     columns: &[
         ("FLAVOUR", |it| it.seen.flavour.id.cell()),
         ("PROVIDER", |it| short_node_id(&it.seen.flavour.provider)),

@@ -32,7 +32,7 @@ pub(crate) const STATUS: Table<Status> = Table {
     warning: |it| it.warning.as_deref(),
     note: |it| {
         let size = if it.kept_bytes > 0 { format!("{} of ", size(it.kept_bytes)) } else { String::new() };
-        let kept = (it.kept > 0).then(|| format!("keeps {size}data from stopped workloads: see `tombolo ps --disk`"));
+        let kept = (it.kept > 0).then(|| format!("storing {size}data from stopped workloads: see `tombolo ps --disk`"));
         let lending = it.lending.iter().flat_map(guests::summary);
         let lines = it.gpus.iter().enumerate().map(gpus::own).chain(lending).chain(kept).chain(jobs(it));
         lines.reduce(|above, line| format!("{above}\n{line}"))
@@ -42,7 +42,7 @@ pub(crate) const STATUS: Table<Status> = Table {
 
 pub(crate) const PEERS: Table<Peer> = Table {
     path: "/v1/peers",
-    empty: EmptyTable { text: "no other node is known", ..NOTHING },
+    empty: EmptyTable { text: "no other nodes have been found", ..NOTHING },
     columns: &[
         ("NAME", |it| name_or_id(it.name.as_deref(), it.node)),
         ("NODE", |it| it.node.cell()),
@@ -63,7 +63,7 @@ pub(crate) const PEERS: Table<Peer> = Table {
 
 pub(crate) const MEMBERS: Table<Member> = Table {
     path: "/v1/domain/members",
-    empty: EmptyTable { text: "no other member is known", ..NOTHING },
+    empty: EmptyTable { text: "no other members have been found", ..NOTHING },
     columns: &[
         ("NAME", |it| name_or_id(it.name.as_deref(), it.node)),
         ("NODE", |it| it.node.cell()),
@@ -100,10 +100,10 @@ pub(crate) const TOKENS: Table<Token> = Table {
 fn jobs(status: &Status) -> Vec<String> {
     let listed = status.jobs.iter().map(|job| {
         let problem = job.problem.as_ref().map(|problem| format!(": {}", crate::names::in_text(&problem.cell())));
-        format!("job {} is still {}{}", job.name.cell(), job.state.cell(), problem.unwrap_or_default())
+        format!("job {} hasn't finished (state: {}){}", job.name.cell(), job.state.cell(), problem.unwrap_or_default())
     });
     let more = status.unfinished_jobs.saturating_sub(status.jobs.len());
-    let more = (more > 0).then(|| format!("and {more} more: `tombolo job list`"));
+    let more = (more > 0).then(|| format!("and {more} more: see `tombolo job list`"));
     let name = if let [only] = &*status.jobs { only.name.cell() } else { "NAME".to_owned() };
     let hint =
         format!("jobs keep running in the background: use `tombolo job attach {name}` or `tombolo job stop {name}`");

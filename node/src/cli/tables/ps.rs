@@ -15,7 +15,7 @@ use crate::{
 pub(crate) const PS: Table<RunningWorkload> = Table {
     path: "/v1/ps",
     empty: EmptyTable {
-        text: "nothing is running on this machine, and this node runs nothing elsewhere",
+        text: "nothing is running on this machine, and this node has no workloads on other machines",
         remedy: None,
         kept: EntriesAt::Everywhere,
     },

@@ -29,7 +29,7 @@ const NARROWINGS: &[Narrowing] =
 /// Has the usage up to now signed, and prints the receipts at a path. `partner` is the one that the path selects.
 pub(super) async fn show(global: &Global, path: ApiPath, partner: Option<&str>) -> anyhow::Result<()> {
     let client = Client::find(global)?;
-    ensure!(!client.predates_0_4().await?, "the running daemon is too old for receipts: restart it");
+    ensure!(!client.predates_0_4().await?, "the running daemon is too old to support receipts: restart it");
     let unsigned = match client.post_empty("/v1/receipts").await {
         Ok(response) => response::read::<UsageSigned>(&response)?.unsigned,
         // A token that may only read gets the receipts of the last hourly signing.
@@ -48,7 +48,9 @@ pub(super) async fn show(global: &Global, path: ApiPath, partner: Option<&str>) 
     }
     let receipts: Vec<Receipt> = response::read(&response)?;
     if receipts.is_empty() {
-        return Ok(terminal::print_line("there are no such receipts: `tombolo usage` lists all usage, signed or not")?);
+        return Ok(terminal::print_line(
+            "there are no matching receipts: run `tombolo usage` to list all usage, signed or not",
+        )?);
     }
     let partners: Vec<Partner> = client.read("/v1/partners").await?;
     let names: BTreeMap<DomainKey, String> = partners.into_iter().map(|it| (it.key, it.name.cell())).collect();
@@ -72,7 +74,7 @@ fn print_table(receipts: &[Receipt], name: impl Fn(&ReceiptSide) -> String) -> a
             rows.push(start.into_iter().chain(hours).chain([amounts(agreed).cell(), signed.clone()]).collect());
             if differs {
                 notes.push(format!(
-                    "{month}, {direction}: you count {}, but {partner} counts {}",
+                    "{month}, {direction}: you recorded {}, but {partner} recorded {}",
                     summary(own),
                     summary(theirs)
                 ));
@@ -113,7 +115,7 @@ pub(super) fn verify(global: &Global, file: &Path) -> anyhow::Result<()> {
     for (receipt, is_superseded) in with_supersession(&receipts) {
         let [one, other] = receipt.sides.each_ref().map(identity);
         let again =
-            if is_superseded { " (the file has another receipt for the same use, so don't add them up)" } else { "" };
+            if is_superseded { " (the file has another receipt for the same usage, so don't add them up)" } else { "" };
         terminal::print_line(&format!(
             "{}, signed by both on {} UTC{again}:",
             receipt.month,
@@ -124,7 +126,7 @@ pub(super) fn verify(global: &Global, file: &Path) -> anyhow::Result<()> {
             terminal::print_line(&format!("  {lender} lent {borrower} {}", summary(agreed)))?;
             if differs {
                 terminal::print_line(&format!(
-                    "  {one} counts {}, but {other} counts {}",
+                    "  {one} recorded {}, but {other} recorded {}",
                     summary(first),
                     summary(second)
                 ))?;

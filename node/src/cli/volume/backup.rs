@@ -62,7 +62,11 @@ pub(super) async fn back_up(global: &Global, args: &BackupArgs) -> anyhow::Resul
     let client = Client::find(global)?;
     if args.stop {
         let state = client.delete(path(name)?.push("schedule")).await?;
-        return meter::report(global, &state, &format!("{name} has no backup schedule now; its backups are kept"));
+        return meter::report(
+            global,
+            &state,
+            &format!("{name} is no longer backed up on a schedule; its existing backups are kept"),
+        );
     }
     let body = BackupBody { every: args.every, keep: args.keep };
     let attempt = async |client: &Client, progress: &Progress| {

@@ -237,7 +237,7 @@ impl Writer {
 
 fn parse_owner(text: &str) -> Result<(u32, u32), &'static str> {
     let (user, group) = text.split_once(':').unwrap_or((text, text));
-    user.parse().ok().zip(group.parse().ok()).ok_or("give numbers, such as 1000:1000")
+    user.parse().ok().zip(group.parse().ok()).ok_or("use numeric ids, such as 1000:1000")
 }
 
 fn note_next_step(volume: &Volume) {
@@ -246,5 +246,5 @@ fn note_next_step(volume: &Volume) {
         "Kept" => "intents restore",
         _ => return,
     };
-    terminal::eprint_line(&format!("note: `tombolo {command} {}` starts the application", volume.names().0));
+    terminal::eprint_line(&format!("note: run `tombolo {command} {}` to start the application", volume.names().0));
 }

@@ -83,7 +83,7 @@ pub(super) async fn connect(client: &Client, volume: &Volume, writes: bool) -> a
     let path = select::path(volume)?.push("stream").with_query("write", &writes.to_string())?;
     let headers = [("connection", "upgrade".to_owned()), ("upgrade", VOLUME_PROTOCOL.to_owned())];
     let upgraded = tokio::time::timeout(CONNECT_TIMEOUT, client.upgrade(path, headers)).await;
-    Ok(Volumes::connect(upgraded.context("the daemon did not answer: restart it, and read its log")??))
+    Ok(Volumes::connect(upgraded.context("the daemon did not answer: check its log, then restart it")??))
 }
 
 /// Ends a command with an error at Ctrl-C, so that it removes its temporary files.

@@ -63,7 +63,7 @@ pub(super) fn checks(survey: &GpuSurvey, limits: Limits) -> Vec<Check> {
     let states = states.iter().filter_map(|(state, group)| Some(format!("{state}: {}", group.gpus()?)));
     let states = states.collect::<Vec<_>>().join("; ");
     let mut checks = vec![match (survey.open.is_empty() && survey.closed.is_empty(), survey.hides_slices) {
-        (true, false) => Check::skipped(ID, "no machine of the cluster reports a GPU"),
+        (true, false) => Check::skipped(ID, "no machine in the cluster reports a GPU"),
         (true, true) => Check::skipped(
             ID,
             "no device plugin reports a GPU; to find GPUs that a DRA driver manages, apply the ClusterRoles of \
@@ -93,7 +93,8 @@ fn explain(obstacle: &GpuObstacle, hides_slices: bool) -> (String, String) {
     let plugin = "install the vendor's device plugin";
     match obstacle {
         GpuObstacle::NoPlugin if hides_slices => (
-            "no device plugin reports them, and the account of this node may not read ResourceSlices".to_owned(),
+            "no device plugin reports them, and this node's service account isn't allowed to read ResourceSlices"
+                .to_owned(),
             format!(
                 "{plugin}; if you use a DRA driver instead, apply the ClusterRoles of `deploy/kubernetes` again, or \
                  update the chart"
@@ -120,7 +121,7 @@ fn explain(obstacle: &GpuObstacle, hides_slices: bool) -> (String, String) {
             ),
         ),
         GpuObstacle::SeveralKinds { class } => (
-            format!("the DeviceClass {class} may give a pod devices of another kind than it asked for"),
+            format!("the DeviceClass {class} may give a pod a different kind of device than it asked for"),
             format!(
                 "make the DeviceClass select one `type` of device, and use only one GPU model in each machine; \
                 alternatively, {plugin}"
@@ -209,6 +210,9 @@ mod tests {
         let unusable_gpus = vec![UnusableGpus { description: l4(), count: None, obstacle: GpuObstacle::NoPlugin }];
         survey.open.push(Machine { name: "a".to_owned(), unusable_gpus, ..Machine::default() });
         let found = lines(&survey);
-        assert!(found[1].0 == Outcome::Warning && found[1].1.ends_with("may not read ResourceSlices"), "{found:?}");
+        assert!(
+            found[1].0 == Outcome::Warning && found[1].1.ends_with("isn't allowed to read ResourceSlices"),
+            "{found:?}"
+        );
     }
 }

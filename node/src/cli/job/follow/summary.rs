@@ -46,7 +46,10 @@ impl Follower<'_> {
             (None, (0, _)) => Vec::new(),
             (None, (files, bytes)) => {
                 let (files, name) = (count(files, "new file"), full_name(&self.job));
-                vec![format!("{files}, {}: `tombolo job fetch {name}` writes them here", size(bytes))]
+                vec![format!(
+                    "{files}, {}: run `tombolo job fetch {name}` to download the results to this folder",
+                    size(bytes)
+                )]
             }
         };
         notes.iter().for_each(|note| self.progress.note(&self.job, note));
@@ -85,7 +88,8 @@ impl Follower<'_> {
                 .map(|_| true)
                 .with_context(|| format!("wrote the results of {name}, but cannot remove the job"));
         };
-        self.progress.note(&self.job, &format!("not removed, because {reason}; `tombolo delete {name}` removes it"));
+        self.progress
+            .note(&self.job, &format!("not removed, because {reason}; run `tombolo delete {name}` to remove it"));
         Ok(false)
     }
 }
