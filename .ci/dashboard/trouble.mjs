@@ -24,7 +24,7 @@ async function offer(page, node) {
 
 /** Waits until the problems are in the order of their urgency, each with its state and its reason. */
 async function ranking(page) {
-  const rows = [/^import.*failed.*code 1/, /^billing.*restarting.*code 1.*\d restart/, /^render.*waiting for capacity.*64/, /^clash.*another program uses port/];
+  const rows = [/^import.*failed.*code 1/, /^billing.*restarting.*code 1.*\d restart/, /^render.*waiting for capacity.*64/, /^clash.*another program is using port/];
   for (const [at, hasText] of rows.entries()) await problems(page).getByRole("listitem").nth(at).filter({ hasText }).waitFor();
   await page.getByRole("heading", { name: "4 of 5 intents aren't running" }).waitFor();
 }
@@ -52,7 +52,7 @@ async function overview(page, node) {
 /** From the overview to the cause of a crash, and on to another intent, which gets a second replica. */
 async function keyboard(page) {
   await enter(link(page, "billing"));
-  await page.getByRole("region", { name: "Events" }).getByText("ended with code 1").first().waitFor();
+  await page.getByRole("region", { name: "Events" }).getByText("exited with code 1").first().waitFor();
   await page.getByRole("region", { name: "Log" }).getByText("missing.csv").first().waitFor();
   await inspect(page, "crash");
   await enter(button(page, "Delete"));
