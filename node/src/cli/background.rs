@@ -71,7 +71,7 @@ impl Started {
 pub(super) async fn start_command(global: &Global) -> anyhow::Result<()> {
     let data = own_node(global, "start")?;
     let started = ensure_running(global, &data).await?;
-    let state = started.map_or_else(|| "runs already".to_owned(), |started| started.describe(global));
+    let state = started.map_or_else(|| "is already running".to_owned(), |started| started.describe(global));
     Ok(terminal::print_line(&format!("the daemon {state}"))?)
 }
 
