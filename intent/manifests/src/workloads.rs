@@ -229,7 +229,7 @@ fn replicas_of(name: &str, replicas: Option<i32>, at: &At) -> Option<Vec<Instanc
 fn count(replicas: i32, at: &At) -> Option<u16> {
     match u16::try_from(replicas) {
         Ok(replicas) if replicas <= MAX_REPLICAS => return Some(replicas),
-        _ => at.refuse(format!("{replicas} replicas are too many: use at most {MAX_REPLICAS}")),
+        _ => at.refuse(format!("cannot run {replicas} replicas: use a number from 0 to {MAX_REPLICAS}")),
     }
     None
 }

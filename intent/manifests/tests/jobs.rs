@@ -41,7 +41,7 @@ fn slots_and_tasks_have_limits() {
     assert_eq!(component(&widest, "sum").replicas, 256);
     assert!(notes(&widest).contains("at most 256 pods run at the same time, not 100000"));
     assert!(refused(&job("completions: 100001", "", "")).contains("use at most 100000"));
-    assert!(refused(&job("completions: -1", "", "")).contains("-1 replicas are too many"));
+    assert!(refused(&job("completions: -1", "", "")).contains("cannot run -1 replicas"));
 }
 
 #[test]

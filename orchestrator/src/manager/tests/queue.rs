@@ -132,7 +132,7 @@ fn survey_names_a_lender_that_offers_nothing() {
     let mut harness = queued(server("image: box", ""));
     survey(&mut harness, &[Provider { limits: vec![cores(4)], ..absent(Access::Open) }]);
     let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();
-    assert!(problem.contains("ben is offering nothing"), "{problem}");
+    assert!(problem.contains("ben isn't offering any capacity"), "{problem}");
 }
 
 #[test]
