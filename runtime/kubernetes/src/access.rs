@@ -100,7 +100,8 @@ async fn inner_address(client: &Client) -> Result<String, String> {
     let endpoints = endpoints.map_err(|error| message(&error))?;
     let address = endpoints.subsets.iter().flatten().find_map(|subset| subset.addresses.as_ref()?.first());
     address.map(|address| address.ip.clone()).ok_or_else(|| {
-        "the endpoints of the cluster's 'kubernetes' Service list no address at which pods can reach the API server"
+        "cannot find an address at which pods can reach the API server: none is listed in the endpoints of the \
+         cluster's 'kubernetes' Service"
             .to_owned()
     })
 }

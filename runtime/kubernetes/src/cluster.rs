@@ -115,7 +115,8 @@ impl Cluster {
         let role = match (settings.role.clone(), &own_pod) {
             (Some(role), Some(own)) => Some((role, own.clone())),
             (Some(_), None) => {
-                return Err("runtime.kube-role needs a daemon that runs in the cluster: remove this setting".to_owned());
+                return Err("runtime.kube-role only works if the daemon runs inside the cluster: remove this setting"
+                    .to_owned());
             }
             (None, _) => None,
         };

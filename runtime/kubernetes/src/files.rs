@@ -50,7 +50,7 @@ pub(super) async fn serve(cluster: Arc<Cluster>, key: Key, folders: Folders) {
                 Ok(()) => served = running,
                 // The container still waits, or it ends and runs again.
                 Err(error) => {
-                    tracing::warn!(pod = key.1, error, "cannot send the files of a library to a pod");
+                    tracing::warn!(pod = key.1, error, "cannot send library files to a pod");
                     sleep(RETRY_PAUSE).await;
                 }
             }

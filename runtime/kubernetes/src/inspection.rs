@@ -36,7 +36,7 @@ impl Cluster {
         let image = self.endpoint().await.pod.map(|own| own.image);
         let inspector = inspector(&key.1, pod, container, words, image.as_deref()).map_err(Ended::Final)?;
         let created = once_permitted(|| Box::pin(self.replace(&key.0, inspector.clone()))).await.map_err(|error| {
-            tracing::warn!(pod = key.1, error = message(&error), "cannot create the pod that inspects an image");
+            tracing::warn!(pod = key.1, error = message(&error), "cannot create the helper pod that inspects an image");
             not_started("the provider's cluster refuses the pod that inspects an image".to_owned())
         })?;
         self.pods.add(&key, created);
@@ -48,7 +48,8 @@ impl Cluster {
 
     async fn report_of(&self, key: &Key) -> Result<String, Ended> {
         let mut seen = self.pods.follow(key);
-        let lost = || not_started("the cluster has removed the pod that inspects an image".to_owned());
+        let lost =
+            || not_started("the cluster removed the helper pod that was inspecting the workload's image".to_owned());
         loop {
             let pod = seen.borrow_and_update().clone().ok_or_else(lost)?;
             match status::of(&pod, "the container's memory") {

@@ -54,8 +54,9 @@ const CLOSED: u8 = b'c';
 /// One sentence, if the test has no result.
 pub(super) async fn test(cluster: &Cluster, command: &str) -> Result<bool, String> {
     let endpoint = cluster.endpoint().await;
-    let own_pod =
-        endpoint.pod.ok_or("this test needs a daemon that runs in the cluster, or the setting runtime.kube-image")?;
+    let own_pod = endpoint
+        .pod
+        .ok_or("this test only works if the daemon runs inside the cluster, or if runtime.kube-image is set")?;
     let own = TcpListener::bind((cluster.listen_address().await, 0)).await.map_err(|error| error.to_string())?;
     let port = own.local_addr().map_err(|error| error.to_string())?.port();
     let _open = cluster.open_port(Protocol::Tcp, port).await;

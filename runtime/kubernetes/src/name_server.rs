@@ -70,8 +70,8 @@ impl NameServer {
             Lookup::Elsewhere => {
                 if noted.lock().elsewhere.insert(asked.clone()) {
                     self.logs.note(&format!(
-                        "this pod cannot reach '{asked}', which runs outside of its Kubernetes cluster: give the \
-                         application a `where` that names one provider"
+                        "this pod cannot reach '{asked}', which runs outside the pod's Kubernetes cluster: set the \
+                         application's `where` to a single provider, so that all its services run there"
                     ));
                 }
                 Some(Vec::new())

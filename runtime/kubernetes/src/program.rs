@@ -67,7 +67,8 @@ pub(super) fn install(pod: &mut PodSpec, image: Option<&str>) -> Result<u64, Str
     let all = pod.init_containers.iter().flatten().chain(&pod.containers);
     let Some(like) = pod.containers.first().filter(|_| all.into_iter().any(has_program)).cloned() else { return Ok(0) };
     let image = image.ok_or(
-        "this provider's cluster has no image of Tombolo, which the pod needs: its operator must set runtime.kube-image",
+        "the pod needs Tombolo's own container image, which isn't configured for this provider's cluster: the \
+         cluster's operator must set runtime.kube-image",
     )?;
     let installer = Container {
         name: INSTALLER.to_owned(),

@@ -154,7 +154,10 @@ impl PodTask {
             () = self.watch_addresses(&neighbours) => unreachable!("it watches for ever"),
             () = Box::pin(self.watch_volumes(&volumes)) => unreachable!("it watches for ever"),
             () = files::serve(cluster, key.clone(), folders) => unreachable!("it serves for ever"),
-            () = names.follow() => Err(Ended::Failure(Reason::new(Cause::Lost, "the names of other workloads ended"))),
+            () = names.follow() => Err(Ended::Failure(Reason::new(
+                Cause::Lost,
+                "the provider can no longer update the host names that this pod uses to reach other workloads",
+            ))),
         }
     }
 

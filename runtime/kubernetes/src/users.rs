@@ -55,8 +55,8 @@ impl Cluster {
         let report = self.inspect(key, pod, container, &[COMMAND, "--", name]).await;
         Ids::of(&report?, "", "").ok_or_else(|| {
             Ended::Final(format!(
-                "the image of container '{}' has no user or group '{name}': use one from its /etc/passwd and \
-                 /etc/group, or a number",
+                "the image of container '{}' has no user or group '{name}': use a name from the image's /etc/passwd \
+                 or /etc/group, or a numeric id",
                 container.name
             ))
         })

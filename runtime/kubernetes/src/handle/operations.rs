@@ -63,7 +63,9 @@ impl Driver for Kubernetes {
 
     async fn start_pod_with(&self, pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
         if options.only_reconnects {
-            return Err(StartError::Invalid("a pod in a cluster can't be reconnected without starting it".to_owned()));
+            return Err(StartError::Invalid(
+                "the Kubernetes runtime doesn't support reconnecting to a pod without also starting the pod".to_owned(),
+            ));
         }
         let id = pod.id.clone();
         let workload = Arc::new(Workload {
@@ -236,7 +238,7 @@ impl Driver for Kubernetes {
             Ok::<_, kube::Error>(())
         };
         replacing.await.map_err(|error| {
-            tracing::warn!(id, error = message(&error), "cannot change the files of a pod");
+            tracing::warn!(id, error = message(&error), "cannot update the mounted files of a pod");
             CallError::Unavailable
         })
     }
@@ -250,11 +252,14 @@ impl Driver for Kubernetes {
         if let Err(error) = self.cluster.remove_old_helpers().await {
             tracing::warn!(
                 error = message(&error),
-                "cannot remove the pods that have copied volumes in an earlier run"
+                "cannot remove the helper pods that were copying volumes before the daemon restarted"
             );
         }
         if let Err(error) = self.remove_pods(|id| self.workloads.get(id).is_none() && is_gone(id)).await {
-            tracing::warn!(error = message(&error), "cannot remove the pods of an earlier run");
+            tracing::warn!(
+                error = message(&error),
+                "cannot remove the pods left over from before the daemon restarted"
+            );
         }
     }
 

@@ -152,12 +152,12 @@ fn judge<'a>(
 fn answer(now: Timestamp, slice: Slice<'_>, verdict: Result<&Bound<'_>, Denial>) -> Option<Change> {
     let (reason, message) = match verdict {
         Ok(_) => ("ContractFound", "a signed contract covers this cluster and the requested resources"),
-        Err(Denial::NoContract) => ("NoContract", "the provider has no active contract of this name that uses Liqo"),
-        Err(Denial::OtherCluster) => ("OtherCluster", "the contract of this name belongs to another cluster"),
+        Err(Denial::NoContract) => ("NoContract", "the provider has no active contract with this name that uses Liqo"),
+        Err(Denial::OtherCluster) => ("OtherCluster", "the contract with this name belongs to another cluster"),
         Err(Denial::OtherAmounts) => {
-            ("OtherAmounts", "the contract of this name is for different amounts of resources")
+            ("OtherAmounts", "the contract with this name is for different amounts of resources")
         }
-        Err(Denial::ContractInUse) => ("ContractInUse", "the contract of this name runs workloads without Liqo"),
+        Err(Denial::ContractInUse) => ("ContractInUse", "the contract with this name runs workloads without Liqo"),
         Err(Denial::TenantInactive) => ("TenantInactive", "the provider has cordoned or drained this tenant"),
     };
     let status = &slice.0.data["status"];

@@ -121,8 +121,8 @@ impl NameService {
                 let from = cluster.origin(stream.peer_addr()?);
                 let Some((id, client)) = clients.find(from).await else {
                     return Err(io::Error::other(format!(
-                        "refused a connection from {from}, which is neither a pod that may use this service name nor \
-                         the machine of such a pod"
+                        "refused a connection from {from}: that address doesn't belong to a pod that may use this \
+                         service name, or to a machine that runs such a pod"
                     )));
                 };
                 let _slot = client.connections.acquire().await.map_err(io::Error::other)?;

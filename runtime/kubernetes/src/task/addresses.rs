@@ -15,8 +15,8 @@ impl PodTask {
         let Workload { logs, address_warnings, .. } = &*self.workload;
         let warning = |name: &String| {
             format!(
-                "'{name}' has a new address: if this service only looks names up when it starts, as nginx does, restart it with \
-                 `tombolo restart`"
+                "'{name}' has a new address: if this service only resolves host names at startup, as nginx does, \
+                 restart this service with `tombolo restart`"
             )
         };
         let mut earlier = Vec::new();

@@ -173,8 +173,8 @@ fn nearly_full(volumes: &PodVolumes) -> Vec<String> {
             claims.iter().find(|it| it.get(volume.id).is_some_and(|found| found.bytes > it.capacity / 5 * 4))?;
         let ((_, path), size) = (volume.paths.first()?, claim.capacity >> 20);
         Some(format!(
-            "the volume at {path} holds {size} MiB and is nearly full: raise `disk` or ask for a higher storage limit, and \
-             restart the service"
+            "the volume at {path} has a capacity of {size} MiB and is nearly full: raise `disk` or ask for a higher \
+             storage limit, and restart the service"
         ))
     };
     volumes.layout.volumes.iter().filter(|it| it.origin == Origin::Image).filter_map(warning).collect()

@@ -41,8 +41,8 @@ impl PodVolumes {
     pub(super) fn check_kept(&self) -> Result<(), Ended> {
         let Some(path) = &self.unkept else { return Ok(()) };
         Err(not_started(&format!(
-            "the provider's cluster can't keep the image's VOLUME {path}. Use another provider, or if these files are \
-             disposable, pass --ephemeral or set 'x-tombolo: {{ ephemeral: true }}'"
+            "the provider's cluster can't keep the files in the image's VOLUME {path}. Use another provider, or if \
+             these files are disposable, pass --ephemeral or set 'x-tombolo: {{ ephemeral: true }}'"
         )))
     }
 }
@@ -67,9 +67,10 @@ fn without_claim(volume: &PlannedVolume) -> Option<String> {
 fn unread_image(container: &Container, layout: &Layout) -> String {
     let mut kept = layout.volumes.iter().filter(|it| it.origin == Origin::Image).flat_map(|it| &it.paths);
     let effect = if kept.any(|(name, _)| *name == container.name) {
-        "ignores its HEALTHCHECK: declare the check yourself if you need it"
+        "ignores the image's HEALTHCHECK: declare the health check yourself if you need it"
     } else {
-        "ignores its HEALTHCHECK, and may lose the files in its VOLUMEs: declare those that you need yourself"
+        "ignores the image's HEALTHCHECK, and may lose the files in its VOLUMEs: if you need the health check or the \
+         volumes, declare them yourself"
     };
     format!("the provider can't read the configuration of image '{}', so it {effect}", container.image)
 }
@@ -86,7 +87,8 @@ impl PodTask {
         let can_prepare = cluster.can_prepare_volumes();
         if !can_prepare && !spec.pod.seeds.is_empty() {
             return Err(not_started(
-                "the provider's cluster can't fill new volumes: it refuses containers that run as root, or lacks runtime.kube-image",
+                "the provider's cluster can't copy the initial files into new volumes: either the cluster refuses \
+                 containers that run as root, or runtime.kube-image isn't set",
             ));
         }
         let plan = |stored: &Claims| {
@@ -175,8 +177,8 @@ impl PodTask {
                 }
             };
             let warning = format!(
-                "volume '{name}' still has a size of {size}: {why}. To get more room, try `tombolo restart`, or use \
-                 `tombolo move` with another provider"
+                "volume '{name}' still has a size of {size}: {why}. To get more room, try `tombolo restart`, or \
+                 switch to another provider with `tombolo move`"
             );
             logs.note(&warning);
             warnings.push(warning);
@@ -272,7 +274,8 @@ impl PodTask {
             // Otherwise a workload could collect any number of volumes, by renaming them.
             if unused.map(|claim| claim.size).fold(0, u64::saturating_add) > most {
                 return Err(not_started(
-                    "its unused volumes leave no room for a new one: see `tombolo volume list`, and delete some",
+                    "its unused volumes leave no room for a new volume: find them with `tombolo volume list`, and \
+                     remove some with `tombolo volume delete`",
                 ));
             }
             if self.fits_contract(&stored) {

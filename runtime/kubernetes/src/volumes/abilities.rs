@@ -99,8 +99,9 @@ impl Cluster {
             Err(error) if matches!(code(&error), 400 | 403 | 422) && !is_passing(&error) => {
                 tracing::warn!(
                     error = message(&error),
-                    "the cluster refuses the pods that fill and copy volumes, so compose services with volumes can't run here: \
-                     permit the Pod Security level `baseline` in this node's namespaces, and restart the node"
+                    "the cluster refuses the helper pods that fill and copy volumes, so compose services with volumes \
+                     can't run here: permit the Pod Security level `baseline` in this node's namespaces, and restart \
+                     the node"
                 );
                 Ok(true)
             }

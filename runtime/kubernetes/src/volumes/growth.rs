@@ -36,7 +36,7 @@ impl Cluster {
     pub(crate) async fn expand(&self, claim: &Claim, size: u64) -> Result<bool, kube::Error> {
         match once_permitted(|| self.expand_claim(claim, size)).await {
             Err(error) if matches!(code(&error), 403 | 422) => {
-                tracing::info!(claim = claim.name, error = message(&error), "cannot expand a claim");
+                tracing::info!(claim = claim.name, error = message(&error), "cannot expand a PersistentVolumeClaim");
                 Ok(false)
             }
             result => result.map(|()| true),

@@ -152,7 +152,7 @@ impl Cluster {
                 tracing::warn!(
                     id,
                     error = message(&error),
-                    "cannot create a pod that mounts the volumes of a workload"
+                    "cannot create the helper pod that mounts the volumes of a workload"
                 );
                 Error::Failed(
                     "the provider's cluster refuses the pod that copies volumes: ask the provider to check its log"
@@ -272,7 +272,11 @@ impl Helper {
         match statuses.and_then(|status| status.state.as_ref()?.terminated.clone()) {
             Some(end) if end.exit_code == 0 => Ok(end.message.unwrap_or_default()),
             end => {
-                tracing::warn!(pod = self.key.1, ?end, "a pod that mounts the volumes of a workload has failed");
+                tracing::warn!(
+                    pod = self.key.1,
+                    ?end,
+                    "the helper pod that mounts the volumes of a workload has failed"
+                );
                 Err(Error::Engine)
             }
         }
@@ -285,7 +289,11 @@ impl Drop for Helper {
         tokio::spawn(async move {
             let pods = cluster.api::<Pod>(&key.0);
             if let Err(error) = unless_missing(pods.delete(&key.1, &DeleteParams::default()).await) {
-                tracing::warn!(pod = key.1, error = message(&error), "cannot remove a pod that has mounted volumes");
+                tracing::warn!(
+                    pod = key.1,
+                    error = message(&error),
+                    "cannot remove the helper pod that mounted the volumes of a workload"
+                );
             }
             let _ = timeout(RESPONSE_TIMEOUT, cluster.pods.follow(&key).wait_for(Option::is_none)).await;
             cluster.pods.forget(&key);

@@ -82,7 +82,7 @@ async fn settings_that_do_not_suit_the_cluster_are_refused_with_a_remedy() {
     assert!(
         refusal(&setup)
             .await
-            .ends_with("runtime.kube-role needs a daemon that runs in the cluster: remove this setting")
+            .ends_with("runtime.kube-role only works if the daemon runs inside the cluster: remove this setting")
     );
 }
 
@@ -90,7 +90,7 @@ async fn settings_that_do_not_suit_the_cluster_are_refused_with_a_remedy() {
 async fn cluster_on_this_machine_needs_an_address_for_pods() {
     let setup = Setup::new();
     setup.api.edit("/api/v1/namespaces/default/endpoints/kubernetes", |it| it["subsets"] = json!([]));
-    assert!(refusal(&setup).await.ends_with("no address at which pods can reach the API server"));
+    assert!(refusal(&setup).await.contains("cannot find an address at which pods can reach the API server"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -185,7 +185,7 @@ async fn cluster_isolates_pods_only_if_policies_hold_in_both_directions() {
 #[tokio::test(start_paused = true)]
 async fn test_of_isolation_has_no_result_without_a_running_pod_of_this_program() {
     for (setup, text) in [
-        (Setup::new(), "this test needs a daemon that runs in the cluster, or the setting runtime.kube-image"),
+        (Setup::new(), "this test only works if the daemon runs inside the cluster, or if runtime.kube-image is set"),
         (Setup::inside(), "the test pod did not start in time"),
     ] {
         let error = soon(setup.start().await.driver.isolates_pods("test-network")).await.unwrap_err();
