@@ -40,8 +40,9 @@ const USUAL_MODES: [u32; 2] = [0o755, 0o775];
 const UNREPEATABLE: &str = "if the task failed because its first steps can't run twice in one folder, make those steps \
     safe to repeat and pass the new script with `tombolo job retry --in`; alternatively, start over with `tombolo job \
     retry --from-start`";
-const FRESH_SERVERS: &str = "the checkpoint doesn't include the setup's servers, so anything that the task had stored in \
-    them may be missing: if the task needs that data, start the server in the task, with its data in the working folder";
+const FRESH_SERVERS: &str = "the checkpoint doesn't include the servers that --setup started, so anything that the \
+     task had stored in them may be missing: if the task needs that data, start the server in the task, with its data \
+     in the working folder";
 
 /// What the files of a checkpoint don't show. Names needn't be valid UTF-8.
 #[derive(Default, Serialize, Deserialize)]
@@ -226,8 +227,8 @@ fn spare_servers(saved: &Path, manifest: &Manifest, work: &Folder, baseline: &Ba
     }
     Ok(name_some(&changed).map(|names| {
         format!(
-            "started over instead of resuming, because files of the setup ({names}) can't be replaced while the setup's \
-             server is running: start the server in the task instead"
+            "started over instead of resuming, because files from --setup ({names}) can't be replaced while a server \
+             that --setup started is running: start the server in the task instead"
         )
     }))
 }

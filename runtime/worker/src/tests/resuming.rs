@@ -129,7 +129,7 @@ fn outputs_of_a_failed_run_in_the_new_input_do_not_replace_those_of_the_checkpoi
 fn task_starts_over_if_its_checkpoint_has_data_of_a_running_server() {
     for out in [".", "none.txt"] {
         let brief = || Brief { setup: Some("exec >>log 2>&1 3>>rows; sleep 60 &".to_owned()), ..brief(&[out]) };
-        for (file, expected, note) in [("rows", "", "started over"), ("log", "a\n", "the setup's servers")] {
+        for (file, expected, note) in [("rows", "", "started over"), ("log", "a\n", "servers that --setup started")] {
             let (_, checkpoint) = interrupt(with_files(&[]), &format!("echo 1 >>{file}"), brief());
             let (found, notes) = resume(with_files(&[]), "ls $TOMBOLO_CHECKPOINT", brief(), &checkpoint);
             assert!(found == expected && notes.contains(note), "{out} {file}: {found} {notes}");
