@@ -134,8 +134,8 @@ enum Command {
     Loans(TableArgs),
     /// Stop someone else's workload, and keep it off this machine
     ///
-    /// The workload gets its grace period, and its volumes are kept. Its owner is told why, and it moves to another
-    /// machine if it can. None of its replicas can return until you run `evict --undo`.
+    /// The workload gets its usual grace period to shut down, and its volumes are kept. Its owner is told why, and the
+    /// workload moves to another machine if it can. None of its replicas can return until you run `evict --undo`.
     Evict(evict::EvictArgs),
     /// Accept an invitation: borrow a machine, or join a domain
     ///

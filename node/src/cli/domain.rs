@@ -22,7 +22,8 @@ pub(crate) enum DomainCommand {
         /// The new node's role
         #[arg(long, default_value = "node")]
         role: RoleArg,
-        /// The person whose machine it is. Its workloads count towards this user's limit, turns and usage
+        /// The user who owns the new node. The node's workloads count as this user's for resource limits, usage
+        /// reports, and taking turns on busy machines
         #[arg(long, value_name = "NAME")]
         user: Option<UserName>,
         /// The token's lifetime

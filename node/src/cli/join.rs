@@ -133,7 +133,7 @@ async fn accept(client: &Client, body: &BorrowBody, lends: bool) -> anyhow::Resu
         && let Ok(response) = client.post("/v1/loans/reply", body).await
     {
         let InvitationReply { token, to } = response::read(&response)?;
-        let (to, then) = (to.cell(), if lends { ", and then run your own command again" } else { "" });
+        let (to, then) = (to.cell(), if lends { ", and then repeat your `tombolo join` command" } else { "" });
         terminal::eprint_line(&format!(
             "note: if {to} can't be reached but this machine can, send {to} this command{then}:\ntombolo join {token}\n"
         ));

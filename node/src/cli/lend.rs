@@ -35,11 +35,11 @@ pub(crate) struct LendArgs {
     /// the borrower uses for itself]
     #[arg(long, value_name = "NAME", add = complete::partners(), value_parser = partner_name)]
     to: Option<String>,
-    /// Lend to all members of this pool, founding it if it is new. With --to, invite a lab to the pool; only the command
-    /// that founds the pool then also lends the machine
+    /// Lend to all members of this pool, creating the pool if it doesn't exist. With --to, invite a lab to the pool
+    /// instead; if that command creates the pool, it lends this machine too
     #[arg(long, value_name = "NAME", value_parser = pool::name)]
     pool: Option<String>,
-    /// Found the pool without lending this machine, for example on a server that only connects the members
+    /// Create the pool without lending this machine, for example on a server that only connects the members
     #[arg(long, requires_all = ["pool", "to"], conflicts_with_all = ["stop", "node", "limit", "cpu", "memory", "gpu", "storage", "notice", "hours", "price", "reach", "registry"])]
     no_offer: bool,
     /// Move the borrower's loans to a new key, with their limits and data, for example after a laptop was stolen. The old
@@ -52,7 +52,8 @@ pub(crate) struct LendArgs {
     /// unlimited
     #[arg(long, value_name = "AMOUNTS")]
     limit: Option<String>,
-    /// Don't ask before --limit lifts a limit, --pool founds a further pool, or --replace replaces a key
+    /// Don't ask for confirmation when --limit removes an existing limit, --pool creates an additional pool, or
+    /// --replace replaces a borrower's key
     #[arg(short, long)]
     yes: bool,
     /// The lifetime of the invitation; the loan lasts until you end it

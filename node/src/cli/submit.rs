@@ -80,7 +80,7 @@ pub(crate) struct SubmitArgs {
     /// Fill the volumes from this backup before any service starts; see `tombolo volume backups`
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["contract", "replace", "delete_data"])]
     from_backup: Option<u64>,
-    /// Restore a backup of this user's application, which then belongs to that user again
+    /// With --from-backup, the user whose backup to restore. The restored application belongs to that user
     #[arg(long, value_name = "NAME", requires = "from_backup")]
     user: Option<UserName>,
     /// Print the workloads and any ignored fields, without running anything. With --image and `-o yaml`, print an

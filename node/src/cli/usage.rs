@@ -36,7 +36,7 @@ pub(crate) struct UsageArgs {
     /// Group by these columns, separated by commas
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',', default_value = "month,partner,user")]
     by: Vec<Group>,
-    /// Only the usage with this partner or member
+    /// Only the capacity lent to or borrowed from this partner or domain member
     #[arg(long, value_name = "NAME")]
     partner: Option<String>,
     /// Only the usage of this user
@@ -45,7 +45,8 @@ pub(crate) struct UsageArgs {
     /// Print CSV for a spreadsheet
     #[arg(long)]
     csv: bool,
-    /// Show the monthly sums that you and each partner have signed. With --json, print a file that anybody can verify
+    /// Show the monthly usage totals that you and each partner have signed. With --json, print a file that anybody can
+    /// verify
     #[arg(long, conflicts_with_all = ["by", "user", "csv"])]
     receipts: bool,
     /// Verify a file from `tombolo --json usage --receipts`, or - for standard input; needs no daemon

@@ -12,7 +12,7 @@ pub(crate) enum UserCommand {
     List(TableArgs),
     /// Limit how much a user's workloads can reserve at once
     ///
-    /// Amounts that you don't give stay as they are.
+    /// The limits for resources that you don't specify stay unchanged.
     Limit {
         /// The user's name
         name: UserName,

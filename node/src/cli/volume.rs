@@ -155,8 +155,8 @@ async fn resize(global: &Global, name: &str, size: Quantity) -> anyhow::Result<(
     let (name, size) = (&volume.name, cells::size(bytes));
     let text = match volume.capacity_bytes.filter(|capacity| *capacity > bytes).map(cells::size) {
         Some(capacity) => format!(
-            "set the size of {name} to {size}, but a Kubernetes cluster can't shrink a volume, so it takes up {capacity} \
-             until you move it to another provider{effect}"
+            "set the size of {name} to {size}, but a Kubernetes cluster can't shrink a volume, so the volume takes up \
+             {capacity} until you move it to another provider{effect}"
         ),
         None => format!("resized {name} to {size}{effect}"),
     };

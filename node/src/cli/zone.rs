@@ -82,11 +82,11 @@ pub(crate) enum ZoneCommand {
         /// don't need to register the zone, and --limit applies to each member separately
         #[arg(add = complete::federations(), long, value_name = "NAME", conflicts_with_all = ["partner", "all", "guaranteed"])]
         federation: Option<String>,
-        /// The partner's limit in this zone, such as cpu=8,memory=16Gi, or none [default: the previous one, or none]
+        /// The partner's limit in this zone, such as cpu=8,memory=16Gi, or none [default: unchanged, initially none]
         #[arg(long, value_name = "AMOUNTS")]
         limit: Option<String>,
-        /// Resources reserved for this partner that other partners can't take, such as cpu=2, or none [default: the previous
-        /// ones, or none]
+        /// Resources reserved for this partner that other partners can't take, such as cpu=2, or none [default:
+        /// unchanged, initially none]
         #[arg(long, value_name = "AMOUNTS")]
         guaranteed: Option<String>,
     },

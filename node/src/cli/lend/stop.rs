@@ -40,7 +40,9 @@ pub(super) async fn stop(global: &Global, body: &EndLoanBody) -> anyhow::Result<
                 zones => format!("{ended}; the borrower can still use this machine through {}", terms::zones(zones)),
             };
             let ended = match through_pool {
-                Some(pool) => format!("{ended}; as a member of pool {}, it can still use this machine", pool.cell()),
+                Some(pool) => {
+                    format!("{ended}; as a member of pool {}, the borrower can still use this machine", pool.cell())
+                }
                 None => ended,
             };
             let ended = match kept {
