@@ -42,8 +42,18 @@ pub(super) fn guarded(modules: usize) -> Routes {
              usage")
         .list(Read, "/v1/hosted/data", super::ps::stored, "The disk space of the workloads on this machine, including kept data")
         .list(Read, "/v1/usage", accounting::report, "Hours and costs by month, day, partner and user")
-        .list(Read, "/v1/receipts", super::receipts::list, "The monthly sums that this node and its partners have signed")
-        .post(Operate, "/v1/receipts", super::receipts::sign, "Signs the usage up to now with all connected partners")
+        .list(
+            Read,
+            "/v1/receipts",
+            super::receipts::list,
+            "The monthly usage totals that this node and its partners have signed",
+        )
+        .post(
+            Operate,
+            "/v1/receipts",
+            super::receipts::sign,
+            "Signs receipts for the usage so far with all connected partners",
+        )
         .list(Read, "/v1/hosted", overview::hosted, "Workloads of other nodes that run here")
         .list(Read, "/v1/virtual-nodes", overview::virtual_nodes, "The virtual nodes in this node's Kubernetes cluster")
         .get(Read, "/metrics", routes::metrics, "Metrics for Prometheus")
@@ -53,7 +63,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Admin, "/v1/tokens", tokens::create, "Creates a token")
         .delete(Admin, "/v1/tokens/{name}", tokens::revoke, "Revokes a token")
         .list(Read, "/v1/users", users::list, "Users, with their limits and the resources that they have reserved")
-        .post(Admin, "/v1/users/{name}/limit", users::limit, "Changes the given amounts of a user's limit")
+        .post(Admin, "/v1/users/{name}/limit", users::limit, "Changes a user's limits for the given resources")
         .post(Read, "/v1/sessions", sessions::open, "Creates a login code that gives a browser the caller's permissions")
         .delete(Read, "/v1/sessions", sessions::log_out, "Logs the calling browser out")
         .list(
@@ -260,11 +270,16 @@ pub(super) fn guarded(modules: usize) -> Routes {
             super::joining::accept,
             "Accepts an invitation to borrow or to join a pool, and requests access to the inviter's zones",
         )
-        .post(Admin, "/v1/loans/reply", super::joining::reply, "Creates a token with which an inviter that can't be reached \
-             connects to this node instead")
+        .post(Admin, "/v1/loans/reply", super::joining::reply, "Creates a token that lets the sender of an invitation \
+             connect to this node, for when this node can't reach the sender")
         .list(Read, "/v1/pools", super::pools::list, "The pools that this domain belongs to or is joining")
         .post(Admin, "/v1/pools", super::pools::found, "Founds a pool")
-        .post(Admin, "/v1/pools/{pool}/invitations", super::pools::invite, "Invites a domain to a pool that this one has founded")
+        .post(
+            Admin,
+            "/v1/pools/{pool}/invitations",
+            super::pools::invite,
+            "Invites a domain to a pool that your domain has founded",
+        )
         .delete(Admin, "/v1/pools/{pool}/invitations/{name}", super::pools::uninvite, "Withdraws an unused invitation to a pool")
         .group("Zones")
         .get(Read, "/v1/federator", zones::federator, "The details that partners see about this domain")

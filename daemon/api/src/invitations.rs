@@ -96,8 +96,8 @@ pub(crate) fn partner_warning(addresses: &[String]) -> Option<String> {
         return warning(addresses);
     }
     let text = "this node only has addresses in its own network or VPN. To invite a machine elsewhere, forward the \
-         node's port at the router and add --address HOST. This is optional if that machine is reachable from here: \
-         `tombolo join` then prints a command there for you to run here";
+         node's port at the router and add --address HOST. You can skip this if this node can reach the other \
+         machine: `tombolo join` on that machine will print a command for you to run on this one";
     Some(text.to_owned())
 }
 

@@ -142,7 +142,7 @@ impl Accounts {
         let workloads = known.received.entry(contract).or_default();
         if workloads.len() >= MAX_WORKLOADS && !workloads.contains_key(workload) {
             let text = format!(
-                "a contract can have at most {MAX_WORKLOADS} workloads that use accounts for purchased services"
+                "a contract can have at most {MAX_WORKLOADS} workloads that use the credentials of purchased services"
             );
             return Err(Refusal::new(Code::TooLarge, text));
         }

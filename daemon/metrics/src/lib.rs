@@ -177,7 +177,7 @@ impl Metrics {
         to.register("router_bytes", "Bytes of network traffic carried for contracts", bytes);
         to.register(
             "relayed_connections",
-            "Connections between other members of a pool that pass this node",
+            "Connections that this node is relaying between other members of a pool",
             whole(relayed.0 as u64),
         );
         to.register("relayed_bytes", "Bytes relayed between other members of a pool", ConstCounter::new(relayed.1));

@@ -17,7 +17,7 @@ pub struct UsageQuery {
     /// A comma-separated list of `month`, `day`, `partner` and `user`. The default is `month,partner,user`.
     /// Different directions and currencies are never added together.
     pub by: Option<String>,
-    /// Only the usage with this partner or member.
+    /// Only the capacity lent to or borrowed from this partner or domain member.
     pub partner: Option<String>,
     /// Only the usage of this user. A user's token never sees that of others.
     pub user: Option<String>,
@@ -29,7 +29,8 @@ pub struct UsageQuery {
     pub limit: Option<String>,
 }
 
-/// The usage of one group: reserved capacity multiplied by time. Fields by which the report isn't grouped are `null`.
+/// One row of a usage report. Usage is the reserved capacity multiplied by time. The month, day, partner and user are
+/// `null` unless the report is grouped by them.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UsageSum {
@@ -41,11 +42,12 @@ pub struct UsageSum {
     pub direction: EnumValue,
     /// The partner or member that the capacity was lent to or came from: its name, or else its node id.
     pub partner: Option<String>,
-    /// The user, or else the member that ordered the capacity. The users of other domains are unknown.
+    /// The user who ordered the capacity or, if there is no user, the domain member that ordered it. The users of other
+    /// domains are unknown.
     pub user: Option<String>,
     /// Cores times hours.
     pub core_hours: f64,
-    /// GiB of memory times hours.
+    /// The reserved memory, in GiB-hours.
     pub gib_hours: f64,
     /// GPUs times hours.
     pub gpu_hours: f64,

@@ -53,7 +53,8 @@ pub enum Deal {
     Released {
         /// Always `true`.
         released: bool,
-        /// The borrower's workloads that may not return; left out if there are none.
+        /// The borrower's workloads that were evicted, and aren't allowed back on this machine; left out if there are
+        /// none.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         evicted: Vec<super::Eviction>,
     },

@@ -4,7 +4,7 @@ use kernel::{Key, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A workload of another node that was stopped here, and may not return.
+/// Another node's workload that was stopped on this machine, and isn't allowed to run here again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Eviction {
     /// The eviction's id.

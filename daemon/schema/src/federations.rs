@@ -25,7 +25,7 @@ pub struct Federation {
     pub closed: Option<bool>,
     /// The minimum term of a contract between members.
     pub least_term: Option<Span>,
-    /// Whether the federation is a pool, whose members become partners by themselves.
+    /// Whether the federation is a pool, whose members automatically become each other's partners.
     #[serde(default)]
     pub is_pool: bool,
     /// The federation's members.

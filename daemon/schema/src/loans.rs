@@ -18,8 +18,8 @@ pub struct LoanBody {
     /// The maximum resources that the borrower may use; defaults to the previous limit, or else to everything that the
     /// machine offers.
     pub limit: Option<AmountsBody>,
-    /// Amounts of the limit to change, leaving the others as they are. The largest quantity, `9223372036854775807`, means
-    /// unlimited.
+    /// New limits for individual resources; the limits for other resources stay unchanged. The largest quantity,
+    /// `9223372036854775807`, means unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change: Option<AmountsBody>,
     /// How long the invitation is valid; an hour by default.
@@ -28,8 +28,8 @@ pub struct LoanBody {
     /// lent to that pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<String>,
-    /// Move the loans of the borrower in `to` to a new key. The present key stops being a partner at once, and the next key
-    /// that joins under the name gets its limits and data.
+    /// Move the loans of the borrower in `to` to a new key. The borrower's current key loses access immediately, and
+    /// the next domain that joins under the borrower's name takes over the limits and data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replace: bool,
 }
@@ -70,10 +70,12 @@ pub struct Lent {
     pub loan: Loan,
     /// The invitation, for `tombolo join`; `null` if the borrower has joined.
     pub token: Option<String>,
-    /// If the borrower has joined: a token for `tombolo join` that only tells it this node's current addresses.
+    /// A token that the borrower can pass to `tombolo join` to learn this node's current addresses. Only set if the
+    /// borrower has already joined.
     #[serde(default)]
     pub reconnection: Option<Reconnection>,
-    /// Whether the borrower that joins gets the data of an earlier key.
+    /// Whether the borrower's key is being replaced, so that whoever accepts the invitation gets the data that was
+    /// stored under the previous key.
     #[serde(default)]
     pub inherits: bool,
     /// Whether the borrower already had an unused invitation, which no longer works.
@@ -138,7 +140,7 @@ pub struct LoanEnded {
     /// The pool through which the borrower can still use the machine.
     #[serde(default)]
     pub through_pool: Option<String>,
-    /// After the loan to a pool: the borrowers that keep a loan of their own.
+    /// If the ended loan was to a pool, the borrowers that still have an individual loan of the machine.
     #[serde(default)]
     pub still_lent_to: Vec<String>,
     /// Zones through which the borrower can still use the machine.
@@ -163,7 +165,8 @@ pub struct TokenAccepted {
     /// The other domain.
     #[serde(flatten)]
     pub partner: Partner,
-    /// What the token was: an `invitation`, the `reply` to one of your own, or a `reconnection` with new addresses.
+    /// The kind of token that was accepted: an `invitation`, a `reply` to an invitation that you sent, or a
+    /// `reconnection` token with a partner's new addresses.
     #[serde(default)]
     pub token_kind: Option<EnumValue>,
     /// The id of the pool that the invitation is for.
@@ -174,9 +177,9 @@ pub struct TokenAccepted {
 /// The reply to an invitation whose sender can't be reached.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct InvitationReply {
-    /// The token with which that sender connects to this node, by `tombolo join`.
+    /// A token that the sender of the invitation passes to `tombolo join` to connect to this node.
     pub token: String,
-    /// Your name for that sender.
+    /// Your name for the domain that sent the invitation.
     pub to: String,
 }
 
@@ -197,17 +200,18 @@ pub struct LoanStatus {
     pub state: EnumValue,
     /// The maximum resources that the borrower may use.
     pub limit: Limits,
-    /// The resources that count towards the limit. A borrower only knows what its contracts reserve.
+    /// The resources that count towards the limit. On the borrower's side, this only includes the resources that its
+    /// contracts reserve.
     pub used: Amounts,
-    /// The bytes that the borrower's data and images really take. Only known for a loan of this node's own machine that has a
-    /// storage limit.
+    /// The disk space that the borrower's data and images actually use, in bytes. Only known for a loan of this node's
+    /// own machine that has a storage limit.
     #[serde(default)]
     pub stored_bytes: Option<u64>,
     /// When the unused invitation expires, in milliseconds since 1970.
     pub invited_until: Option<Time>,
     /// When a paused loan resumes, if that is known, in milliseconds since 1970.
     pub resumes_at: Option<Time>,
-    /// The pool through which this domain lends the zone, unless it also lends it to the borrower by name.
+    /// The pool through which this domain lends the zone; `null` if the borrower has an individual loan of the zone.
     #[serde(default)]
     pub pool: Option<String>,
 }
@@ -215,6 +219,7 @@ pub struct LoanStatus {
 /// The response to `GET /v1/loans/limit`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LoanLimit {
-    /// The limit of the borrower's loan or invitation, or else of its ended loan.
+    /// The resource limit of the borrower's current loan or invitation. If there is neither, this is the limit of the
+    /// borrower's previous loan.
     pub limit: Limits,
 }

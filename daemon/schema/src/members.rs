@@ -97,6 +97,7 @@ pub struct Removed {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RejoinBody {
-    /// A token from `POST /v1/domain/invite` on an issuer, for this node's role.
+    /// An invitation token for this node's role. Create it with `POST /v1/domain/invite` on a node that may admit
+    /// members (an issuer).
     pub token: String,
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Reconnection;
 
-/// A pool that this domain belongs to or is joining. Other domains have your names for them.
+/// A pool that this domain belongs to or is joining. Other domains are listed under the names that you use for them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Pool {
@@ -22,11 +22,13 @@ pub struct Pool {
     pub is_member: bool,
     /// The other members.
     pub members: Vec<String>,
-    /// Those of them that aren't partners, usually because they have been offline since the later of the two joined.
+    /// The pool's members that aren't partners of this domain yet, usually because they have been offline for as long
+    /// as both have been in the pool.
     pub unmet: Vec<String>,
-    /// At the founder: the domains that have used their invitation, and wait until enough members have been online.
+    /// The domains that have used their invitations, and are waiting for enough members to come online and admit them.
+    /// Only the pool's founder reports these.
     pub joining: Vec<String>,
-    /// At the founder: the names of the unused invitations.
+    /// The names of the invited domains that haven't used their invitations yet. Only the pool's founder reports these.
     pub invited: Vec<String>,
     /// The zones that this supernode lends to the pool.
     pub zones: Vec<String>,
@@ -75,11 +77,13 @@ pub struct PoolInvitation {
     pub pool: Pool,
     /// The invitation, for `tombolo join`; `null` if the domain has joined.
     pub token: Option<String>,
-    /// If the domain has joined: a token for `tombolo join` that only tells it this node's current addresses.
+    /// A token that the invited domain can pass to `tombolo join` to learn this node's current addresses. Only set if
+    /// that domain has already joined.
     pub reconnection: Option<Reconnection>,
     /// Whether the domain already had an unused invitation, which no longer works.
     pub was_invited: bool,
-    /// Whether the name belongs to an existing partner, so that only that domain can use the invitation.
+    /// Whether the invitation is addressed to an existing partner, in which case only that partner can use the
+    /// invitation.
     pub is_partner: bool,
     /// Why the domain might be unable to reach this node.
     pub warning: Option<String>,

@@ -27,7 +27,7 @@ pub struct RunningWorkload {
     pub intent: Option<IntentId>,
     /// The name of the partner or node that runs the workload; `null` if it runs on this machine.
     pub provider: Option<String>,
-    /// The machine that the workload has been given, if this node runs it in a Kubernetes cluster.
+    /// The machine that the workload is assigned to, if this node runs the workload in a Kubernetes cluster.
     #[serde(default)]
     pub machine: Option<String>,
     /// The workload's allocation, if it runs on this machine.
@@ -55,7 +55,7 @@ pub struct RunningWorkload {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StoredWorkload {
-    /// The id with which `POST /v1/release` deletes the data. The pods of a virtual node share one id.
+    /// The id to pass to `POST /v1/release` to delete the data. The pods of a virtual node share one id.
     pub id: AllocationId,
     /// The workload's name, as in `GET /v1/ps`.
     pub name: String,
@@ -63,7 +63,8 @@ pub struct StoredWorkload {
     pub owner: Option<String>,
     /// Whether the workload was submitted to this node.
     pub own: bool,
-    /// `active` while the workload has its place on this machine, then `kept`, and `overdue` after the retention period.
+    /// `active` while the workload is placed on this machine, `kept` once only its data is left, or `overdue` after the
+    /// data's retention period.
     pub state: EnumValue,
     /// The size of the workload's volumes and other files when they were last measured, without its images.
     pub bytes: u64,

@@ -27,15 +27,17 @@ pub struct ReceiptQuery {
     pub limit: Option<String>,
 }
 
-/// The use between two supernodes in one month, signed by both. Every field follows from `proof`.
+/// A record of the capacity that two supernodes lent each other in one month, signed by both. All other fields are
+/// derived from `proof`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Receipt {
     /// The UTC month, such as `2027-01`.
     pub month: String,
-    /// The smaller of the two sides' figures, from the view of the first side.
+    /// The usage that both parties agree on, which is the smaller of their two figures for each amount. It is given
+    /// from the point of view of the first entry in `sides`.
     pub agreed: SignedUse,
-    /// What each side has signed. The first is the node that has listed the receipt.
+    /// The statement that each party signed. The first entry belongs to the node that returned this receipt.
     pub sides: [ReceiptSide; 2],
     /// The two signed statements with their signers' certificates, in Base64.
     pub proof: String,
@@ -45,25 +47,25 @@ pub struct Receipt {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReceiptSide {
-    /// The name that the domain uses for itself. Only its key identifies it.
+    /// The name that the domain uses for itself. Names aren't unique, so use the key to identify the domain.
     pub domain: String,
     /// The domain's key.
     pub key: DomainKey,
     /// The supernode that has signed.
     pub node: NodeId,
-    /// When it signed, in milliseconds since 1970. Later use isn't included.
+    /// When the supernode signed, in milliseconds since 1970. Usage after this time isn't included.
     pub signed_at: Time,
     /// Its own figures.
     pub counted: SignedUse,
 }
 
-/// The use in both directions, from the view of one side.
+/// The capacity that one party to a receipt has lent to and borrowed from the other.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SignedUse {
-    /// What that side has lent to the other.
+    /// The capacity that this party has lent to the other.
     pub lent: SignedHours,
-    /// What that side has borrowed from the other.
+    /// The capacity that this party has borrowed from the other.
     pub borrowed: SignedHours,
 }
 
@@ -73,7 +75,7 @@ pub struct SignedUse {
 pub struct SignedHours {
     /// Cores times hours.
     pub core_hours: f64,
-    /// GiB of memory times hours.
+    /// The reserved memory, in GiB-hours.
     pub gib_hours: f64,
     /// GPUs times hours.
     pub gpu_hours: f64,
@@ -84,7 +86,8 @@ pub struct SignedHours {
 /// The response to `POST /v1/receipts`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UsageSigned {
-    /// The partners that haven't signed their latest usage, because they are offline or run an earlier version.
+    /// The partners that haven't signed a receipt for their latest usage, because they are offline or run an earlier
+    /// version.
     pub unsigned: Vec<String>,
 }
 

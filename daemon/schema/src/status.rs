@@ -109,12 +109,12 @@ impl Status {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStatus {
-    /// Whether the cluster's network is known to isolate pods, which partners need; `null` until the node has tested this and
-    /// made its offers.
+    /// Whether the cluster's network is known to isolate pods; `null` until the node has tested the network and created
+    /// its offers. Partners can only use the cluster if this is true.
     pub isolates_pods: Option<bool>,
     /// Why `isolatesPods` is false.
     pub problem: Option<String>,
-    /// What the operator can do about that.
+    /// How the operator can fix the problem described in `problem`.
     pub remedy: Option<String>,
 }
 

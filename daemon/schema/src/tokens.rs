@@ -98,7 +98,8 @@ pub struct Revoked {
     pub user: Option<UserName>,
     /// Always `true`.
     pub revoked: bool,
-    /// The active intents of that user, as `NAME@USER`, which keep running; left out if there are none.
+    /// The active intents of the token's user, as `NAME@USER`; left out if there are none. Revoking the token doesn't
+    /// stop them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub intents: Vec<String>,
 }

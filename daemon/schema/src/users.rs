@@ -18,6 +18,6 @@ pub struct User {
     pub intents: usize,
     /// The resources that the user's workloads have reserved.
     pub used: Amounts,
-    /// The most that they may reserve at once. Resources without a limit are left out.
+    /// The maximum resources that the user's workloads may reserve at once. Resources without a limit are left out.
     pub limit: AmountsBody,
 }

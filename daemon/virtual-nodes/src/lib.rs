@@ -65,7 +65,7 @@ pub async fn start(
     let role = match (kube_role, access.account()) {
         (Some(name), Some((namespace, account))) => Some(Role { name, namespace, account }),
         (Some(_), None) => {
-            bail!("virtual-nodes.kube-role needs a daemon that runs in the cluster: remove this setting")
+            bail!("virtual-nodes.kube-role only works if the daemon runs inside the cluster: remove this setting")
         }
         (None, _) => None,
     };

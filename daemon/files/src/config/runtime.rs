@@ -82,8 +82,8 @@ kernel::settings! {
         /// network, so this node offers the cluster to its own domain only.
         pub isolates_pods: bool,
         /// The Tombolo image (built by `just release`), in a registry that the cluster can pull from. Set it if the
-        /// cluster's pods can't reach this machine. The node then uses the image to start a pod that relays their
-        /// connections.
+        /// cluster's pods can't reach this machine. The node then uses the image to start a relay pod, through which
+        /// the other pods connect to this machine.
         pub kube_image: String,
         /// The loopback port from which each machine in the cluster pulls images that are in customers' libraries. The
         /// node starts a pod on each machine to serve this port. With 0, workloads in this cluster can't use such
@@ -100,14 +100,16 @@ kernel::settings! {
         /// Maximum number of Kubernetes Services created for customers. Each pod needs one. Each service name that a
         /// customer defines in a contract needs another Service, which takes up a cluster IP address.
         pub kube_services: u32,
-        /// The PriorityClass for the pods of contracts with a notice. If its value is below that of the cluster's own
-        /// pods, these preempt them. Its preemption policy should be Never. If this is empty, they get no class.
+        /// The PriorityClass for guest pods, whose contracts have a notice period and can be preempted. Give the class
+        /// a lower priority than the cluster's own pods, so that those pods can preempt guest pods. The class's
+        /// preemption policy should be Never. If this setting is empty, guest pods get no PriorityClass.
         pub kube_guest_class: String,
-        /// The PriorityClass for the pods of all other contracts. Its preemption policy should be Never. If this is
-        /// empty, they get no class.
+        /// The PriorityClass for the pods of firm contracts, which have no notice period. The class's preemption policy
+        /// should be Never. If this setting is empty, these pods get no PriorityClass.
         pub kube_firm_class: String,
-        /// The PriorityClass with which those pods preempt others to get back the room that their contract has bought.
-        /// It should have the same value as runtime.kube-firm-class. If this is empty, they don't try that.
+        /// The PriorityClass that is used to preempt pods that have taken the capacity of a firm contract (one without
+        /// a notice period). The class should have the same priority as the class in runtime.kube-firm-class. If this
+        /// setting is empty, the node doesn't preempt pods to get that capacity back.
         pub kube_reclaim_class: String,
         /// Percentage of each cluster machine's capacity that is kept for your own use and never offered. The rest is
         /// offered, using the first `[[offer]]` that runs containers as a template. That offer's price is scaled to the
