@@ -124,7 +124,7 @@ impl Obstacle {
                 amount(*resource, *available)
             ),
             Self::TooSmallNow(Shortage { resource, wanted, available }) => format!(
-                "a task needs {}, but the cluster of {name} offers only {} on a machine right now",
+                "a task needs {}, but the cluster of {name} offers only {} on any single machine right now",
                 amount(*resource, *wanted),
                 amount(*resource, *available)
             ),
