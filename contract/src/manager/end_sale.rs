@@ -54,7 +54,7 @@ impl Manager {
         match self.sales.get_mut(name).map(|sale| &mut sale.phase) {
             Some(Phase::Ending(waiters)) => {
                 if let Some(oldest) = waiters.add_release(ticket) {
-                    let text = "replaced by a later RELEASE of the same reservation";
+                    let text = "this RELEASE request was replaced by a later one for the same reservation";
                     cx.emit(Effect::Reply { ticket: oldest, answer: Refusal::new(Code::Timeout, text).into() });
                 }
             }
