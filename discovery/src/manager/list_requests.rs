@@ -261,5 +261,5 @@ pub(super) fn has_few_words(selector: &Selector, most: usize) -> Result<(), Refu
     if words <= most {
         return Ok(());
     }
-    Err(Refusal::new(Code::TooLarge, format!("the selector has {words} words, the limit is {most}")))
+    Err(Refusal::new(Code::TooLarge, format!("the selector has {words} words, but the limit is {most}")))
 }
