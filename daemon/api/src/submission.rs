@@ -50,8 +50,11 @@ pub(super) async fn create(
         }
         let namesakes = own().filter(|view| view.name == intent.name && view.phase != Phase::Deleted);
         let earlier = namesakes.max_by_key(|view| view.arrived).map(|view| view.id);
-        notes
-            .extend(earlier.map(|id| format!("this name is already in use; refer to the earlier job by its id, {id}")));
+        notes.extend(
+            earlier.map(|id| {
+                format!("this name now refers to the new job; to refer to the earlier one, use its id, {id}")
+            }),
+        );
     }
     let name = Some(intent.name.clone());
     Ok(Created { id: submit(state, intent, contract, query.delete_data).await?, name, notes })

@@ -53,7 +53,8 @@ impl Manager {
     /// Checks that the invitee can reach this node, and that the token's lifetime is allowed.
     pub(super) fn check_invitation(&self, invitee: &str, ttl: Span) -> Result<(), Refusal> {
         if self.addresses.is_empty() {
-            let text = format!("this node has no address that {invitee} could connect to: start it with --listen");
+            let text =
+                format!("this node has no address that {invitee} could connect to: restart this node with --listen");
             return Err(Refusal::new(Code::Unavailable, text));
         }
         if ttl == Span::ZERO || ttl > self.config.longest_ttl {

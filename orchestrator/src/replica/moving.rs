@@ -66,8 +66,10 @@ impl ReplicaSet {
     }
 
     pub(crate) fn note_fresh_start(&mut self, cx: &mut Context<'_>, index: usize, which: &str) {
-        let text =
-            format!("{} starts from its image, without the files that {which}", self.replicas[index].workload.name);
+        let text = format!(
+            "{} restarts in a new container, without the files that {which}",
+            self.replicas[index].workload.name
+        );
         self.note_event(cx.now, index, Change::Lost(text));
         cx.mark_changed();
     }
