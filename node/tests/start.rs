@@ -274,7 +274,7 @@ async fn a_daemon_detaches_from_a_session_outside_its_process_namespace() {
         return support::skip("a process namespace needs root");
     }
     let sandbox = support::sandbox();
-    let node = sandbox.node("alone");
+    let mut node = sandbox.node("alone");
     node.expect(&["init", "--runtime", "wasm"]).await.unwrap();
     node.use_loopback().unwrap();
     // The daemon ends with the namespace.
