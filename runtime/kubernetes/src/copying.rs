@@ -93,9 +93,9 @@ impl Workload {
             if !is_folder {
                 return Err((404, format!("{path} is not a folder")));
             }
-            let (to, room) = target.destination(folder.clone());
-            let (mount, folder) = (to.mount().to_string_lossy(), folder.to_string_lossy());
-            let command = target.run(&[UNPACK, &mount], &with_tar::unpack(&mount, &folder), true).await?;
+            let (to, room) = target.destination(folder);
+            let mount = to.mount().to_string_lossy();
+            let command = target.run(&[UNPACK, &mount], with_tar::unpack(&to), true).await?;
             // Only upgraded connections carry bytes towards the pod.
             Ok(self.transfer(101, async move |mut stream| {
                 let line = upload(&mut stream, command, to, room).await.err();
@@ -126,10 +126,9 @@ impl Workload {
 
 impl Target<'_> {
     /// Starts this program with some words, or else the command that uses `tar`.
-    async fn run(&self, own: &[&str], of_tar: &[&str], has_input: bool) -> Result<Command, Refused> {
+    async fn run(&self, own: &[&str], with_tar: Vec<String>, has_input: bool) -> Result<Command, Refused> {
         let Workload { cluster, key, .. } = self.workload;
-        let tar = || of_tar.iter().map(|word| (*word).to_owned()).collect();
-        let words = own_command(self.pod, self.container, own).unwrap_or_else(tar);
+        let words = own_command(self.pod, self.container, own).unwrap_or(with_tar);
         cluster.exec(key, self.container, words, has_input).await.ok_or_else(|| (503, NOT_RUNNING.to_owned()))
     }
 
@@ -140,7 +139,7 @@ impl Target<'_> {
             let folder = path.parent().unwrap_or(&path).to_owned();
             let name = format!("./{}", path.file_name().unwrap_or_default().to_string_lossy());
             let within = folder.to_string_lossy();
-            let mut command = self.run(&[PACK, &within, &name], &with_tar::pack(&within, &name), false).await?;
+            let mut command = self.run(&[PACK, &within, &name], with_tar::pack(&within, &name), false).await?;
             let mut start = Vec::new();
             let _ = (&mut command.output).take(PIECE as u64).read_to_end(&mut start).await;
             let rest = if start.len() < PIECE { packed(command).await.map(|()| None) } else { Ok(Some(command)) };

@@ -73,6 +73,13 @@ impl Destination {
         self.mount_of(&self.folder).filter(|(_, is_writable)| *is_writable).map_or(Path::new("/"), |(path, _)| path)
     }
 
+    /// Returns the folder, followed by the writable mounts below it.
+    pub fn places(&self) -> impl Iterator<Item = &Path> {
+        let writable = self.mounts.iter().filter(|(_, is_writable)| *is_writable).map(|(path, _)| path.as_path());
+        let below = writable.filter(|path| *path != self.folder && path.starts_with(&self.folder));
+        std::iter::once(self.folder.as_path()).chain(below)
+    }
+
     fn mount_of(&self, path: &Path) -> Option<&(PathBuf, bool)> {
         let above = self.mounts.iter().filter(|(mount, _)| path.starts_with(mount));
         above.max_by_key(|(mount, _)| mount.components().count())

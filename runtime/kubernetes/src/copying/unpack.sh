@@ -1,60 +1,79 @@
 #!/bin/sh
-# Unpacks standard input into the mount $1, by way of a temporary folder in $2.
+# unpack.sh MOUNT FOLDER [WRITABLE MOUNTS BELOW THE FOLDER]
+# Unpacks standard input into a temporary folder, and then moves the files to their places in MOUNT.
 # On its own, tar would remove each old file before the new one has arrived.
 set -e
-name=.tombolo-$$
-stage=$2/$name
+mount=${1%/}
+shift
+places=$#
+prefix=.tombolo-upload-
 
-# Moves the contents of one folder into another.
+# Moves the contents of one folder into another. Starting a process is slow with little CPU, so files move in batches.
 merge() (
-    chmod u+rwx "$1"
-    for from in "$1"/* "$1"/.[!.]* "$1"/..?*; do
-        [ -e "$from" ] || [ -L "$from" ] || continue
-        to=$2/${from##*/}
-        if [ -L "$from" ] || [ ! -d "$from" ]; then
-            replace "$from" "$to"
-        elif [ -d "$to" ]; then
-            merge "$from" "$to"
-        elif [ -e "$to" ]; then
-            mismatch "$to"
-        elif [ -w "$from" ]; then
-            mv "$from" "$to"
+    source=$1 target=$2
+    set --
+    [ -w "$source" ] || chmod u+w "$source"
+    cd "$source"
+    for entry in ./* ./.[!.]* ./..?*; do
+        [ -e "$entry" ] || [ -L "$entry" ] || continue
+        old=$target/${entry#./}
+        if [ -L "$entry" ] || [ ! -d "$entry" ]; then
+            [ -L "$old" ] || [ ! -d "$old" ] || mismatch "$old"
+            set -- "$@" "$entry"
+        elif [ -d "$old" ]; then
+            merge "$entry" "$old"
+        elif [ -e "$old" ]; then
+            mismatch "$old"
+        elif [ -w "$entry" ]; then
+            set -- "$@" "$entry"
         else
             # Only root can move a read-only folder.
-            chmod u+w "$from"
-            mv "$from" "$to"
-            chmod u-w "$to"
+            chmod u+w "$entry"
+            mv "$entry" "$old"
+            chmod u-w "$old"
+        fi
+        if [ $# -eq 100 ]; then
+            move "$@"
+            set --
         fi
     done
+    [ $# -eq 0 ] || move "$@"
 )
 
-replace() {
-    if [ -d "$2" ]; then
-        [ -L "$2" ] || mismatch "$2"
-        rm "$2"
-    fi
-    # The first move may lead into another mount, where it can fail halfway.
-    beside=${2%/*}/$name.new
-    if ! { mv -f "$1" "$beside" && mv -f "$beside" "$2"; }; then
-        rm -f "$beside"
-        exit 1
-    fi
-}
+move() (
+    [ "$places" -gt 1 ] || exec mv -f "$@" "$target/"
+    # A move into another mount can fail halfway, so it must not replace anything.
+    beside=$target/${prefix}new-$$
+    trap 'remove "$beside"' EXIT
+    mkdir "$beside"
+    mv "$@" "$beside/"
+    cd "$beside"
+    mv -f "$@" "$target/"
+)
 
 mismatch() {
     echo "cannot overwrite $1" >&2
     exit 1
 }
 
-clean_up() {
-    [ ! -d "$stage" ] || chmod -R u+rwx "$stage"
-    rm -rf "$stage"
+remove() {
+    rm -rf "$1" 2>/dev/null || { chmod -R u+rwx "$1" && rm -rf "$1"; }
 }
 
-# A killed copy may have had the same process id.
-clean_up
-trap clean_up EXIT
+for place; do
+    [ ! -w "$place" ] || break
+done
+# Uploads that were killed have left their files, and one of them may have had this process id.
+for stale in "$place/$prefix"*; do
+    if [ -d "$stale" ] && { [ "${stale##*-}" = $$ ] || [ ! -d "/proc/${stale##*-}" ]; }; then
+        remove "$stale" 2>/dev/null || true
+    fi
+done
+stage=${place%/}/$prefix$$
+trap 'remove "$stage"' EXIT
 trap 'exit 1' HUP INT PIPE TERM
-mkdir "$stage"
-tar -xpf - -C "$stage"
-merge "$stage" "${1%/}"
+mkdir "$stage" "$stage/files"
+tar -xpf - -C "$stage/files"
+merge "$stage/files" "$mount"
+# An upload into another container with the same volume may have mistaken this one for stale.
+[ -d "$stage/files" ]

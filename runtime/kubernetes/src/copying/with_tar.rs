@@ -1,13 +1,16 @@
 //! The commands for a container that doesn't have this program.
 
+use pod_files::uploads::Destination;
+
 /// Writes an archive of the entry `name` in a folder.
-pub(super) const fn pack<'a>(folder: &'a str, name: &'a str) -> [&'a str; 6] {
-    ["tar", "-cf", "-", "-C", folder, name]
+pub(super) fn pack(folder: &str, name: &str) -> Vec<String> {
+    ["tar", "-cf", "-", "-C", folder, name].map(str::to_owned).into()
 }
 
-/// Reads an archive with files for `folder`, whose names are relative to its mount.
-pub(super) const fn unpack<'a>(mount: &'a str, folder: &'a str) -> [&'a str; 6] {
-    ["sh", "-c", include_str!("unpack.sh"), "tombolo", mount, folder]
+/// Reads an archive whose names are relative to the destination's mount.
+pub(super) fn unpack(to: &Destination) -> Vec<String> {
+    let paths = [to.mount()].into_iter().chain(to.places()).map(|path| path.to_string_lossy().into_owned());
+    ["sh", "-c", include_str!("unpack.sh"), "tombolo"].map(str::to_owned).into_iter().chain(paths).collect()
 }
 
 #[cfg(test)]
@@ -36,13 +39,15 @@ mod tests {
     /// Copies the entry `site`, but at most this many bytes of its archive. Returns whether that has succeeded.
     fn copy(from: &Path, to: &Path, bytes: usize) -> bool {
         let run =
-            |words: [&str; 6], input: File| Command::new(words[0]).args(&words[1..]).stdin(input).output().unwrap();
-        let (to, mut file) = (to.to_str().unwrap(), tempfile::tempfile().unwrap());
+            |words: Vec<String>, input: File| Command::new(&words[0]).args(&words[1..]).stdin(input).output().unwrap();
+        let mounts = [to.to_owned(), to.join("site/mount")].into_iter().filter(|it| it.exists()).map(|it| (it, true));
+        let destination = Destination::new(to.to_owned(), false, mounts, pod_files::Owner::default());
+        let mut file = tempfile::tempfile().unwrap();
         let mut archive = run(pack(from.to_str().unwrap(), "site"), file.try_clone().unwrap()).stdout;
         archive.truncate(bytes);
         file.write_all(&archive).unwrap();
         file.rewind().unwrap();
-        let has_succeeded = run(unpack(to, to), file).status.success();
+        let has_succeeded = run(unpack(&destination), file).status.success();
         assert_eq!(fs::read_dir(to).unwrap().count(), 1, "nothing temporary stays");
         has_succeeded
     }
@@ -65,6 +70,16 @@ mod tests {
             assert_eq!(fs::read_to_string(to.path().join(name)).unwrap(), text);
         }
         assert_eq!(fs::read_link(to.path().join("site/current")).unwrap(), Path::new("b"));
+    }
+
+    #[test]
+    fn many_files_reach_a_mount_below_the_folder_and_stale_uploads_are_removed() {
+        let names: Vec<_> = (0..250).map(|number| format!("site/mount/{number}")).collect();
+        let from = folder(&names.iter().map(|name| (name.as_str(), "new")).collect::<Vec<_>>());
+        let to = folder(&[("site/mount/7", "old"), (".tombolo-upload-0/files/half", "")]);
+        assert!(copy(from.path(), to.path(), usize::MAX));
+        assert!(names.iter().all(|name| fs::read_to_string(to.path().join(name)).unwrap() == "new"));
+        assert_eq!(fs::read_dir(to.path().join("site/mount")).unwrap().count(), 250);
     }
 
     #[test]
