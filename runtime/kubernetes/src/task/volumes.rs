@@ -40,7 +40,7 @@ impl PodVolumes {
     /// Refuses a new pod that would lose data which its owner expects to last.
     pub(super) fn check_kept(&self) -> Result<(), Ended> {
         let Some(path) = &self.unkept else { return Ok(()) };
-        Err(not_started(&format!(
+        Err(Ended::Final(format!(
             "the provider's cluster can't keep the files in the image's VOLUME {path}. Use another provider, or if \
              these files are disposable, pass --ephemeral or set 'x-tombolo: {{ ephemeral: true }}'"
         )))

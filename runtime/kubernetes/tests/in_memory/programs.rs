@@ -91,7 +91,7 @@ async fn volume_of_an_image_from_an_unreachable_registry_gets_a_claim_or_a_refus
             let pod = provider.object(&provider.scheduled(WEB).await);
             assert_eq!(pod["spec"]["containers"][0]["volumeMounts"][0]["mountPath"], "/var/db");
         } else {
-            let reason = provider.back_off(WEB).await;
+            let Status::Failed { reason } = provider.end(WEB).await else { panic!() };
             assert!(reason.text().contains("VOLUME /var/db") && reason.text().ends_with("true }'"), "{reason}");
             assert_eq!(provider.pod_of(WEB), None);
         }
