@@ -12,7 +12,7 @@ use kernel::Quantity;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::like_docker::has_shared_memory;
+use super::like_docker::needs_empty_shared_memory;
 use super::room::Search;
 use super::volumes::PodVolumes;
 use super::{PodTask, RETRY_PAUSE};
@@ -101,7 +101,7 @@ impl PodTask {
                 }
                 // Only a new pod gets rid of the files in its shared memory.
                 Meaning::Status(Status::BackingOff { reason, .. })
-                    if reason.cause == Some(Cause::OutOfMemory) && now.as_deref().is_some_and(has_shared_memory) =>
+                    if now.as_deref().is_some_and(|pod| needs_empty_shared_memory(pod, reason.cause)) =>
                 {
                     self.remove_pod().await;
                     break Err(Ended::Failure(reason));

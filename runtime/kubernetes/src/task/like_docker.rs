@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
+use driver::Cause;
 use driver::data::Lifetimes;
 use driver::pod::limits;
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, Pod, PodSpec, Volume, VolumeMount};
@@ -19,10 +20,20 @@ const VOLUME: &str = "tombolo-shm";
 const USUAL_SIZE: u64 = 64 << 20;
 /// The volume's files outlast a restart of their container, which needs this much memory to start again.
 const START_MEMORY: u64 = 32 << 20;
+/// How often a crashed container restarts with those files. A new pod has a new address, which may confuse its clients.
+const MAX_RESTARTS: i32 = 3;
 
-/// Returns whether a pod has such a volume.
-pub(super) fn has_shared_memory(pod: &Pod) -> bool {
-    pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()).any(|volume| volume.name.starts_with(VOLUME))
+/// Returns whether a pod that keeps failing should be replaced, because the cause may be files that earlier runs have left in such
+/// a volume. A mere crash is no reason to interrupt other containers.
+pub(super) fn needs_empty_shared_memory(pod: &Pod, cause: Option<Cause>) -> bool {
+    let mut volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
+    let statuses = pod.status.as_ref().and_then(|status| status.container_statuses.as_deref());
+    volumes.any(|volume| volume.name.starts_with(VOLUME))
+        && match (cause, statuses) {
+            (Some(Cause::OutOfMemory), _) => true,
+            (Some(Cause::Exited(1..) | Cause::Crashed), Some([only])) => only.restart_count >= MAX_RESTARTS,
+            _ => false,
+        }
 }
 
 impl PodTask {
@@ -57,6 +68,30 @@ impl PodTask {
             security.allow_privilege_escalation = Some(data.options().wants_sudo || asked.wants_sudo());
             let added = security.capabilities.get_or_insert_default().add.get_or_insert_default();
             added.extend(asked.wants_audit_write().then(|| Container::AUDIT_WRITE.to_owned()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn crashes_replace_a_pod_once_they_repeat_unless_it_has_other_containers() {
+        for (restarts, containers, cause, is_replaced) in [
+            (3, 1, Cause::Exited(1), true),
+            (2, 1, Cause::Exited(1), false),
+            (3, 2, Cause::Exited(1), false),
+            (3, 1, Cause::Exited(0), false),
+            (1, 2, Cause::OutOfMemory, true),
+        ] {
+            let status = json!({"containerStatuses": vec![json!({"restartCount": restarts}); containers]});
+            let pod = json!({"spec": {"volumes": [{"name": VOLUME}]}, "status": status});
+            assert_eq!(needs_empty_shared_memory(&serde_json::from_value(pod).unwrap(), Some(cause)), is_replaced);
         }
     }
 }
