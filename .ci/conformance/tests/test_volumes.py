@@ -219,6 +219,16 @@ def test_a_stopped_volume_can_be_resized_for_an_import(mira):
     import_file(mira, 70)
 
 
+def test_the_group_of_a_pod_can_write_right_after_an_import(mira):
+    security = "securityContext: {runAsUser: 1000, fsGroup: 2000}"
+    with_note(mira, DEPLOYMENT.replace("restartPolicy: Always", security))
+    mira("stop", "app")
+    mira.write("files/new", "")
+    mira("volume", "import", "app/data", "files", "--replace")
+    mira("start", "app", *WAIT)
+    assert mira.sh("main", "touch /data/more; ls /data").split() == ["more", "new"]
+
+
 def test_cp_reads_the_volume_of_a_stopped_service(mira):
     with_note(mira, NOTES)
     mira("stop", "app")

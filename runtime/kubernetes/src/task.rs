@@ -215,6 +215,10 @@ impl PodTask {
         }
         pod.labels_mut().insert(POD.to_owned(), key.1.clone());
         pod.labels_mut().extend(data.labels("tombolo.io/", &spec.name));
+        // A kubelet doesn't give the group a local volume that another pod has mounted.
+        if spec.pod.fs_group.is_some() {
+            cluster.until_unmounted(&spec.id).await;
+        }
         let locks = cluster.volume_locks.of(&spec.id);
         let _turn = locks.claims.lock().await;
         Box::pin(self.provide_claims(volumes)).await?;

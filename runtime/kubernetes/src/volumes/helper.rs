@@ -14,12 +14,13 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, ListParams};
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use volume_sync::protocol::{Request, Response};
 use volume_sync::{Error, frames};
 
 use super::inside::{CLAIMS, COMMAND, PORT};
-use super::locks::VolumeLocks;
+use super::locks::{Locks, VolumeLocks};
 use super::quota::{HELPER, amount, is_passing, once_permitted};
 use crate::claims::Claim;
 use crate::cluster::{Cluster, contract_of};
@@ -39,6 +40,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(420);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause between two looks for that.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Time for a kubelet to unmount the volumes of a pod that is gone. The API doesn't show when it has.
+const UNMOUNT_GRACE: Duration = Duration::from_secs(5);
 
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 
@@ -46,6 +49,7 @@ static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 pub(crate) struct Helper {
     cluster: Arc<Cluster>,
     key: Key,
+    mount: (Arc<Locks>, watch::Receiver<()>),
 }
 
 /// Returns the path at which a helper sees a folder of a claim.
@@ -163,7 +167,13 @@ impl Cluster {
         })?;
         let key = (key.0.clone(), created.name_any());
         self.pods.add(&key, created);
-        Ok(Helper { cluster: Arc::clone(self), key })
+        let locks = self.volume_locks.of(id);
+        Ok(Helper { cluster: Arc::clone(self), key, mount: (Arc::clone(&locks), locks.mounts.subscribe()) })
+    }
+
+    /// Waits a while for the helpers of a workload to release its claims.
+    pub(crate) async fn until_unmounted(&self, id: &str) {
+        let _ = timeout(RESPONSE_TIMEOUT, self.volume_locks.of(id).mounts.closed()).await;
     }
 
     /// Returns the machine whose capacity a contract has bought. The driver hears of a new contract after a moment.
@@ -285,7 +295,7 @@ impl Helper {
 
 impl Drop for Helper {
     fn drop(&mut self) {
-        let (cluster, key) = (Arc::clone(&self.cluster), self.key.clone());
+        let (cluster, key, mount) = (Arc::clone(&self.cluster), self.key.clone(), self.mount.clone());
         tokio::spawn(async move {
             let pods = cluster.api::<Pod>(&key.0);
             if let Err(error) = unless_missing(pods.delete(&key.1, &DeleteParams::default()).await) {
@@ -297,6 +307,8 @@ impl Drop for Helper {
             }
             let _ = timeout(RESPONSE_TIMEOUT, cluster.pods.follow(&key).wait_for(Option::is_none)).await;
             cluster.pods.forget(&key);
+            sleep(UNMOUNT_GRACE).await;
+            drop(mount);
         });
     }
 }

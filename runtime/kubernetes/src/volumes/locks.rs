@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
 
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::{Mutex, Semaphore, watch};
 
 /// The most streams to one workload. Each has a pod, and broken ones take a minute to time out.
 const MAX_STREAMS: usize = 8;
@@ -25,6 +25,8 @@ pub(crate) struct Locks {
     /// Counts the streams that have begun to change volumes.
     pub(super) streams_that_write: AtomicU64,
     pub(super) streams: Arc<Semaphore>,
+    /// Has a receiver for each helper whose machine may still have the claims mounted.
+    pub(super) mounts: watch::Sender<()>,
 }
 
 impl VolumeLocks {
@@ -38,8 +40,13 @@ impl VolumeLocks {
         all.retain(|_, locks| locks.strong_count() > 0);
         all.get(id).and_then(Weak::upgrade).unwrap_or_else(|| {
             let streams = Arc::new(Semaphore::new(MAX_STREAMS));
-            let locks =
-                Arc::new(Locks { claims: Mutex::new(()), pods: 0.into(), streams_that_write: 0.into(), streams });
+            let locks = Arc::new(Locks {
+                claims: Mutex::new(()),
+                pods: 0.into(),
+                streams_that_write: 0.into(),
+                streams,
+                mounts: watch::Sender::new(()),
+            });
             all.insert(id.to_owned(), Arc::downgrade(&locks));
             locks
         })
