@@ -91,7 +91,7 @@ impl PodTask {
         let Some(pod) = cluster.pods.find(key).filter(|_| has_time && self.lists_volumes()) else { return };
         let measuring = async {
             for volume in &volumes.layout.volumes {
-                let Some(bytes) = cluster.measure(key, &pod, volume).await else { continue };
+                let Some((bytes, _)) = cluster.measure(key, &pod, volume).await else { continue };
                 let mut usage = data.report().unwrap_or_default().usage;
                 usage.entry(volume.key.clone()).and_modify(|usage| usage.bytes = bytes);
                 data.measured_volumes(usage);
@@ -110,7 +110,8 @@ impl PodTask {
         if !is_needed {
             return;
         }
-        let bytes = cluster.measure(key, pod, volume).await;
+        let (bytes, free) = cluster.measure(key, pod, volume).await.unzip();
+        volumes.free.lock().extend(free.flatten().map(|free| (volume.key.clone(), free)));
         let locks = cluster.volume_locks.of(&spec.id);
         let _turn = locks.claims.lock().await;
         // The owner may have deleted volumes that the pod doesn't mount.
@@ -165,19 +166,21 @@ impl PodTask {
     }
 }
 
-/// Warns about the volumes of images that are four fifths full. Unlike declared ones, they grow with `disk`.
+/// Warns about the volumes that have less than a fifth of their space left.
 fn nearly_full(volumes: &PodVolumes) -> Vec<String> {
-    let claims = volumes.claims.lock();
+    let (claims, free) = (volumes.claims.lock(), volumes.free.lock());
     let warning = |volume: &PlannedVolume| {
-        let claim =
-            claims.iter().find(|it| it.get(volume.id).is_some_and(|found| found.bytes > it.capacity / 5 * 4))?;
-        let ((_, path), size) = (volume.paths.first()?, claim.capacity >> 20);
-        Some(format!(
-            "the volume at {path} has a capacity of {size} MiB and is nearly full: raise `disk` or ask for a higher \
-             storage limit, and restart the service"
-        ))
+        let (used, capacity) = claims.iter().find_map(|it| Some((it.get(volume.id)?.bytes, it.capacity)))?;
+        let left = capacity.saturating_sub(used).min(*free.get(&volume.key).unwrap_or(&capacity));
+        let remedy = match volume.origin {
+            Origin::Declared(_) => "enlarge it with `tombolo volume resize`",
+            Origin::Image => "raise `disk` or ask for a higher storage limit, and restart the service",
+            Origin::File(_) => "move the file into a volume of a suitable size",
+        };
+        let (_, path) = volume.paths.first()?;
+        (left < used / 4).then(|| format!("the volume at {path} is nearly full: {remedy}"))
     };
-    volumes.layout.volumes.iter().filter(|it| it.origin == Origin::Image).filter_map(warning).collect()
+    volumes.layout.volumes.iter().filter_map(warning).collect()
 }
 
 fn has_used_volumes(pod: &Pod) -> bool {

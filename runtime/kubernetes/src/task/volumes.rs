@@ -1,6 +1,6 @@
 //! Gives a pod its claims before it is created.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -30,6 +30,8 @@ pub(crate) struct PodVolumes {
     pub(super) layout: Layout,
     /// All claims of the workload, with the latest measurements.
     pub(super) claims: parking_lot::Mutex<Vec<Claim>>,
+    /// The free bytes of the measured volumes, by their keys. A small file system holds much less than its claim's size.
+    pub(super) free: parking_lot::Mutex<BTreeMap<String, u64>>,
     /// About volumes that it lacks, or that are smaller than it declares.
     pub(super) warnings: Vec<String>,
     /// The path of an image's `VOLUME` that can't get a claim.
@@ -129,7 +131,7 @@ impl PodTask {
         }
         let unread = spec.pod.all_containers().filter(|it| keeps_files && images.of(it).is_none());
         warnings.extend(unread.map(|it| unread_image(it, &layout)));
-        Ok(PodVolumes { layout, claims: parking_lot::Mutex::default(), warnings, unkept })
+        Ok(PodVolumes { layout, warnings, unkept, ..PodVolumes::default() })
     }
 
     async fn stored_claims(&self) -> Result<Claims, Ended> {

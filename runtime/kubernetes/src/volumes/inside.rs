@@ -42,7 +42,7 @@ pub(crate) const REMOVE: &str = "remove";
 pub(crate) const UNCHANGED: &str = "unchanged";
 /// Reports the paths of the `VOLUME`s in this container's image.
 pub(crate) const IMAGE_VOLUMES: &str = "image-volumes";
-/// `PATH`: prints its KiB, like `du`.
+/// `PATH`: prints its KiB, like `du`, and then the free KiB of its file system.
 pub(crate) const MEASURE: &str = "measure";
 /// `FILE`: prints its digest.
 pub(crate) const DIGEST: &str = "digest";
@@ -65,7 +65,10 @@ const SECTOR: u64 = 512;
 pub fn serve_pod_files(arguments: &[OsString]) -> io::Result<()> {
     let words: Vec<_> = arguments.iter().filter_map(|word| word.to_str()).collect();
     match words[..] {
-        [MEASURE, path] => writeln!(io::stdout(), "{}", measure(path.as_ref())?.div_ceil(1 << 10)),
+        [MEASURE, path] => {
+            let (used, disk) = (measure(path.as_ref())?, rustix::fs::statvfs(path)?);
+            writeln!(io::stdout(), "{} {}", used.div_ceil(1 << 10), disk.f_bavail.saturating_mul(disk.f_frsize) >> 10)
+        }
         // No submitted file is that large.
         [DIGEST, path] if fs::metadata(path)?.len() > MAX_BUNDLE as u64 => Ok(()),
         [DIGEST, path] => writeln!(io::stdout(), "{}", Digest::of(&fs::read(path)?)),

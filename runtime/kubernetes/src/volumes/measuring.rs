@@ -12,14 +12,15 @@ use crate::exec::{is_running, own_command};
 use crate::watching::Key;
 
 impl Cluster {
-    /// Returns the bytes in a volume, by this program or by the image's `du`.
-    pub(crate) async fn measure(&self, key: &Key, pod: &Pod, volume: &PlannedVolume) -> Option<u64> {
+    /// Returns the bytes in a volume, by this program or by the image's `du`. This program also tells the free bytes.
+    pub(crate) async fn measure(&self, key: &Key, pod: &Pod, volume: &PlannedVolume) -> Option<(u64, Option<u64>)> {
         let (container, path) = volume.paths.iter().find(|(container, _)| is_running(pod, container))?;
         let du = || ["du", "-skx", path].map(str::to_owned).into();
         // `du` fails if a file disappears, but still prints the sum.
         let (text, _) =
             self.output_of(key, container, own_command(pod, container, &[MEASURE, path]).unwrap_or_else(du)).await?;
-        text.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1 << 10)
+        let mut amounts = text.split_whitespace().map_while(|word| word.parse::<u64>().ok()?.checked_mul(1 << 10));
+        Some((amounts.next()?, amounts.next()))
     }
 
     /// Returns whether a mounted file differs from the submitted one.
