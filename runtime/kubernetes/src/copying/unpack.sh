@@ -33,14 +33,16 @@ merge() (
             chmod u-w "$old"
         fi
         if [ $# -eq 100 ]; then
-            move "$@"
+            move "$target" "$@"
             set --
         fi
     done
-    [ $# -eq 0 ] || move "$@"
+    [ $# -eq 0 ] || move "$target" "$@"
 )
 
 move() (
+    target=$1
+    shift
     [ "$places" -gt 1 ] || exec mv -f "$@" "$target/"
     # A move into another mount can fail halfway, so it must not replace anything.
     beside=$target/${prefix}new-$$
