@@ -79,3 +79,4 @@ tar -xpf - -C "$stage/files"
 merge "$stage/files" "$mount"
 # An upload into another container with the same volume may have mistaken this one for stale.
 [ -d "$stage/files" ]
+echo copied

@@ -7,7 +7,7 @@ pub(super) fn pack(folder: &str, name: &str) -> Vec<String> {
     ["tar", "-cf", "-", "-C", folder, name].map(str::to_owned).into()
 }
 
-/// Reads an archive whose names are relative to the destination's mount.
+/// Reads an archive whose names are relative to the destination's mount, and confirms that on standard output.
 pub(super) fn unpack(to: &Destination) -> Vec<String> {
     let paths = [to.mount()].into_iter().chain(to.places()).map(|path| path.to_string_lossy().into_owned());
     ["sh", "-c", include_str!("unpack.sh"), "tombolo"].map(str::to_owned).into_iter().chain(paths).collect()
@@ -47,7 +47,9 @@ mod tests {
         archive.truncate(bytes);
         file.write_all(&archive).unwrap();
         file.rewind().unwrap();
-        let has_succeeded = run(unpack(&destination), file).status.success();
+        let output = run(unpack(&destination), file);
+        let has_succeeded = output.stdout.starts_with(pod_files::copies::COPIED.as_bytes());
+        assert_eq!(output.status.success(), has_succeeded);
         assert_eq!(fs::read_dir(to).unwrap().count(), 1, "nothing temporary stays");
         has_succeeded
     }

@@ -43,8 +43,8 @@ impl PodVolumes {
     pub(super) fn check_kept(&self) -> Result<(), Ended> {
         let Some(path) = &self.unkept else { return Ok(()) };
         Err(Ended::Final(format!(
-            "the provider's cluster can't keep the files in the image's VOLUME {path}. Use another provider, or if \
-             these files are disposable, pass --ephemeral or set 'x-tombolo: {{ ephemeral: true }}'"
+            "the provider's cluster can't keep the files in the image's VOLUME {path}. Choose another provider with \
+             --where, or if these files are disposable, pass --ephemeral or set 'x-tombolo: {{ ephemeral: true }}'"
         )))
     }
 }

@@ -48,7 +48,7 @@ pub(crate) const MEASURE: &str = "measure";
 pub(crate) const DIGEST: &str = "digest";
 /// `FOLDER NAME`: writes a tar archive.
 pub(crate) const PACK: &str = "pack";
-/// `FOLDER`: reads one.
+/// `FOLDER`: reads one, and confirms that on standard output.
 pub(crate) const UNPACK: &str = "unpack";
 
 /// Kubernetes shows this file in the status of a container that has ended.
@@ -79,7 +79,7 @@ pub fn serve_pod_files(arguments: &[OsString]) -> io::Result<()> {
             if result.is_err() {
                 io::copy(&mut io::stdin(), &mut io::sink())?;
             }
-            result
+            result.and_then(|()| writeln!(io::stdout(), "{}", pod_files::copies::COPIED))
         }
         _ => {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -180,6 +180,15 @@ async fn copy_out(output: Vec<u8>, error: Option<&str>) -> (u16, Vec<u8>) {
     soon(async { tokio::join!(reading, async { provider.api.session().await.exit(&output, error).await }).0 }).await
 }
 
+/// Answers the question whether the destination of an upload is a folder.
+async fn show_folder(provider: &Provider) {
+    let (mut folder, mut header) = (tar::Builder::new(Vec::new()), tar::Header::new_gnu());
+    header.set_entry_type(tar::EntryType::Directory);
+    header.set_size(0);
+    folder.append_data(&mut header, "data", std::io::empty()).unwrap();
+    provider.api.session().await.exit(&folder.into_inner().unwrap(), None).await;
+}
+
 fn archive_of(size: usize) -> Vec<u8> {
     let (mut archive, mut header) = (tar::Builder::new(Vec::new()), tar::Header::new_gnu());
     header.set_size(size as u64);
@@ -218,12 +227,23 @@ async fn upload_ends_with_the_error_of_a_tar_that_has_stopped_reading() {
         reader.read_exact(&mut line).await.map(|_| line).unwrap()
     };
     let container = async {
-        let (mut folder, mut header) = (tar::Builder::new(Vec::new()), tar::Header::new_gnu());
-        header.set_entry_type(tar::EntryType::Directory);
-        header.set_size(0);
-        folder.append_data(&mut header, "data", std::io::empty()).unwrap();
-        provider.api.session().await.exit(&folder.into_inner().unwrap(), None).await;
+        show_folder(&provider).await;
         provider.api.session().await.hang("tar: can't open 'data': Read-only file system").await
     };
     assert!(soon(async { tokio::join!(writing, container).0 }).await.starts_with(b"the destination is read-only\n"));
+}
+
+#[tokio::test]
+async fn upload_fails_if_its_command_ends_without_a_confirmation() {
+    let (provider, _) = Provider::running(web()).await;
+    let writing = async {
+        let action = PodAction::Write { container: "main".to_owned(), path: "/data".to_owned() };
+        let (mut stream, mut line) = (call(&provider, action, None).await.unwrap().1, [0; 8]);
+        stream.read_exact(&mut line).await.map(|_| line).unwrap()
+    };
+    let container = async {
+        show_folder(&provider).await;
+        provider.api.session().await.exit(b"", None).await;
+    };
+    assert_eq!(&soon(async { tokio::join!(writing, container).0 }).await, b"the copy");
 }
