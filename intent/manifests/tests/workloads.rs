@@ -49,7 +49,7 @@ fn all_kinds_with_equal_replicas_keep_their_number() {
     }
     let controller = text.replace("apps/v1", "v1").replace("Deployment", "ReplicationController");
     assert_eq!(component(&converted(&controller.replace("matchLabels: { app: web }", "app: web")), "web").replicas, 3);
-    assert!(refused(&text.replace("replicas: 3", "replicas: 65")).contains("at most 64"));
+    assert!(refused(&text.replace("replicas: 3", "replicas: 65")).contains("from 0 to 64"));
     let stopped = converted(&text.replace("replicas: 3", "replicas: 0"));
     assert_eq!(component(&stopped, "web").replicas, 0, "the workload stays, and none of it runs");
 }

@@ -175,7 +175,7 @@ mod tests {
             read.into_iter().collect::<Vec<_>>(),
             [("URI".to_owned(), "postgres://db?a=b".to_owned()), ("USERNAME".to_owned(), "shop".to_owned())]
         );
-        assert_eq!(values("A=1\ns3cret").unwrap_err(), "has an invalid entry on line 2");
+        assert_eq!(values("A=1\ns3cret").unwrap_err(), "has an invalid entry on line 2 (expected NAME=value)");
         assert!(values("s3cret name=1").is_err());
     }
 
