@@ -23,7 +23,7 @@ async fn opened_port_stays_open_until_it_is_closed() {
     refused(&node.command(&open).await.unwrap(), 1, &["another program is using"]);
     assert!(node.json(&["port", "list", "site"]).await.unwrap()[0]["openAt"].is_null());
     drop(other_program);
-    refused(&node.command(&["port", "open", "site", "81"]).await.unwrap(), 1, &["only `web http`"]);
+    refused(&node.command(&["port", "open", "site", "81"]).await.unwrap(), 1, &["publishes `web http`"]);
     assert!(node.expect(&open).await.unwrap().contains(address));
     assert!(answers(&public).await);
 

@@ -133,7 +133,7 @@ async fn service_that_starts_later_is_reachable_without_its_owner() {
 async fn name_of_a_removed_service_does_not_lead_to_another_one() {
     with_shop(async |Pair { consumer: node, sandbox, .. }| {
         let output = node.command(&["stop", "shop", "web"]).await.unwrap();
-        assert!(output.stderr.contains("my-db restarts"), "{output:?}");
+        assert!(output.stderr.contains("my-db will restart"), "{output:?}");
         let file = sandbox.path().join("compose.yaml");
         node.expect(&["submit", "--wait", "--without", "web", file.to_str().unwrap()]).await.unwrap();
         refused(&node.command(&["restart", "shop", "web"]).await.unwrap(), 1, &["has no service 'web'"]);

@@ -12,7 +12,7 @@ use crate::support::{self, page, refused, rows, text};
 async fn campus(sandbox: &Sandbox) -> [Machine; 3] {
     let [ben, carla, mira] = ["ben", "carla", "mira"].map(|name| Machine::new(sandbox, name));
     let (token, said) = ben.first(&["lend", "--pool", "campus", "--to", "carla", "--no-offer"]).await;
-    assert!(said.contains("campus, founded") && said.contains("lends    nothing"), "{said}");
+    assert!(said.contains("campus, newly created") && said.contains("lends    nothing"), "{said}");
     let (_, said) = carla.first(&["join", &token, "--lend"]).await;
     assert!(said.contains("all members of pool campus") && said.contains("--stop --pool campus"), "{said}");
     let (_, said) = mira.first(&["join", &ben.run(&["lend", "--pool", "campus", "--to", "mira"]).await]).await;
