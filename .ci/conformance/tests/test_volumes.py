@@ -236,8 +236,11 @@ def test_cp_reads_the_volume_of_a_stopped_service(mira):
     assert mira.read("note") == "kept"
 
 
-def test_an_upload_that_does_not_fit_leaves_a_whole_file(mira):
-    with_note(mira, DEPLOYMENT)
+@pytest.mark.parametrize("text", [NOTES, DEPLOYMENT], ids=["compose", "manifest"])
+def test_an_upload_that_does_not_fit_leaves_a_whole_file(mira, text):
+    mira.submit(text)
+    mira.write("note", "kept\n")
+    mira("cp", "note", "app:/data/note")
     (mira.folder / "large").write_bytes(random.Random(1).randbytes(70 << 20))
     # An engine accepts more than the volume's size, and a cluster doesn't.
     is_copied = mira.attempt("cp", "large", "app:/data/note").returncode == 0
