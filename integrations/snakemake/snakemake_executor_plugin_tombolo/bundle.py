@@ -1,0 +1,57 @@
+"""Writes the folder that is sent to the provider.
+
+Inputs travel under numbers, and results in one archive. That way, `tombolo job run` never sees a name that it could
+take for a pattern or a placeholder, or leave out as hidden.
+"""
+
+from pathlib import Path
+from shlex import quote
+
+from . import command
+from .results import ARCHIVE
+from .steps import Step, Workflow, needs_snakemake, outputs
+
+SCRIPT = "step.sh"
+TEMPLATE = """set -e
+command -v tar >/dev/null || {{ echo 'the image has no tar: install it there' >&2; exit 127; }}
+# An interrupted step starts afresh.
+rm -rf work {archive}
+mkdir work
+cd work
+{unpack}
+{precommand}
+status=0
+{run} || status=$?
+# Snakemake creates the logs that a step hasn't written.
+for log in {logs}; do [ -e "$log" ] || : >"$log"; done
+[ $status != 0 ] || set -- {outputs}
+set -- "$@" {logs}
+for path do
+    shift
+    [ ! -e "$path" ] || set -- "$@" "$path"
+done
+[ $# = 0 ] || tar -chf ../{archive} "$@"
+exit $status
+"""
+
+
+def write(folder: Path, step: Step, workflow: Workflow, inputs: list[Path]) -> None:
+    (folder / "files").mkdir(parents=True)
+    folders = {Path(it).parent for it in (*inputs, *outputs(step), *step.log)} | set(filter(Path.is_dir, inputs))
+    unpack = [f"mkdir -p {literal(it)}" for it in sorted(folders)]
+    for number, file in enumerate(filter(Path.is_file, inputs)):
+        (folder / f"files/{number}").symlink_to(file.resolve())
+        unpack.append(f"ln ../files/{number} {literal(file)}")
+    script = TEMPLATE.format(
+        archive=ARCHIVE,
+        unpack="\n".join(unpack),
+        precommand=workflow.remote_execution_settings.precommand or "",
+        run=command.in_snakemake(step, workflow, folder) if needs_snakemake(step) else command.in_shell(step, folder),
+        outputs=" ".join(map(literal, outputs(step))),
+        logs=" ".join(map(literal, step.log)),
+    )
+    (folder / SCRIPT).write_text(script, errors="surrogateescape")
+
+
+def literal(path: str | Path) -> str:
+    return quote(f"./{Path(path)}")

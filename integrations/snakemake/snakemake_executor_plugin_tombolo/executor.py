@@ -1,0 +1,126 @@
+"""Connects Snakemake's scheduler to Tombolo, with a thread for each running step."""
+
+import os
+import shutil
+import signal
+import threading
+from typing import Any
+
+from snakemake_interface_common.exceptions import WorkflowError
+from snakemake_interface_executor_plugins.executors.base import AbstractExecutor, SubmittedJobInfo
+
+from . import bundle, inputs, options, results, steps, watchdog
+from .job import Job, ask_node
+from .steps import Step, Workflow
+
+REMEDIES = {
+    -signal.SIGKILL: "check that your node is running",
+    124: "raise the rule's `runtime`",
+    137: "raise the rule's `mem_mb` if it ran out of memory",
+}
+
+
+class Executor(AbstractExecutor):
+    """Not a `RemoteExecutor`, which misses steps if Ctrl-C arrives while it submits or polls them."""
+
+    workflow: Workflow
+
+    def __init__(self, workflow: Workflow, logger: Any) -> None:
+        super().__init__(workflow, logger)
+        self.running: dict[Job, threading.Thread] = {}
+        if workflow.remote_execution_settings.immediate_submit:
+            raise WorkflowError("Snakemake must keep running to receive the results: omit --immediate-submit")
+        remote = [it for it in workflow.dag.needrun_jobs() if not it.is_local]
+        for step in remote:
+            try:
+                steps.check(step, workflow)
+            except WorkflowError as error:
+                raise WorkflowError(f"rule {step.name}: {error}") from None
+        # Each job's command runs in a folder of its own.
+        if directory := os.environ.get("TOMBOLO_DATA_DIR"):
+            os.environ["TOMBOLO_DATA_DIR"] = os.path.join(workflow.workdir_init, directory)
+        if remote:
+            ask_node("job", "list")
+        self.finished = threading.Event()
+        patience = workflow.executor_settings.wait_seconds()
+        threading.Thread(target=watchdog.watch, args=(patience, self.finished, self.give_up), daemon=True).start()
+
+    def give_up(self) -> None:
+        for job in list(self.running):
+            job.stop_waiting()
+
+    def run_job(self, step: Step) -> None:
+        job = Job(step.name)
+        info = SubmittedJobInfo(step, job.name)
+        try:
+            arguments = self.prepare(step, job)
+        except (WorkflowError, OSError) as error:
+            shutil.rmtree(job.folder, ignore_errors=True)
+            self.fail(info, job, str(error))
+            return
+        self.report_job_submission(info)
+        step.register()
+        thread = self.running[job] = threading.Thread(target=self.follow, args=(info, job, arguments))
+        thread.start()
+
+    def prepare(self, step: Step, job: Job) -> list[str]:
+        for member in steps.members(step):
+            self.workflow.async_run(member.check_protected_output())
+        files = inputs.select(step, self.workflow)
+        bundle.write(job.bundle, step, self.workflow, files)
+        arguments = options.for_step(step, self.workflow, sum(it.stat().st_size for it in files))
+        self.workflow.async_run(step.remove_existing_output())
+        return arguments
+
+    def run_job_pre(self, step: Step) -> None:
+        # A checkpoint may have added this step. Reporting it as failed instead would delete its existing outputs.
+        steps.check(step, self.workflow)
+        super().run_job_pre(step)
+
+    def follow(self, info: SubmittedJobInfo, job: Job, arguments: list[str]) -> None:
+        problem = None
+        try:
+            if code := job.run(arguments, self.logger.info):
+                problem = f"exited with code {code}: {REMEDIES.get(code, 'see its output above, and its logs')}"
+            if not job.cancelled:
+                results.receive(job.folder, info.job, succeeded=code == 0)
+        except Exception as error:  # noqa: BLE001 - the scheduler would otherwise wait for this step for ever
+            problem = str(error) or repr(error)
+        try:
+            job.delete()
+        except (WorkflowError, OSError) as error:
+            self.logger.error(f"{error}\n{job.name} may still be running: run `tombolo delete {job.name}`")
+        shutil.rmtree(job.folder, ignore_errors=True)
+        if not job.cancelled:
+            if problem:
+                self.fail(info, job, problem)
+            else:
+                self.report_job_success(info)
+                job.log.unlink(missing_ok=True)
+        del self.running[job]
+
+    def fail(self, info: SubmittedJobInfo, job: Job, problem: str) -> None:
+        try:
+            # Snakemake doesn't print the message of a failed group.
+            self.logger.error(f"{job.name}: {problem}")
+            self.print_job_error(info, problem, aux_logs=[str(job.log)] if job.log.exists() else [])
+        finally:
+            self.workflow.scheduler.error_callback(info.job)
+
+    def handle_job_success(self, step: Step) -> None:
+        for member in steps.members(step):
+            self.workflow.dag.handle_protected(member)
+
+    def handle_job_error(self, step: Step) -> None:
+        pass
+
+    def cancel(self) -> None:
+        for job in list(self.running):
+            job.cancel()
+        self.shutdown()
+
+    def shutdown(self) -> None:
+        for thread in list(self.running.values()):
+            if thread.is_alive():
+                thread.join()
+        self.finished.set()

@@ -1,0 +1,49 @@
+"""Translates a step's requirements into options of `tombolo job run`."""
+
+import math
+
+from snakemake_interface_common.exceptions import WorkflowError
+
+from .steps import Step, Workflow, image, members
+
+# Tombolo's worker and Snakemake share the container with the step.
+MINIMUM_MEMORY_MB = 256
+# Snakemake's usual default for memory and disk space.
+DEFAULT_MB = 1000
+# What --default-resources gives a rule without inputs. Few loans have room for several such steps.
+GUESSED_DISK_MB = 50000
+
+
+def for_step(step: Step, workflow: Workflow, input_bytes: int) -> list[str]:
+    settings = workflow.executor_settings
+    input_mb = math.ceil(input_bytes / 10**6)
+    disk_mb = sum(amount(it, "disk_mb") for it in members(step) if not has_guessed_disk(it)) or 2 * input_mb
+    options = [
+        f"--image={image(step, workflow)}",
+        f"--cpu={max(step.threads, 1)}",
+        f"--memory={max(amount(step, 'mem_mb') or DEFAULT_MB, MINIMUM_MEMORY_MB)}M",
+        # Results exist three times: as files, in their archive, and in the copy that waits to be fetched.
+        f"--disk={input_mb + 3 * max(disk_mb, DEFAULT_MB)}M",
+        f"--gpu={amount(step, 'gpu') or amount(step, 'gpus') or amount(step, 'nvidia_gpu')}",
+        f"--wait={settings.wait}",
+        *(f"--reach={host}" for host in settings.reach or ()),
+        *(f"--env={name}" for name in {*workflow.envvars, *workflow.remote_execution_settings.envvars}),
+    ]
+    if minutes := amount(step, "runtime"):
+        options.append(f"--time={minutes}m")
+    if settings.where:
+        options.append(f"--where={settings.where}")
+    return options
+
+
+def has_guessed_disk(step: Step) -> bool:
+    return (
+        not step.input and amount(step, "disk_mb") == GUESSED_DISK_MB and step.rule.resources["disk_mb"].is_evaluable()
+    )
+
+
+def amount(step: Step, resource: str) -> int:
+    value = step.resources.get(resource) or 0
+    if not str(value).isdecimal():
+        raise WorkflowError(f"the resource {resource} is {value!r}: set it to a whole number")
+    return int(value)

@@ -1,0 +1,79 @@
+"""Puts a step's results in the working folder. The provider isn't trusted to send only what was asked for."""
+
+import shutil
+import tarfile
+from pathlib import Path
+
+from snakemake_interface_common.exceptions import WorkflowError
+
+from .steps import RUN_LOCALLY, Step, outputs
+
+ARCHIVE = "results.tar"
+# Common tools run or trust these, so `tombolo job run` rejects them too.
+TRUSTED_NAMES = {
+    ".git",
+    ".hg",
+    ".svn",
+    ".ssh",
+    ".env",
+    ".envrc",
+    ".vscode",
+    ".idea",
+    ".cargo",
+    ".venv",
+    ".npmrc",
+    ".rprofile",
+    ".renviron",
+    ".rdata",
+}
+
+
+def receive(folder: Path, step: Step, succeeded: bool) -> None:
+    """Installs the logs, and the outputs if all of them have arrived."""
+    unpacked, files = folder / "results", outputs(step)
+    if (folder / ARCHIVE).exists():
+        unpack(folder / ARCHIVE, unpacked, {Path(it) for it in (*files, *step.log)})
+    wrong = [it for it in files if not (Path.is_dir if it.is_directory else Path.is_file)(unpacked / it)]
+    accepted = files if succeeded and not wrong else []
+    # A folder comes first, and takes along any log or output that it contains.
+    for path in sorted(map(Path, (*accepted, *step.log))):
+        if (unpacked / path).exists():
+            replace(path, unpacked / path)
+    if succeeded and wrong:
+        raise WorkflowError(f"the step hasn't written '{wrong[0]}': check its command, and its use of directory()")
+    # Snakemake compares times, so they must follow the order of the steps, and come from this machine's clock.
+    for file in accepted:
+        file.touch()
+
+
+def unpack(archive: Path, folder: Path, declared: set[Path]) -> None:
+    with tarfile.open(archive, "r:") as entries:
+        for entry in entries:
+            path = Path(entry.name)
+            root = next((it for it in (path, *path.parents) if it in declared), None)
+            if (
+                root is None
+                or ".." in path.parts
+                or TRUSTED_NAMES & {it.lower() for it in path.relative_to(root).parts}
+            ):
+                raise WorkflowError(f"{entry.name!r} isn't safe to accept from a provider: omit it, or {RUN_LOCALLY}")
+            target = folder / path
+            target.parent.mkdir(parents=True, exist_ok=True)
+            if entry.isdir():
+                target.mkdir(exist_ok=True)
+            elif (entry.isfile() or entry.islnk()) and (content := entries.extractfile(entry)):
+                target.unlink(missing_ok=True)
+                target.touch(mode=entry.mode & 0o777 | 0o600)
+                with target.open("wb") as file:
+                    shutil.copyfileobj(content, file)
+            else:
+                raise WorkflowError(f"the result {entry.name!r} isn't a file or a folder: omit it, or {RUN_LOCALLY}")
+
+
+def replace(path: Path, new: Path) -> None:
+    if path.is_dir() and not path.is_symlink():
+        shutil.rmtree(path)
+    else:
+        path.unlink(missing_ok=True)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    shutil.move(new, path)
