@@ -61,7 +61,7 @@ class Lender(ABC):
 
 
 class Machine(Lender):
-    """A node with a container engine of its own."""
+    """A node with a container engine of its own: Podman if that is its name, or else Docker."""
 
     def __init__(self, site: Site, name: str) -> None:
         self.name, self.site = name, site
@@ -69,7 +69,7 @@ class Machine(Lender):
         folder.mkdir()
         socket = f"unix://{folder}/socket"
         self.environment = site.environment | {"DOCKER_HOST": socket, "CONTAINERS_CONF": f"{folder}/podman.conf"}
-        command = self.docker(folder, socket) if name == "docker" else self.podman(folder, socket)
+        command = self.podman(folder, socket) if name == "podman" else self.docker(folder, socket)
         with (folder / "log").open("w") as log:
             engine = subprocess.Popen(command, cwd=folder, env=self.environment, stdout=log, stderr=log)
         site.cleanup.callback(self.stop_engine, engine, folder)
