@@ -1,0 +1,71 @@
+"""Starts two lenders with Docker, and a borrower. Run these tests with `.ci/full snakemake`."""
+
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sysconfig
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from lab.commands import eventually
+from lab.lenders import Machine, Site
+from lab.nodes import Borrower
+
+LOOPBACK = ["/ip4/127.0.0.1/tcp/0"]
+IMAGES = {"lab/tools:1": [], "lab/snakemake:1": [sysconfig.get_path("purelib")]}
+
+
+@pytest.fixture(scope="session")
+def site():
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # A stage starts with SIGINT ignored, which Snakemake would inherit.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    with ExitStack() as cleanup:
+        folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="snakemake-")))
+        yield Site(Path(shutil.which("tombolo")), folder, 0, dict(os.environ), cleanup)
+
+
+@pytest.fixture(scope="session")
+def lenders(site):
+    return [Machine(site, name) for name in ("ben", "carla")]
+
+
+@pytest.fixture(scope="session")
+def mira(site, lenders):
+    mira = Borrower(site.program, site.folder / "mira", lenders[0].environment, "--no-offer")
+    mira.configure("listen", LOOPBACK)
+    site.cleanup.callback(mira.close)
+    for lender in lenders:
+        lender.node.configure("listen", LOOPBACK)
+        lender.node.configure("shared-images", list(IMAGES))
+        invitation = lender("lend", "--to", "mira", "--cpu", "2", "--notice", "10s")
+        mira("join", re.findall(r"tombolo-partner-\S+", invitation)[-1])
+    for name, packages in IMAGES.items():
+        archive = site.folder / "root.tar"
+        archive.write_bytes(subprocess.check_output([Path(__file__).with_name("root"), *packages]))
+        for lender in lenders:
+            lender.engine("import", "--change=ENV PATH=/bin:/usr/bin", archive, name)
+    eventually(lambda: all(it.name in mira("discover") for it in lenders))
+    return mira
+
+
+@pytest.fixture
+def node(mira, monkeypatch):
+    """Lets Snakemake use the borrower, and checks that it leaves no job behind."""
+    for name in ("TOMBOLO_DATA_DIR", "DOCKER_HOST"):
+        monkeypatch.setenv(name, mira.environment[name])
+    yield mira
+    eventually(lambda: "smk-" not in mira("job", "list"))
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    folder = tmp_path / "project:1"
+    folder.mkdir()
+    monkeypatch.chdir(folder)
+    monkeypatch.setenv("TOMBOLO_DATA_DIR", str(tmp_path / "no-node"))
+    return folder

@@ -1,0 +1,153 @@
+"""Real workflows, through Snakemake's command line."""
+
+import os
+import re
+import shutil
+import signal
+import subprocess
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+from lab.commands import PATIENCE, ROOT, attempt, eventually, run
+
+SNAKEMAKE = ["snakemake", "--executor=tombolo", "--jobs=3", "--container-image=lab/snakemake:1"]
+TOOLS = "container: 'docker://lab/tools:1'"
+
+
+def rule(*lines):
+    Path("Snakefile").write_text("\n    ".join(["rule one:", *lines]) + "\n")
+
+
+def failure(*arguments):
+    result = attempt(*SNAKEMAKE, *arguments)
+    print(result.stderr)
+    assert result.returncode == 1
+    return result.stdout + result.stderr
+
+
+@contextmanager
+def started(*arguments):
+    with subprocess.Popen([*SNAKEMAKE, *arguments], start_new_session=True) as process:
+        try:
+            yield process
+        finally:
+            process.send_signal(signal.SIGINT)
+
+
+def wait_at_gate(lender, process):
+    eventually(lambda: process.poll() or (len(lender.guests()) == 1 and lender.in_guest("ls /tmp/gate")))
+    assert process.poll() is None
+
+
+def contents(folder):
+    paths = [it for it in folder.rglob("*") if ".snakemake" not in it.parts]
+    return {str(it.relative_to(folder)): (it.stat().st_mode, it.is_file() and it.read_bytes()) for it in paths}
+
+
+def test_twenty_steps_give_the_files_of_a_local_run_although_a_lender_pauses(node, lenders, folder, capfd, request):
+    ben, carla = lenders
+    local, config = folder.with_name("local"), ["--config", "note=it's $HOME"]
+    for target in (local, folder):
+        shutil.copytree(Path(__file__).with_name("twenty"), target, dirs_exist_ok=True)
+    run("snakemake", "--cores=2", "--force-use-threads", *config, cwd=local)
+    with started(*config) as process:
+        for lender in lenders:
+            wait_at_gate(lender, process)
+        request.addfinalizer(lambda: ben("lend", "--resume"))
+        ben("lend", "--pause")
+        # Carla runs her own step, and then the one that Ben has interrupted.
+        for _ in range(2):
+            wait_at_gate(carla, process)
+            carla.in_guest("exec 3>/tmp/gate; rm /tmp/gate")
+        ben("lend", "--resume")
+        assert process.wait(4 * PATIENCE) == 0
+    assert "21 of 21 steps" in capfd.readouterr().err
+    assert contents(folder) == contents(local)
+    assert "Nothing to be done" in attempt(*SNAKEMAKE, *config).stderr
+
+
+def test_a_failed_step_leaves_its_log_but_no_output(node):
+    rule("output: 'out'", "log: 'my log'", TOOLS, "shell: 'echo $((6*7))nd >{log:q}; touch out; (exit 3) | cat'")
+    Path("out").write_text("stale")
+    said = failure("--force", "--show-failed-logs")
+    assert "exited with code 3" in said and "42nd" in said
+    assert Path("my log").read_text() == "42nd\n"
+    assert not Path("out").exists()
+
+
+def test_an_earlier_output_does_not_pass_for_a_new_one(node):
+    rule("output: 'out'", TOOLS, "shell: 'true'")
+    Path("out").write_text("stale")
+    assert "hasn't written 'out'" in failure("--force", "--tombolo-send", "out")
+
+
+def test_ctrl_c_removes_running_and_waiting_jobs(node, lenders):
+    rule("output: '{name}'", "threads: 2", TOOLS, "shell: 'mkfifo /tmp/gate; cat /tmp/gate'")
+    with started("a", "b", "c") as process:
+        for lender in lenders:
+            wait_at_gate(lender, process)
+        eventually(lambda: node("job", "list").count("smk-one") >= 3)
+        os.killpg(process.pid, signal.SIGINT)
+        assert process.wait(PATIENCE) != 0
+    eventually(lambda: not any(it.guests() for it in lenders))
+
+
+def test_a_step_that_would_differ_at_the_provider_fails(node):
+    rule("output: 'out'", "params: glob_wildcards('data/{x}').x", "run: shell('echo {params[0]} >out')")
+    Path("data").mkdir()
+    Path("data/a").touch()
+    assert "other values for params" in failure()
+    run(*SNAKEMAKE, "--tombolo-send", "data")
+    assert Path("out").read_text() == "a\n"
+
+
+def test_python_code_needs_snakemake_in_the_image(node):
+    rule("output: 'out'", TOOLS, "run: pass")
+    assert "needs Snakemake in its image" in failure()
+
+
+@pytest.mark.parametrize("resource, reason", [("gpu=9", "GPU"), ("mem='9TB'", "memory"), ("disk_mb=10**8", "storage")])
+def test_a_step_that_fits_nowhere_fails_with_the_reason(node, resource, reason):
+    rule("output: 'out'", f"resources: {resource}", TOOLS, "shell: 'touch out'")
+    assert reason in failure("--tombolo-wait=5s")
+
+
+@pytest.mark.parametrize(
+    "line, remedy",
+    [
+        ("input: '/bin/sh'", "link it into that folder"),
+        ("output: '../out'", "link it into that folder"),
+        ("output: update('out')", "localrule"),
+        ("container: 'tools.sif'", "docker://"),
+        ("output: 'out'", "tombolo node start"),
+    ],
+)
+def test_what_cannot_work_is_refused_before_any_step_runs(line, remedy):
+    rule(line, "shell: 'true'")
+    said = failure()
+    assert remedy in said and "Execute" not in said
+
+
+def test_the_guide_is_right(node, lenders):
+    lenders[0].engine("tag", "lab/tools:1", "debian:12")
+    run(ROOT / ".ci/page", ROOT / "docs/guides/snakemake.md", "laptop=bash -c")
+
+
+def test_python_code_can_collect_the_results_of_a_checkpoint(node):
+    shutil.copy(Path(__file__).with_name("checkpoint.smk"), "Snakefile")
+    run(*SNAKEMAKE, "--default-resources", env=os.environ | {"WORD": "it's {} $x"})
+    assert Path("joined").read_text() == "a\nb\nit's {} $x 1000\n"
+    assert Path("benchmark.tsv").exists()
+
+
+def test_snakemake_ends_if_the_node_stops(node, lenders, capfd):
+    rule("output: 'out'", TOOLS, "shell: 'mkfifo /tmp/gate; cat /tmp/gate'")
+    with started("--tombolo-where=domain=carla", "--tombolo-wait=30s") as process:
+        wait_at_gate(lenders[1], process)
+        node("node", "stop")
+        try:
+            assert process.wait(PATIENCE) == 1
+        finally:
+            node("node", "start")
+    node("delete", re.findall(r"`tombolo delete (\S+)`", capfd.readouterr().err)[0])
