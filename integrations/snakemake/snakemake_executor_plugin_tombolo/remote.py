@@ -23,7 +23,9 @@ def plain(value: object) -> object:
         return sorted((plain(it) for it in value), key=repr)
     if isinstance(value, (str, int, float, Path)):
         return str(value).replace(str(Path.cwd()), ".")
-    return None
+    # The tables of pandas and the arrays of NumPy often hold sample sheets.
+    convert = getattr(type(value), "to_dict", None) or getattr(type(value), "tolist", None)
+    return plain(convert(value)) if convert else None
 
 
 def words(code: object) -> set[str]:
