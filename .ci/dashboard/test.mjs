@@ -37,7 +37,7 @@ async function partners(alpha, beta) {
 }
 
 async function zone(alpha, beta) {
-  await act(beta, "New zone", { "Name: 8 to 32 letters": "turin-edge", "beta-1": true, City: MARKUP, "Country, two letters": "it" });
+  await act(beta, "New zone", { "8 to 32 letters": "turin-edge", "beta-1": true, City: MARKUP, "Two-letter country code": "it" });
   await beta.getByRole("cell", { name: "turin-edge" }).waitFor();
   await act(beta, "Share", { Partner: "alpha", Limit: "cpu=100m,memory=256Mi" });
   await act(alpha, "Register");
@@ -65,7 +65,7 @@ async function workload(user) {
   const step = user.getByText("workload deployed on the virtual node");
   await step.waitFor({ state: "attached" });
   assert.ok(await step.isHidden(), "the protocol is folded away");
-  await user.getByText("Steps of the protocol").click();
+  await user.getByText("Protocol steps").click();
   await step.waitFor();
   // Its page comes from a partner, and may do what it likes.
   const known = problems.length;
@@ -75,8 +75,8 @@ async function workload(user) {
   assert.match(await page.textContent("body"), /hello from beta/);
   await page.close();
   problems.splice(known);
-  await user.getByRole("button", { name: "Why here?" }).click();
-  await user.getByText("made the best offer at that time").waitFor();
+  await user.getByRole("button", { name: "Why was it placed here?" }).click();
+  await user.getByText("made the best offer when it was placed").waitFor();
 }
 
 async function limits(user, beta) {
@@ -129,7 +129,7 @@ async function domain(beta, user) {
 
 async function severalNodes(alpha) {
   await alpha.getByRole("button", { name: "New zone" }).click();
-  await alpha.getByLabel("Name: 8 to 32 letters").fill("both-nodes");
+  await alpha.getByLabel("8 to 32 letters").fill("both-nodes");
   for (const box of await alpha.getByRole("group", { name: "Nodes" }).getByRole("checkbox").all()) await box.press("Space");
   await inspect(alpha, "new-zone");
   await enter(alpha.getByRole("button", { name: "Create" }));
@@ -171,7 +171,7 @@ async function markup(intent) {
     for (const name of pages) {
       await go(page, name);
       await loaded(page);
-      if (name === "market") await page.getByRole("button", { name: "Ask all nodes" }).click();
+      if (name === "market") await page.getByRole("button", { name: "Search all nodes" }).click();
       await page.getByText(MARKUP).first().waitFor();
       assert.equal(await page.locator("main img").count(), 0, `${name} has no element of a stranger`);
     }

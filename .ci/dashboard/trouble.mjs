@@ -39,7 +39,7 @@ async function overview(page, node) {
   await link(page, "Overview").click();
   await ranking(page);
   await link(page, "web").waitFor();
-  await page.getByRole("list", { name: "Capacity of this node" }).getByText("reserved of 0.5 cores").waitFor();
+  await page.getByRole("list", { name: "Capacity of this node" }).getByText("reserved out of 0.5 cores").waitFor();
   const [first, all] = [await problems(page).boundingBox(), await page.getByRole("main").boundingBox()];
   assert.ok(first.y - all.y < 50 && first.width > 0.9 * all.width, "the problems are first, in full width");
   for (const [width, colorScheme] of [[390, "light"], [1200, "dark"]]) {

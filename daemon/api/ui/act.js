@@ -14,7 +14,7 @@ function Several({ field: { name, label, choices }, value, set }) {
   return html`
     <fieldset>
       <legend>${label}</legend>
-      ${choices.length > 20 && html`<input type="search" class="find" placeholder="Search" aria-label=${`Search in ${label}`} onInput=${(event) => setQuery(event.target.value.toLowerCase())} />`}
+      ${choices.length > 20 && html`<input type="search" class="find" placeholder="Search" aria-label=${`Search ${label}`} onInput=${(event) => setQuery(event.target.value.toLowerCase())} />`}
       <div>${shown.map(([key, text]) => html`<label key=${key} class="check"><input type="checkbox" checked=${value.includes(key)} onChange=${() => toggle(key)} /> ${text}</label>`)}</div>
     </fieldset>`;
 }
@@ -133,6 +133,6 @@ export function Act(action) {
 /** Waits for the answer of a call that concerns a partner, which may not have confirmed yet. */
 export async function change(method, path, body) {
   const { done, reason, note } = await call(method, path, body);
-  if (done === false) return { isDone: true, text: `Not confirmed yet: ${reason}. The node keeps trying.` };
+  if (done === false) return { isDone: true, text: `Not confirmed yet: ${reason}. The node will keep trying.` };
   return note ? { isDone: true, text: note } : undefined;
 }

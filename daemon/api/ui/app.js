@@ -44,7 +44,7 @@ function useConnection() {
     };
   }, []);
   if (connection.hasEnded)
-    return html`This session has ended. <code>tombolo ui</code> opens a new one, which also reconnects this page.`;
+    return html`This session has ended. Run <code>tombolo ui</code> to log in again and reconnect this page.`;
   return (
     connection.lost &&
     `Not connected for ${relative(connection.lost).replace(" ago", "")}: this page may be out of date.`
@@ -106,7 +106,7 @@ function App() {
     </header>
     <p class="trouble" role="status">${trouble}</p>
     <main tabindex="-1" class=${`${isScreen() ? "screen" : ""} ${trouble ? "old" : ""}`}>
-      ${isReduced() && html`<p class="cause is-waiting">Read-only since the node restarted: <code>tombolo ui</code> restores your access.</p>`}
+      ${isReduced() && html`<p class="cause is-waiting">Read-only since the node restarted. Run <code>tombolo ui</code> to restore your access.</p>`}
       ${Page !== Intent && html`<h1 class=${Page === Overview ? "hidden" : ""}>${title}</h1>`}
       ${node ? html`<${Page} key=${page + id} id=${id} node=${node} />` : html`<p class="soft">Loading…</p>`}
     </main>

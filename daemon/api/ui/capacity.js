@@ -30,7 +30,7 @@ export function Figures({ node }) {
     const total = sum(flavours, (it) => quantity(it.characteristics[name]));
     const free = sum(flavours, (it) => quantity(it.available[name]));
     return html`
-      <${Figure} title=${title} value=${total ? write(total - free) : "none"} text=${total ? `reserved of ${write(total)}` : "on offer"}>
+      <${Figure} title=${title} value=${total ? write(total - free) : "none"} text=${total ? `reserved out of ${write(total)}` : "on offer"}>
         ${resource && html`<${Trend} points=${pointsOf(history, resource, "own", "lent")} top=${Math.max(...history.map((it) => it.offered[resource.field]))} />`}
       <//>`;
   };
@@ -51,12 +51,12 @@ export function Figures({ node }) {
       ${hasOffer && reserved("CPU", "cpu", cores, CPU)}
       ${hasOffer && reserved("Memory", "memory", bytes, MEMORY)}
       ${flavours.some((it) => it.characteristics.gpu) && reserved("GPUs", "gpu", plain)}
-      ${(hasOffer || contracts.some((it) => it.role !== "consumer")) && traded("Lent", "provider", "lent", passed ? `relays ${count(passed, "contract")}` : "to other nodes")}
+      ${(hasOffer || contracts.some((it) => it.role !== "consumer")) && traded("Lent", "provider", "lent", passed ? `relaying ${count(passed, "contract")}` : "to other nodes")}
       ${traded("Borrowed", "consumer", "borrowed", "from other nodes")}
     </ul>`;
 }
 
-const KINDS = { own: "own intents", lent: "lent", borrowed: "borrowed" };
+const KINDS = { own: "this node's intents", lent: "lent", borrowed: "borrowed" };
 
 /** The reserved capacity over time, by its user. */
 export function LastHour() {

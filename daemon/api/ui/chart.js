@@ -60,7 +60,7 @@ export function Chart({ resource, text, series }) {
   return html`
     <figure class="chart">
       <figcaption><b>${resource.title}</b> <span class="soft">${text}</span></figcaption>
-      <div role="img" aria-label=${`At most ${resource.write(most)} in the last ${time}`}>
+      <div role="img" aria-label=${`Peak of ${resource.write(most)} in the last ${time}`}>
         <small>${resource.write(scale)}</small>
         <${Lines} series=${series} top=${scale} />
         <small><span>${time} ago</span><span>now</span></small>

@@ -23,13 +23,13 @@ function Scale({ intent, replicas }) {
 }
 
 const Restart = ({ intent, names }) => html`
-  <${Act} label="Restart" isForUsers title=${`Restart ${intent.name}?`} text="Its workloads stop, and start again on the same machines."
+  <${Act} label="Restart" isForUsers title=${`Restart ${intent.name}?`} text="Its workloads will restart on the same machines."
     fields=${names.length > 1 ? [{ name: "workload", label: "Workload", choices: [["", "all"], ...names.map((it) => [it, it])] }] : []}
     command=${(values) => `tombolo restart ${intent.id}${options(values)}`}
     run=${async ({ workload }) => void (await call("POST", `/v1/intents/${intent.id}/restart${workload ? `?${new URLSearchParams({ workload })}` : ""}`))} />`;
 
 const Stop = ({ intent }) => html`
-  <${Act} label="Stop" isForUsers title=${`Stop ${intent.name}?`} isDanger text="Running tasks are interrupted, and no new ones start. The results so far are kept, and Retry continues the job."
+  <${Act} label="Stop" isForUsers title=${`Stop ${intent.name}?`} isDanger text="Running tasks are interrupted, and no new ones start. The results so far are kept, and you can continue the job with Retry."
     command=${() => `tombolo job stop ${intent.id}`}
     run=${async () => void (await call("POST", `/v1/intents/${intent.id}/stop`))} />`;
 

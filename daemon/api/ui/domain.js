@@ -56,16 +56,16 @@ export function Domain({ node }) {
   const state = (it) => html`
     <${State} name=${it.revoked ? "removed" : it.connected ? "connected" : "not connected"} />
     ${connections.get(it.node)?.punched && html` <small>using hole punching</small>`}
-    ${!it.self && !it.connected && it.lastHeardAt && html` <small>heard <${Age} at=${it.lastHeardAt} /></small>`}`;
+    ${!it.self && !it.connected && it.lastHeardAt && html` <small>last seen <${Age} at=${it.lastHeardAt} /></small>`}`;
   // Problems first.
   const rows = members.value?.toSorted(
     (one, two) =>
       one.revoked - two.revoked || one.connected - two.connected || compare(nameOf(one.node), nameOf(two.node)),
   );
   return html`
-    ${isPartial && html`<p class="soft">These totals only include the offers that this node knows. A supernode's dashboard shows all of them.</p>`}
+    ${isPartial && html`<p class="soft">These totals only include the offers that this node knows about. A supernode's dashboard shows all of them.</p>`}
     <${Sums} domain=${domain} resources=${resources} />
-    <${Section} title=${`Nodes of ${domain.name}`} actions=${node.issuer ? html`<${InviteNode} />` : html`<span class="soft">To invite or remove nodes, use the node that created the domain.</span>`}>
+    <${Section} title=${`Nodes in ${domain.name}`} actions=${node.issuer ? html`<${InviteNode} />` : html`<span class="soft">To invite or remove nodes, use the node that created the domain.</span>`}>
       <${Table} data=${{ ...members, value: rows }} label="Nodes" id=${(it) => it.node} empty=""
         columns=${[
           [
@@ -76,7 +76,7 @@ export function Domain({ node }) {
           ["Role", (it) => it.role],
           ["State", state],
           ...resources.map((it) => [it.title, capacity(it)]),
-          ["Certificate ends", (it) => html`<${Age} at=${it.expiresAt} />`],
+          ["Certificate expires", (it) => html`<${Age} at=${it.expiresAt} />`],
           [
             "",
             (it) =>

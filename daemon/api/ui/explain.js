@@ -6,7 +6,7 @@ import { hasEnded } from "./states.js";
 import { count, price, span } from "./values.js";
 import { html, useEffect, useState } from "./vendor/preact.js";
 
-const QUESTIONS = { Running: "Why here?", Failed: "Why did it fail?" };
+const QUESTIONS = { Running: "Why was it placed here?", Failed: "Why did it fail?" };
 
 const PATHS = {
   direct: (via) => `Traffic goes directly to ${via}.`,
@@ -23,16 +23,16 @@ function Needs({ workload, nameOf }) {
   return html`
     <div class="why">
       <p><b>${names}</b> needs <code>${selector || "nothing special"}</code>.
-        ${nodes.length > 0 && ` ${[...new Set(nodes.map(nameOf))].join(", ")} made the best offer at that time.`}
+        ${nodes.length > 0 && ` ${[...new Set(nodes.map(nameOf))].join(", ")} made the best offer when it was placed.`}
         ${paths.map(({ kind, via }) => ` ${PATHS[kind](nameOf(via))}`)}
-        ${disconnected?.length > 0 && html` <b>Not connected now: ${[...new Set(disconnected.map(nameOf))].join(", ")}</b>`}</p>
+        ${disconnected?.length > 0 && html` <b>Not currently connected: ${[...new Set(disconnected.map(nameOf))].join(", ")}</b>`}</p>
       ${
         !isPlaced &&
         html`
-        <p>${count(offers, "offer")} known${offers ? ":" : ""}</p>
+        <p>${count(offers, "offer")} found${offers ? ":" : ""}</p>
         <ul>
-          ${matching.map((offer) => html`<li>${nameOf(offer.node)} has room: ${offer.why}, ${price(offer.price)}</li>`)}
-          ${failed.map((it) => html`<li>${count(it.offers, "offer")} without <code>${it.condition}</code></li>`)}
+          ${matching.map((offer) => html`<li>${nameOf(offer.node)} has enough capacity: ${offer.why}, ${price(offer.price)}</li>`)}
+          ${failed.map((it) => html`<li>${count(it.offers, "offer")} ruled out by <code>${it.condition}</code></li>`)}
         </ul>`
       }
       ${
@@ -73,5 +73,5 @@ export function Explanation({ intent, nameOf }) {
   return html`
     ${waited != null && html`<p>It has been waiting for ${span(waited)}, and ${remaining == null ? "is still trying" : `will time out in ${span(remaining)}`}.</p>`}
     ${workloads.map((it) => html`<${Needs} workload=${it} nameOf=${nameOf} />`)}
-    ${isWaiting && ask("Ask again")}`;
+    ${isWaiting && ask("Check again")}`;
 }

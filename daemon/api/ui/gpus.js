@@ -17,7 +17,7 @@ function memory({ memoryUsedBytes: used, memoryBytes: all }) {
 
 const READINGS = [
   ["Model", (it) => it.model],
-  ["Busy", (it) => it.busyPercent != null && share(it.busyPercent, 100, `${it.busyPercent} %`)],
+  ["Utilisation", (it) => it.busyPercent != null && share(it.busyPercent, 100, `${it.busyPercent} %`)],
   ["Memory", memory],
   ["Temperature", (it) => it.celsius != null && `${it.celsius} °C`],
 ];

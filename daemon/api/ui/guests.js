@@ -86,7 +86,7 @@ function Workloads({ guests }) {
     ["CPU", (it) => use(it.millicores && it.millicores / 1000, it.reserved.cpu, cores)],
     ["Memory", (it) => use(it.memoryBytes, it.reserved.memory, bytes)],
     rows?.some((it) => quantity(it.reserved.gpu)) && ["GPUs", (it) => it.reserved.gpu],
-    guests.length > 0 && ["Leaves", (it) => it.terms && departure(it.terms)],
+    guests.length > 0 && ["Must leave", (it) => it.terms && departure(it.terms)],
     !isScreen() && ["", (it) => it.contract && html`<${Evict} guest=${it} />`],
   ].filter(Boolean);
   return html`

@@ -9,7 +9,7 @@ const WORDS = {
   Workload: "One of an intent's programs. Each running copy is called a replica.",
   Node: "A machine on which Tombolo runs.",
   Domain: "The nodes of one organisation. A supernode is a node that represents the domain to others.",
-  Partner: "Another domain, with which this one shares capacity.",
+  Partner: "Another domain that yours shares capacity with.",
   Zone: "A set of nodes that partners may use.",
   Offer: "Capacity that a node makes available to others, and its price.",
   Contract: "A signed agreement to use part of an offer for a set time.",
@@ -23,7 +23,7 @@ const COMMANDS = [
   ["Lend this machine", "tombolo lend"],
   ["Use a lent machine", "tombolo join INVITATION"],
   ["Find problems", "tombolo doctor"],
-  ["Show this on a wall display", "tombolo ui --screen"],
+  ["Set up a wall display", "tombolo ui --screen"],
   ["List all commands", "tombolo help --all"],
 ];
 
@@ -33,14 +33,14 @@ const Pairs = ({ all }) =>
 export const Help = () => html`
   <div class="halves">
     <${Section} title="States"><${Pairs} all=${Object.entries(STATES).map(([state, [, , text]]) => [html`<${Badge} state=${state} />`, text])} /><//>
-    <${Section} title="Words"><${Pairs} all=${Object.entries(WORDS)} /><//>
+    <${Section} title="Glossary"><${Pairs} all=${Object.entries(WORDS)} /><//>
   </div>
   <div class="halves">
     <${Section} title="Commands"><${Pairs} all=${COMMANDS.map(([purpose, text]) => [purpose, html`<code>${text}</code>`])} /><//>
     <${Section} title="This dashboard">
       <p>Pages update automatically. Each dialog shows the equivalent command.</p>
       <p>Press <kbd>/</kbd> to search, and <kbd>Esc</kbd> to close a dialog.</p>
-      <p>A bookmark works for 30 days in this browser, or until you log out. <code>tombolo ui</code> logs you in again.</p>
+      <p>A bookmark works for 30 days in this browser, or until you log out. Run <code>tombolo ui</code> to log in again.</p>
       <p>The manual is in <code>/usr/share/doc/tombolo</code>, and in the repository's <code>docs</code> folder. Your scripts can use <a href="openapi.json" target="_blank">the same API</a> as this page.</p>
     <//>
   </div>`;

@@ -42,7 +42,7 @@ function Workloads({ intent, usage, nameOf }) {
     readings.size > 0 && ["Memory", use(MEMORY)],
     has((it) => it.price) && ["Price", (it) => price(it.price)],
   ].filter(Boolean);
-  return html`<${Table} data=${{ value: intent.workloads }} columns=${columns} label="Workloads" id=${(it) => it.name} empty="It has no workloads." />`;
+  return html`<${Table} data=${{ value: intent.workloads }} columns=${columns} label="Workloads" id=${(it) => it.name} empty="This intent has no workloads." />`;
 }
 
 function Use({ usage: { replicas, history } }) {
@@ -57,7 +57,7 @@ function Use({ usage: { replicas, history } }) {
       now == null ? "no current measurement" : `${resource.write(now)} in use, ${resource.write(limit)} reserved`;
     return html`<${Chart} resource=${resource} text=${text} series=${[{ points }]} />`;
   };
-  return html`<${Section} title="Use"><div class="halves">${chart(CPU, "reservedMillicores")}${chart(MEMORY, "reservedMemoryBytes")}</div><//>`;
+  return html`<${Section} title="Resource usage"><div class="halves">${chart(CPU, "reservedMillicores")}${chart(MEMORY, "reservedMemoryBytes")}</div><//>`;
 }
 
 function Events({ id }) {
@@ -72,7 +72,7 @@ function Events({ id }) {
             <li><${Age} at=${it.at} /><span>${it.warning && html`<${Sign} path=${WARNING} /> `}<${Words} text=${it.text} />${it.count > 1 && html` <small>${it.count} times</small>`}</span></li>`,
           )}
           </ol></div>`
-          : html`<p class="soft">${error ?? (events ? "Nothing has happened since this node started." : "Loading…")}</p>`
+          : html`<p class="soft">${error ?? (events ? "No events since this node started." : "Loading…")}</p>`
       }
     <//>`;
 }
@@ -122,7 +122,7 @@ export function Intent({ id }) {
         ${commands.map((it) => html`<${Copy} text=${`tombolo ${it}`} />`)}
       </details>
       <details>
-        <summary>Steps of the protocol</summary>
+        <summary>Protocol steps</summary>
         <${Story} steps=${intent.steps} phases=${intent.phasesMs} nameOf=${nameOf} hasNames=${intent.workloads.length > 1} />
       </details>
     </section>`;

@@ -11,21 +11,26 @@ const ROLES = [
 ];
 
 export const InviteNode = () => html`
-  <${Act} label="Invite a node" needs="admin" verb="Create the token"
+  <${Act} label="Invite a node" needs="admin" verb="Create invitation"
     fields=${[{ name: "role", label: "Role", choices: ROLES }]}
     command=${({ role }) => `tombolo domain invite${options({ role })}`}
     run=${async ({ role }) => {
       const { command, warning } = await call("POST", "/v1/domain/invite", { role });
-      return { text: "Run this on the other machine within an hour. The token works once.", copy: command, warning };
+      return {
+        text: "Run this on the other machine within an hour. The invitation can only be used once.",
+        copy: command,
+        warning,
+      };
     }} />`;
 
 export const InvitePartner = () => html`
-  <${Act} label="Invite a partner" needs="admin" verb="Create the token"
+  <${Act} label="Invite a partner" needs="admin" verb="Create invitation"
     fields=${[{ name: "name", label: "Your name for the partner", required: true, placeholder: "beta" }]}
     command=${({ name }) => `tombolo partner invite --name ${word(name)}`}
     run=${async ({ name }) => {
       const { command, warning } = await call("POST", "/v1/partners/invite", { name });
-      const text = "Send this to the other operator securely, as you would a password. It works once, within an hour.";
+      const text =
+        "Send this to the other operator securely, as you would a password. It can only be used once, and expires in an hour.";
       return { text, copy: command, warning };
     }} />`;
 

@@ -15,10 +15,10 @@ function RevisionActions({ it, partners }) {
     ${
       it.presentBytes < it.bytes &&
       html`
-      <${Act} label="Copy" isForUsers title=${`Copy ${item} to this machine?`} text=${`${bytes(it.bytes - it.presentBytes)} will be downloaded.`} command=${() => `tombolo library fetch ${name}`}
+      <${Act} label="Download" isForUsers title=${`Download ${item} to this machine?`} text=${`${bytes(it.bytes - it.presentBytes)} will be downloaded.`} command=${() => `tombolo library fetch ${name}`}
         run=${async () => {
           const { bytes: all, presentBytes } = await call("POST", "/v1/library/fetch", { item, revision });
-          return { isDone: presentBytes === all, text: `${bytes(presentBytes)} of ${bytes(all)} are here.` };
+          return { isDone: presentBytes === all, text: `${bytes(presentBytes)} of ${bytes(all)} downloaded.` };
         }} />`
     }
     ${
@@ -38,7 +38,7 @@ function RevisionActions({ it, partners }) {
       html`
       <${Act} label="Share" title=${`Share ${item}`} needs="admin" fields=${[{ name: "partner", label: "Partner", choices: partners }]}
         command=${({ partner }) => `tombolo library share ${word(item)} --partner ${word(partner)}`} run=${({ partner }) => post("share", { item, partner })} />
-      <${Act} label="Withdraw" title=${`Withdraw ${item} ${revision}?`} needs="admin" isDanger fields=${[{ name: "reason", label: "Reason, for partners", required: true }]}
+      <${Act} label="Withdraw" title=${`Withdraw ${item} ${revision}?`} needs="admin" isDanger fields=${[{ name: "reason", label: "Reason (shown to partners)", required: true }]}
         command=${(values) => `tombolo library withdraw ${name}${options(values)}`} run=${(values) => post("withdraw", { item, revision, ...values })} />`
     }
     ${
@@ -63,7 +63,7 @@ export function Library() {
       fields=${[
         { name: "partner", label: "Partner", choices: partners },
         { name: "pattern", label: "Items, such as models/*", value: "*", required: true },
-        { name: "interval", label: "How often", value: "1h" },
+        { name: "interval", label: "Check every", value: "1h" },
         { name: "files", label: "Download the files automatically", kind: "check" },
       ]}
       command=${({ partner, pattern, interval, files }) => `tombolo library subscribe ${word(partner)} ${word(pattern)}${options({ every: interval })}${files ? " --files" : ""}`}
@@ -75,7 +75,11 @@ export function Library() {
           ["Item", (it) => html`${it.item}<br /><small>${it.description}</small>`],
           ["Revision", (it) => it.revision],
           ["State", (it) => html`<${State} name=${it.state} /> <small>${it.reason}</small>`],
-          ["Size", (it) => `${bytes(it.bytes)}${it.presentBytes < it.bytes ? `, ${bytes(it.presentBytes)} here` : ""}`],
+          [
+            "Size",
+            (it) =>
+              `${bytes(it.bytes)}${it.presentBytes < it.bytes ? `, ${bytes(it.presentBytes)} on this machine` : ""}`,
+          ],
           ["From", (it) => it.from ?? "this domain"],
           ["Shared with", (it) => it.sharedWith.join(", ")],
           ["", (it) => html`<${RevisionActions} it=${it} partners=${partners} />`],
@@ -86,13 +90,13 @@ export function Library() {
         columns=${[
           ["Partner", (it) => it.partner],
           ["Items", (it) => html`<code>${it.pattern}</code> <small>${criteria(it)}</small>`],
-          ["Every", (it) => it.interval],
-          ["Last asked", (it) => html`<${Age} at=${it.askedAt} /> <small>${it.failure}</small>`],
+          ["Interval", (it) => it.interval],
+          ["Last checked", (it) => html`<${Age} at=${it.askedAt} /> <small>${it.failure}</small>`],
           [
             "",
             (it) => html`
             <${Act} label="Check now" command=${() => `tombolo library ask ${it.id}`} run=${async () => void (await call("POST", `/v1/library/subscriptions/${it.id}/run`))} />
-            <${Act} label="End" title="End this subscription?" isDanger command=${() => `tombolo library unsubscribe ${it.id}`} run=${async () => void (await call("DELETE", `/v1/library/subscriptions/${it.id}`))} />`,
+            <${Act} label="Unsubscribe" title="End this subscription?" isDanger command=${() => `tombolo library unsubscribe ${it.id}`} run=${async () => void (await call("DELETE", `/v1/library/subscriptions/${it.id}`))} />`,
           ],
         ]} />
     <//>`;

@@ -12,7 +12,7 @@ const byName = (one, other) => compare(nameOf(one), nameOf(other));
 
 function describe(node) {
   const cores = node.offeredMillicores / 1000;
-  const capacity = cores ? `${node.freeMillicores / 1000} of ${cores} cores free` : "no known offer";
+  const capacity = cores ? `${node.freeMillicores / 1000} of ${cores} cores free` : "no known offers";
   return `${nameOf(node)} (${node.role}): ${node.connected ? capacity : "not connected"}`;
 }
 
@@ -35,7 +35,7 @@ const Domain = ({ domain }) => html`
   <li>
     <h4>${domain.name} <${State} name=${domain.state} /></h4>
     <p>${domain.borrowed ? `← ${count(domain.borrowed, "contract")}: we use their capacity` : ""}</p>
-    <p>${domain.lent ? `→ ${count(domain.lent, "contract")}: they use ours` : ""}</p>
+    <p>${domain.lent ? `→ ${count(domain.lent, "contract")}: they use our capacity` : ""}</p>
   </li>`;
 
 /** Returns the nodes that are not connected, by name. */

@@ -27,18 +27,18 @@ function Search({ nameOf }) {
     ...found.ruledOut.map((it) => ({
       ...it.candidate,
       text: it.filter?.startsWith("a partition of")
-        ? `no room left: ${it.has}`
+        ? `can't provide this amount: it has ${it.has}`
         : it.filter
-          ? `${it.filter}: has ${it.has}`
+          ? `doesn't meet ${it.filter}: it has ${it.has}`
           : it.rejected,
       isOut: true,
     })),
   ];
   const columns = [
-    ["Fits", (it) => html`<${State} name=${it.isOut || !it.rank ? "no" : "yes"} />`],
-    ["Why", (it) => it.text],
+    ["Matches", (it) => html`<${State} name=${it.isOut || !it.rank ? "no" : "yes"} />`],
+    ["Details", (it) => it.text],
     ["Provider", (it) => html`${nameOf(it.provider)} <small>${it.domain}</small>`],
-    ["Free", capacity],
+    ["Available", capacity],
     ["Total price", (it) => price(it.price)],
     ["", (it) => !it.isOut && it.rank && html`<${Reserve} offer=${it} search=${search} />`],
   ];
@@ -46,14 +46,14 @@ function Search({ nameOf }) {
     <${Section} title="Find offers">
       <form class="row" onSubmit=${search}>
         <input type="text" aria-label="Selector" placeholder="cpu>=2, location=IT, price<=0.10EUR/h" value=${selector} onInput=${(event) => setSelector(event.target.value)} />
-        <button class="main" disabled=${found.isBusy}>${found.isBusy ? "Asking…" : "Ask all nodes"}</button>
+        <button class="main" disabled=${found.isBusy}>${found.isBusy ? "Searching…" : "Search all nodes"}</button>
       </form>
       ${found.error && html`<p class="problem"><${Words} text=${found.error} /></p>`}
       ${
         rows &&
         html`
         <p class="soft" role="status">${count(found.asked, "node")} asked${found.silent ? `, ${found.silent} didn't respond` : ""}. ${found.remarks.join(" ")}</p>
-        <${Table} data=${{ value: rows }} columns=${columns} label="Offers" id=${(it) => it.id + it.provider} empty="No other node offers anything." />
+        <${Table} data=${{ value: rows }} columns=${columns} label="Offers" id=${(it) => it.id + it.provider} empty="No other nodes are offering capacity." />
         ${found.candidates.length > 1 && html`<p class="soft">Offers are ranked by waste (unneeded capacity), price, latency and doubt (a low rating of the provider).</p>`}`
       }
       <details><summary>Equivalent command</summary><${Copy} text=${`tombolo discover ${selector && `${word(selector)} `}--explain`} /></details>
@@ -61,11 +61,11 @@ function Search({ nameOf }) {
 }
 
 const Reserve = ({ offer, search }) => html`
-  <${Act} label="Reserve" title=${`Reserve a part of ${offer.id.slice(0, 8)}`} verb="Sign the contract"
+  <${Act} label="Reserve" title=${`Reserve part of offer ${offer.id.slice(0, 8)}`} verb="Sign the contract"
     text="Intents reserve capacity automatically. Use this to reserve it in advance."
     fields=${[
-      { name: "cpu", label: "cpu", value: "500m" },
-      { name: "memory", label: "memory", value: "64Mi" },
+      { name: "cpu", label: "CPU", value: "500m" },
+      { name: "memory", label: "Memory", value: "64Mi" },
     ]}
     command=${(values) => `tombolo reserve ${offer.id}${options(values)}`}
     run=${async (resources) => {
@@ -76,7 +76,7 @@ const Reserve = ({ offer, search }) => html`
       });
       search();
       return {
-        text: `The contract costs ${price(agreed)}. It ends unless an intent uses it within 5 minutes:`,
+        text: `The contract costs ${price(agreed)}. It expires unless an intent uses it within 5 minutes. To use it, run:`,
         copy: `tombolo submit --wait --contract ${contract} FILE`,
       };
     }} />`;
@@ -98,12 +98,12 @@ export function Market({ node }) {
   const sorted = contracts.value?.toSorted((one, two) => isLive(two) - isLive(one) || newestFirst("start")(one, two));
   return html`
     <${Search} nameOf=${nameOf} />
-    <${Section} title="Own offers" actions=${html`<${Offer} own=${offers.value ?? []} />`}>
-      <${Table} data=${offers} label="Own offers" id=${(it) => it.id} empty="This node offers nothing."
+    <${Section} title="This node's offers" actions=${html`<${Offer} own=${offers.value ?? []} />`}>
+      <${Table} data=${offers} label="This node's offers" id=${(it) => it.id} empty="This node isn't offering any capacity."
         columns=${[
           ["Offer", (it) => html`<code>${it.id.slice(0, 8)}</code>`],
           ["Kind", (it) => it.kind],
-          ["Free", capacity],
+          ["Available", capacity],
           ["Total price", (it) => price(it.price)],
           ["", (it) => html`<${Withdraw} id=${it.id} />`],
         ]} />
@@ -117,7 +117,7 @@ export function Market({ node }) {
             (it) =>
               html`<${State} name=${it.state} /> <small>${it.state === "Signed" ? "not in use yet" : it.reason === it.state ? "" : it.reason}</small>`,
           ],
-          ["This node is", (it) => it.role],
+          ["This node's role", (it) => it.role],
           ["Other party", other],
           ["Capacity", (it) => amounts(it.partition)],
           ["Price", (it) => price(it.price)],
@@ -126,13 +126,13 @@ export function Market({ node }) {
         ]} />
     <//>
     <${Section} title="Ratings">
-      <${Table} data=${ratings} label="Ratings" id=${(it) => it.peer} empty="This node hasn't rated any others yet."
+      <${Table} data=${ratings} label="Ratings" id=${(it) => it.peer} empty="This node hasn't rated any other nodes yet."
         columns=${[
           ["Node", (it) => nameOf(it.peer)],
           ["Score", (it) => it.score.toFixed(2)],
           ["Contracts", (it) => it.contracts],
           ["Failures", (it) => it.failures],
-          ["Round trip", (it) => (it.roundTripMs == null ? "" : `${it.roundTripMs} ms`)],
+          ["Round-trip time", (it) => (it.roundTripMs == null ? "" : `${it.roundTripMs} ms`)],
         ]} />
     <//>`;
 }

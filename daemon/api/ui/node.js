@@ -19,16 +19,16 @@ function Checks({ warnings }) {
   useEffect(() => void check(), []);
   const rows = report.checks?.filter((it) => isAll || it.remedy);
   return html`
-    <${Section} title="Checks" actions=${html`
-      <label class="check"><input type="checkbox" checked=${isAll} onChange=${(event) => setAll(event.target.checked)} /> show all</label>
+    <${Section} title="Health checks" actions=${html`
+      <label class="check"><input type="checkbox" checked=${isAll} onChange=${(event) => setAll(event.target.checked)} /> Show all</label>
       <button type="button" disabled=${report.isBusy} onClick=${check}>${report.isBusy ? "Checking…" : "Check again"}</button>`}>
-      <${Table} data=${{ value: rows, error: report.error }} label="Checks" id=${(it) => it.id + it.found} empty=${`All ${report.checks?.length} checks passed.`}
+      <${Table} data=${{ value: rows, error: report.error }} label="Health checks" id=${(it) => it.id + it.found} empty=${`All ${report.checks?.length} checks passed.`}
         columns=${[
           ["Result", (it) => html`<${State} name=${it.result} />`],
           ["Check", (it) => it.id],
-          ["Found", (it) => html`<${Words} text=${it.found} />`],
+          ["Details", (it) => html`<${Words} text=${it.found} />`],
           [
-            "Remedy",
+            "How to fix",
             (it) =>
               html`<${Remedy} warning=${warnings.find(({ kind, intents }) => intents && kind === it.id) ?? it} />`,
           ],
@@ -44,7 +44,7 @@ function Tokens() {
         { name: "name", label: "Name", required: true },
         {
           name: "scope",
-          label: "Rights",
+          label: "Scope",
           choices: [
             ["read", "read: see everything but logs and secrets"],
             ["operate", "operate: also run workloads, and buy or offer capacity"],
@@ -57,11 +57,11 @@ function Tokens() {
       run=${async (values) => ({ text: "Copy the token now: it won't be shown again. To use it, set TOMBOLO_TOKEN.", copy: (await call("POST", "/v1/tokens", values)).token })} />`;
   return html`
     <${Section} title="Tokens" actions=${create}>
-      <${Table} data=${tokens} label="Tokens" id=${(it) => it.name} empty="There are no tokens besides api.token."
+      <${Table} data=${tokens} label="Tokens" id=${(it) => it.name} empty="The only token is the node's own, in the file api.token."
         columns=${[
           ["Name", (it) => it.name],
-          ["Rights", (it) => (it.user ? `${it.scope}, as ${it.user}` : it.scope)],
-          ["Ends", (it) => html`<${Age} at=${it.expiresAt} />`],
+          ["Scope", (it) => (it.user ? `${it.scope}, as ${it.user}` : it.scope)],
+          ["Expires", (it) => html`<${Age} at=${it.expiresAt} />`],
           [
             "",
             (it) => html`
@@ -80,7 +80,7 @@ function Lending() {
   if (!data.value?.length) return null;
   const columns = [
     ["Customer", (it) => it.customer],
-    ["Contracts", (it) => `${it.contracts}${it.inForce ? `, ${it.inForce} in force` : ""}`],
+    ["Contracts", (it) => `${it.contracts}${it.inForce ? `, ${it.inForce} active` : ""}`],
     ["Core hours", (it) => hours(it.coreSeconds)],
     ["GiB hours", (it) => hours(it.gibSeconds)],
     data.value.some((it) => it.gpuSeconds) && ["GPU hours", (it) => hours(it.gpuSeconds)],
@@ -98,7 +98,7 @@ export function ThisNode({ node }) {
     <${LastHour} />
     ${may("operate") && !user() && html`<${Checks} warnings=${node.warnings} />`}
     <${Section} title="Hosted workloads">
-      <${Table} data=${hosted} label="Workloads of others" id=${(it) => it.contract + it.workload} empty="This node isn't running any workloads for other nodes."
+      <${Table} data=${hosted} label="Hosted workloads" id=${(it) => it.contract + it.workload} empty="This node isn't running any workloads for other nodes."
         columns=${[
           ["Workload", (it) => it.workload],
           ["State", (it) => html`<${State} name=${it.status} /> <small>${it.reason}</small>`],

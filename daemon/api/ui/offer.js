@@ -42,7 +42,7 @@ const number = (name, label, value, min, step) => ({
 /** `own` are the present offers of this node. */
 export const Offer = ({ own }) => html`
   <${Act} label="Offer capacity" verb="Offer" isMain
-    text="The offer is available to your domain, and to partners that can use a zone containing this node. The price is for the whole offer, and a part costs proportionally less."
+    text="The offer is available to your domain, and to partners that can use a zone containing this node. The price is for the whole offer; customers pay for the share that they reserve."
     fields=${[
       number("cores", "Cores", 1, 0.1, 0.1),
       number("memory", "Memory in GiB", 1, 0.25, 0.25),
@@ -59,7 +59,7 @@ export const Offer = ({ own }) => html`
       { name: "name", label: "Name", value: "spare", required: true, isShort: true },
       {
         name: "hasContainers",
-        label: "Also run containers; this node needs Docker or Podman for them",
+        label: "Also run containers (requires Docker or Podman on this node)",
         kind: "check",
         value: own.some((it) => it.characteristics.runtimes?.includes("oci")),
       },

@@ -81,5 +81,5 @@ export function Output({ id, task }) {
     ${result?.notes.map((note) => html`<p class="soft">${note}</p>`)}
     ${!names.length && html`<p class="soft">${absence(stored, streams)}</p>`}
     ${names.map((name) => html`<div key=${name}><small>${STREAMS[name]}</small><${Console} label=${STREAMS[name]}>${tidy(streams[name].text)}<//></div>`)}
-    ${names.some((name) => streams[name].skipped > 0) && html`<p class="soft">Only the end is shown. For all of it, run <code>tombolo job logs ${id}/${task}</code></p>`}`;
+    ${names.some((name) => streams[name].skipped > 0) && html`<p class="soft">Only the end of the output is shown. To see all of it, run <code>tombolo job logs ${id}/${task}</code></p>`}`;
 }

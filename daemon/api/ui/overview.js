@@ -45,7 +45,11 @@ function NextSteps({ map, node, intents }) {
     ],
     !user() &&
       map.nodes.length < 2 &&
-      node.issuer && ["Add a second machine", "Nodes of one domain share their capacity.", html`<${InviteNode} />`],
+      node.issuer && [
+        "Add a second machine",
+        "Nodes in the same domain share their capacity.",
+        html`<${InviteNode} />`,
+      ],
     !user() &&
       !map.domains.length &&
       node.role === "supernode" && [

@@ -17,18 +17,18 @@ function PartnerActions({ it }) {
   const name = word(it.name);
   return html`
     <${Act} label="Ping" title=${`Ping ${it.name}`} needs="admin" command=${() => `tombolo partner ping ${name}`}
-      run=${async () => ({ isDone: true, text: `${it.name} answered after ${(await call("POST", of(it.name, "/ping"))).roundTripMs} ms.` })} />
+      run=${async () => ({ isDone: true, text: `${it.name} responded in ${(await call("POST", of(it.name, "/ping"))).roundTripMs} ms.` })} />
     <${Act} label=${isOn ? "Suspend" : "Resume"} title=${`${isOn ? "Suspend" : "Resume"} ${it.name}?`} needs="admin"
-      text=${isOn ? "The partner can't make new contracts. Existing ones continue." : ""}
+      text=${isOn ? "The partner won't be able to sign new contracts. Existing ones continue." : ""}
       command=${() => `tombolo partner ${isOn ? "suspend" : "resume"} ${name}`}
       run=${async () => void (await call("POST", of(it.name, isOn ? "/suspend" : "/resume")))} />
-    <${Act} label="End" title=${`End the partnership with ${it.name}?`} verb="End it" needs="admin" isDanger
-      text="The two domains must first stop using each other's capacity. These are the remaining steps."
+    <${Act} label="End" title=${`End the partnership with ${it.name}?`} verb="End partnership" needs="admin" isDanger
+      text="The two domains must first stop using each other's capacity. Select “Show the steps” to see what is left to do."
       command=${() => `tombolo partner remove ${name}`}
       extra=${{
         label: "Show the steps",
         run: async () => ({
-          text: "In this order:",
+          text: "Complete these steps in order:",
           list: (await call("GET", of(it.name, "/leave-plan"))).map(
             (step) =>
               html`${step.what}${step.command ? html`<br /><code>${step.command}</code>` : html`<br /><small>only the partner can do this</small>`}`,
@@ -41,7 +41,12 @@ function PartnerActions({ it }) {
 const NewZone = ({ nodes }) => html`
   <${Act} label="New zone" needs="admin" verb="Create" text="A zone is a set of nodes that you can share with partners."
     fields=${[
-      { name: "id", label: "Name: 8 to 32 letters, digits, - and _", required: true, placeholder: "turin-edge" },
+      {
+        name: "id",
+        label: "Name (8 to 32 letters, digits, hyphens or underscores)",
+        required: true,
+        placeholder: "turin-edge",
+      },
       {
         name: "nodes",
         label: "Nodes",
@@ -50,11 +55,11 @@ const NewZone = ({ nodes }) => html`
         value: nodes.length === 1 ? [nodes[0][0]] : [],
       },
       { name: "city", label: "City", isShort: true },
-      { name: "country", label: "Country, two letters", maxlength: 2, isShort: true },
+      { name: "country", label: "Two-letter country code", maxlength: 2, isShort: true },
     ]}
     command=${({ id, nodes, ...rest }) => `tombolo zone create ${word(id)}${nodes.map((node) => options({ node })).join("")}${options(rest)}`}
     run=${({ id, nodes, city, country }) => {
-      if (!nodes.length) throw new Error("A zone needs a node: tick at least one.");
+      if (!nodes.length) throw new Error("Select at least one node for the zone.");
       return change("POST", "/v1/zones", { id, nodes, city: city || null, country: country.toUpperCase() || null });
     }} />`;
 
@@ -84,7 +89,7 @@ function ZoneActions({ it, partners }) {
 
 /** Shares a zone, or changes the limits of a partner that has it already. */
 const Share = ({ label, title, zone, partners, limit = {}, guaranteed = {} }) => html`
-  <${Act} label=${label} title=${title} needs="admin" verb="Share" text="Lower limits don't affect running workloads."
+  <${Act} label=${label} title=${title} needs="admin" verb="Share" text="Lowering a limit doesn't affect running workloads."
     fields=${[
       { name: "partner", label: "Partner", choices: partners },
       {
@@ -99,7 +104,7 @@ const Share = ({ label, title, zone, partners, limit = {}, guaranteed = {} }) =>
         label: "Guaranteed",
         value: writeAmounts(positive(guaranteed)),
         placeholder: "cpu=500m",
-        hint: "Other partners can't use this part. Leave empty for no guarantee.",
+        hint: "Capacity set aside for this partner. Leave empty for no guarantee.",
       },
     ]}
     command=${(all) => `tombolo zone share ${word(zone)}${options({ ...all, limit: all.limit || "none", guaranteed: all.guaranteed || "none" })}`}
@@ -114,32 +119,32 @@ const Share = ({ label, title, zone, partners, limit = {}, guaranteed = {} }) =>
 
 /** What a partner uses of its limits. */
 const Quota = ({ user, zone }) => html`
-  <p>${user.name} <${State} name=${user.state} /> <${Share} label="Change limits" title=${`Limits of ${user.name} in ${zone}`} zone=${zone} partners=${[[user.name, user.name]]} limit=${user.limit} guaranteed=${user.guaranteed} /></p>
+  <p>${user.name} <${State} name=${user.state} /> <${Share} label="Change limits" title=${`Limits for ${user.name} in ${zone}`} zone=${zone} partners=${[[user.name, user.name]]} limit=${user.limit} guaranteed=${user.guaranteed} /></p>
   ${Object.entries(user.limit).map(
     ([name, limit]) => html`
     <${Bar} label=${name} parts=${[["used", quantity(user.used[name])]]} total=${quantity(limit)} text=${`${user.used[name]} of ${limit}`} />`,
   )}
   ${amounts(user.guaranteed) !== "nothing" && html`<small>guaranteed: ${amounts(user.guaranteed)}</small>`}
-  ${!Object.keys(user.limit).length && html`<small>uses ${amounts(user.used)}, without a limit</small>`}`;
+  ${!Object.keys(user.limit).length && html`<small>using ${amounts(user.used)} (no limit)</small>`}`;
 
 function Requests() {
   const data = useApi("/v1/partners/requests", "requests");
   if (!data.value?.length) return null;
   const path = (it, action) => `/v1/partners/requests/${it.key}/${action}`;
   return html`
-    <${Section} title="Requests">
-      <${Table} data=${data} label="Requests" id=${(it) => it.key} empty=""
+    <${Section} title="Partnership requests">
+      <${Table} data=${data} label="Partnership requests" id=${(it) => it.key} empty=""
         columns=${[
           ["Domain", (it) => html`${it.domain}<br /><small>${it.key}</small>`],
           ["Message", (it) => it.message],
-          ["Since", (it) => html`<${Age} at=${it.since} />`],
+          ["Received", (it) => html`<${Age} at=${it.since} />`],
           ["State", (it) => html`<${State} name=${it.state} />`],
           [
             "",
             (it) => html`
             <${Act} label="Approve" title=${`Become a partner of ${it.domain}?`} needs="admin"
-              text=${`Any domain can use any name. Compare this id with the one that its operator gave you: ${it.key}`}
-              fields=${[{ name: "name", label: "Your name for it", value: it.domain, required: true }]}
+              text=${`Names aren't verified, so check that this ID matches the one that the domain's operator gave you: ${it.key}`}
+              fields=${[{ name: "name", label: "Your name for the partner", value: it.domain, required: true }]}
               command=${({ name }) => `tombolo partner approve ${word(it.domain)} --name ${word(name)}`}
               run=${({ name }) => change("POST", path(it, "approve"), { name })} />
             <${Act} label="Reject" title=${`Reject ${it.domain}?`} needs="admin" isDanger command=${() => `tombolo partner reject ${word(it.domain)}`} run=${() => change("POST", path(it, "reject"))} />`,
@@ -149,16 +154,16 @@ function Requests() {
 }
 
 const POLICIES = [
-  ["Majority", "Majority: more than half vote yes"],
-  ["All", "All: everybody votes yes"],
-  ["OneVoteVeto", "OneVoteVeto: a single no rejects it"],
+  ["Majority", "Majority: more than half must vote yes"],
+  ["All", "All: everyone must vote yes"],
+  ["OneVoteVeto", "OneVoteVeto: passes unless someone votes no"],
 ];
 
 const PURPOSES = {
-  CreateFederation: "Create it",
+  CreateFederation: "Create the federation",
   AddMember: "Add",
   RemoveMember: "Remove",
-  DissolveFederation: "Dissolve it",
+  DissolveFederation: "Dissolve the federation",
   ChangePolicy: "New rules",
   CreateNetwork: "New network",
   DissolveNetwork: "Dissolve the network",
@@ -170,29 +175,29 @@ function Federations({ partners, domain }) {
   const propose = html`
     <${Act} label="Propose a federation" needs="admin" verb="Propose"
       fields=${[
-        { name: "name", label: "Name: lower-case letters, digits and hyphens", required: true },
+        { name: "name", label: "Name (lower-case letters, digits and hyphens)", required: true },
         {
           name: "members",
           label: "Partners, separated by commas",
           value: partners.map(([name]) => name).join(","),
           required: true,
         },
-        { name: "policy", label: "Votes", choices: POLICIES },
+        { name: "policy", label: "Voting policy", choices: POLICIES },
       ]}
       command=${({ name, ...rest }) => `tombolo federation propose create ${word(name)}${options(rest)}`}
       run=${async ({ name, members, policy }) => void (await call("POST", "/v1/federations", { name, policy, members: members.split(",").map((it) => it.trim()) }))} />`;
   const vote = (proposal, decision) => html`
-    <${Act} label=${decision ? "Yes" : "No"} title=${`Vote ${decision ? "yes" : "no"}? A vote can't be changed.`} verb="Vote" needs="admin"
-      fields=${[{ name: "remark", label: "Reason, for the other operators" }]}
+    <${Act} label=${decision ? "Yes" : "No"} title=${`Vote ${decision ? "yes" : "no"}? You can't change your vote later.`} verb="Vote" needs="admin"
+      fields=${[{ name: "remark", label: "Reason (shown to the other operators)" }]}
       command=${({ remark }) => `tombolo federation vote ${proposal.id.slice(0, 12)} ${decision ? "yes" : "no"}${options({ remark })}`}
       run=${async ({ remark }) => void (await call("POST", `/v1/proposals/${proposal.id}/vote`, { decision, remark }))} />`;
   return html`
     <${Section} title="Federations" actions=${partners.length > 0 && propose}>
-      <${Table} data=${data} label="Federations" id=${(it) => it.id ?? it.name} empty="This domain belongs to no federation. A federation is a group of domains that vote on shared rules."
+      <${Table} data=${data} label="Federations" id=${(it) => it.id ?? it.name} empty="This domain doesn't belong to a federation. A federation is a group of domains that vote on shared rules."
         columns=${[
           ["Name", (it) => it.name],
           ["State", (it) => html`<${State} name=${it.state} />`],
-          ["Votes", (it) => it.policy],
+          ["Voting policy", (it) => it.policy],
           ["Members", (it) => it.members.map((member) => member.domain).join(", ")],
           [
             "Networks",
@@ -207,7 +212,7 @@ function Federations({ partners, domain }) {
             (it) =>
               it.proposals.map(
                 (proposal) => html`
-            <div key=${proposal.id}><b>${PURPOSES[proposal.purpose] ?? proposal.purpose}</b> ${proposal.about}: ${proposal.yes} yes, ${proposal.no} no of ${proposal.electorate}, ends <${Age} at=${proposal.endsAt} /> ${proposal.waitsFor.includes(domain) ? html`${vote(proposal, true)} ${vote(proposal, false)}` : html`<small>this domain has voted</small>`}</div>`,
+            <div key=${proposal.id}><b>${PURPOSES[proposal.purpose] ?? proposal.purpose}</b> ${proposal.about}: ${proposal.yes} yes, ${proposal.no} no (${proposal.electorate} eligible), voting ends <${Age} at=${proposal.endsAt} /> ${proposal.waitsFor.includes(domain) ? html`${vote(proposal, true)} ${vote(proposal, false)}` : html`<small>this domain has voted</small>`}</div>`,
               ),
           ],
         ]} />
@@ -238,9 +243,9 @@ export function Partners({ node }) {
   const ourCapacity = (it) =>
     it.usedBy && it.theirZones != null && isSharedWith(it.name) === false ? "nothing shared" : yes(it.usedBy);
   return html`
-    ${!isSupernode && html`<p class="soft">Supernodes manage partners and zones. ${node.supernodes.length ? `Open the dashboard of ${node.supernodes.map((it) => nameOf(it.node)).join(" or ")}.` : node.issuer ? html`This domain has none. To make this node a supernode, set <code>role = "supernode"</code> in config.toml and restart it.` : html`This domain has none. To add one, run <code>tombolo domain invite --role supernode</code> on the domain's first node.`}</p>`}
+    ${!isSupernode && html`<p class="soft">Supernodes manage partners and zones. ${node.supernodes.length ? `Open the dashboard of ${node.supernodes.map((it) => nameOf(it.node)).join(" or ")}.` : node.issuer ? html`This domain has no supernode. To make this node a supernode, set <code>role = "supernode"</code> in config.toml and restart it.` : html`This domain has no supernode. To add one, run <code>tombolo domain invite --role supernode</code> on the domain's first node.`}</p>`}
     <${Section} title="Partner domains" actions=${isSupernode && html`<${InvitePartner} /><${AcceptPartner} />`}>
-      <${Table} data=${partners} label="Partners" id=${(it) => it.key ?? it.name} empty=${html`This domain has no partners. <code>tombolo lend</code> prints an invitation to use this machine, and <code>tombolo join INVITATION</code> accepts one.`}
+      <${Table} data=${partners} label="Partners" id=${(it) => it.key ?? it.name} empty=${html`This domain has no partners. Run <code>tombolo lend</code> to invite someone to use this machine, or <code>tombolo join INVITATION</code> to accept an invitation.`}
         columns=${[
           [
             "Partner",
@@ -278,10 +283,10 @@ export function Partners({ node }) {
             [
               "State",
               (it) =>
-                html`<${State} name=${it.state} />${(it.federations ?? []).map((federation) => html`<div key=${federation.id}><small>with federation ${federation.name}</small></div>`)}${it.warning && html`<br /><small>${it.warning}</small>`}`,
+                html`<${State} name=${it.state} />${(it.federations ?? []).map((federation) => html`<div key=${federation.id}><small>shared with federation ${federation.name}</small></div>`)}${it.warning && html`<br /><small>${it.warning}</small>`}`,
             ],
             [
-              "Shared with, or limit",
+              "Sharing and limits",
               (it) =>
                 it.partners
                   ? it.partners.map((user) => html`<${Quota} key=${user.name} user=${user} zone=${it.zone} />`)

@@ -119,7 +119,7 @@ export function Table({ data, columns, id, empty, find = false, label }) {
   const shown = words ? rows.filter((row) => JSON.stringify(row).toLowerCase().includes(words)) : rows;
   const hasSearch = find || rows.length > 20;
   return html`
-    ${hasSearch && html`<input type="search" class="find" placeholder="Search" aria-label=${`Search in ${label}`} value=${query} onInput=${(event) => search(event.target.value)} />`}
+    ${hasSearch && html`<input type="search" class="find" placeholder="Search" aria-label=${`Search ${label}`} value=${query} onInput=${(event) => search(event.target.value)} />`}
     ${hasSearch && words && html`<p class="soft" role="status">${shown.length} of ${rows.length}</p>`}
     <div class="scroll" tabindex="0" role="region" aria-label=${label}>
       <table>

@@ -10,7 +10,7 @@ const RING = "M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2";
 export const STATES = {
   failed: ["failed", "M4 4l8 8M12 4l-8 8", "It ended with an error and won't be retried."],
   silent: [
-    "not responding",
+    "unreachable",
     "M5 5.5a3 3 0 1 1 4.5 2.6c-1 .6-1.5 1-1.5 2M8 13.5v.01",
     "The machine that runs it isn't responding.",
   ],
@@ -22,9 +22,9 @@ export const STATES = {
   waiting: ["waiting for capacity", `${RING}M8 5v3l2 1.5`, "No known machine has the capacity that it needs."],
   starting: ["starting", "M5 3l8 5-8 5z", "It has been placed on a machine, but isn't ready yet."],
   running: ["running", "M3 8.5l3.5 3.5L13 4.5", "All its replicas are ready."],
-  done: ["done", `${RING}M5.5 8l2 2 3-3.5`, "It has ended without an error."],
-  stopped: ["stopped", "M4 4h8v8H4z", "A user has stopped it."],
-  deleted: ["deleted", "M4 8h8", "A user has deleted it."],
+  done: ["done", `${RING}M5.5 8l2 2 3-3.5`, "It finished successfully."],
+  stopped: ["stopped", "M4 4h8v8H4z", "It was stopped by a user."],
+  deleted: ["deleted", "M4 8h8", "It was deleted by a user."],
 };
 
 export const WARNING = "M8 2l6.5 12h-13zM8 7v2M8 11.5v.01";

@@ -30,7 +30,7 @@ export function Story({ steps, phases, nameOf, hasNames }) {
   const columns = { gridTemplateColumns: `3.5rem repeat(${nodes.length}, minmax(11rem, 1fr))` };
   const parts = PHASES.filter(([phase]) => phases[phase] != null).map(([phase, text]) => `${text} ${phases[phase]} ms`);
   return html`
-    ${phases.total != null && html`<p><b>It started after ${phases.total} ms: </b>${parts.join(", ")}</p>`}
+    ${phases.total != null && html`<p><b>Started in ${phases.total} ms: </b>${parts.join(", ")}</p>`}
     <div class="scroll" tabindex="0" role="region" aria-label="Steps">
       <ol class="story">
         <li class="head" style=${columns} aria-hidden="true"><span>ms</span>${nodes.map((node) => html`<span>${name(node)}</span>`)}</li>

@@ -35,11 +35,11 @@ function useWarnings(node, map) {
     ...own.map((it) => ({ text: it.text, remedy: html`<${Remedy} warning=${it} />` })),
     lost.length > 0 && {
       text: `not connected: ${lost.slice(0, 5).join(", ")}${lost.length > 5 ? ` and ${lost.length - 5} more` : ""}`,
-      remedy: isOwner && html`Start the daemon there, or remove the node under <${Link} to="domain">Domain<//>.`,
+      remedy: isOwner && html`Start the node's daemon, or remove the node on the <${Link} to="domain">Domain<//> page.`,
     },
     waiting.length > 0 && {
       text: `partnership requested by ${waiting.join(", ")}`,
-      remedy: html`Approve or reject requests under <${Link} to="partners">Partners<//>.`,
+      remedy: html`Approve or reject requests on the <${Link} to="partners">Partners<//> page.`,
     },
   ].filter(Boolean);
 }

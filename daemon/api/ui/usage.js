@@ -51,8 +51,8 @@ export function Usage() {
     <${Section} title=${`${MEASURES[measure]} per ${unit}`} actions=${html`
       <${Choice} label="Resource" all=${MEASURES} value=${measure} set=${setMeasure} />
       <${Choice} label="Period" all=${PERIODS} value=${unit} set=${setUnit} />`}>
-      ${series.length ? html`<${Columns} labels=${dates} series=${series} write=${hours} />` : html`<p class=${error ? "problem" : "soft"}>${error ?? (history ? "None in this period." : "Loading…")}</p>`}
-      <small>These are the hours for which capacity was reserved, whether or not it was busy. Dates are in UTC.</small>
+      ${series.length ? html`<${Columns} labels=${dates} series=${series} write=${hours} />` : html`<p class=${error ? "problem" : "soft"}>${error ?? (history ? "No usage in this period." : "Loading…")}</p>`}
+      <small>These are the hours for which capacity was reserved, whether or not it was used. Dates are in UTC.</small>
     <//>
     <${Section} title="By partner and user">
       <${Table} data=${{ ...totals, value: totals.value?.toSorted((one, two) => two[measure] - one[measure]) }} columns=${columns} label="Usage"

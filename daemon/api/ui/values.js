@@ -94,7 +94,7 @@ export function withText(command, text) {
 export function parseAmounts(text) {
   const pairs = text.split(",").map((part) => part.split("=").map((side) => side.trim()));
   if (pairs.some((pair) => pair.length !== 2 || pair.includes(""))) {
-    throw new Error(`'${text}' is not an amount: write it like cpu=500m,memory=256Mi`);
+    throw new Error(`'${text}' isn't a valid amount. Use the format cpu=500m,memory=256Mi`);
   }
   return Object.fromEntries(pairs);
 }
