@@ -10,21 +10,24 @@ from shlex import quote
 from . import command
 from .results import ARCHIVE
 from .steps import Step, Workflow, needs_snakemake, outputs
+from .survey import REPORT
 
 SCRIPT = "step.sh"
 TEMPLATE = """set -e
 command -v tar >/dev/null || {{ echo 'the image has no tar: install it there' >&2; exit 127; }}
 # An interrupted step starts afresh.
 rm -rf work {archive}
+: >{report}
 mkdir work
 cd work
 {unpack}
 {precommand}
 status=0
 {run} || status=$?
+sh ../survey.sh after
 # Snakemake creates the logs that a step hasn't written.
 for log in {logs}; do [ -e "$log" ] || : >"$log"; done
-[ $status != 0 ] || set -- {outputs}
+if [ $status = 0 ] || {keep_incomplete}; then set -- {outputs}; fi
 set -- "$@" {logs}
 for path do
     shift
@@ -44,6 +47,8 @@ def write(folder: Path, step: Step, workflow: Workflow, inputs: list[Path]) -> N
         unpack.append(f"ln ../files/{number} {literal(file)}")
     script = TEMPLATE.format(
         archive=ARCHIVE,
+        report=REPORT,
+        keep_incomplete="true" if workflow.execution_settings.keep_incomplete else "false",
         unpack="\n".join(unpack),
         precommand=workflow.remote_execution_settings.precommand or "",
         run=command.in_snakemake(step, workflow, folder) if needs_snakemake(step) else command.in_shell(step, folder),

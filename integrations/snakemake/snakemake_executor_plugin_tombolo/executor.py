@@ -1,6 +1,7 @@
 """Connects Snakemake's scheduler to Tombolo, with a thread for each running step."""
 
 import os
+import re
 import shutil
 import signal
 import threading
@@ -9,25 +10,29 @@ from typing import Any
 from snakemake_interface_common.exceptions import WorkflowError
 from snakemake_interface_executor_plugins.executors.base import AbstractExecutor, SubmittedJobInfo
 
-from . import bundle, inputs, options, results, steps, watchdog
+from . import bundle, cautions, inputs, options, results, steps, watchdog
 from .job import Job, ask_node
 from .steps import Step, Workflow
+from .survey import Survey, some
 
 REMEDIES = {
     -signal.SIGKILL: "check that your node is running",
     124: "raise the rule's `runtime`",
     137: "raise the rule's `mem_mb` if it ran out of memory",
 }
+TOO_LARGE = "unless another lender has room, press Ctrl-C and lower the rule's threads or resources"
 
 
 class Executor(AbstractExecutor):
     """Not a `RemoteExecutor`, which misses steps if Ctrl-C arrives while it submits or polls them."""
 
     workflow: Workflow
+    logger: Any
 
     def __init__(self, workflow: Workflow, logger: Any) -> None:
         super().__init__(workflow, logger)
         self.running: dict[Job, threading.Thread] = {}
+        self.warnings: set[tuple[str, str]] = set()
         if workflow.remote_execution_settings.immediate_submit:
             raise WorkflowError("Snakemake must keep running to receive the results: omit --immediate-submit")
         remote = [it for it in workflow.dag.needrun_jobs() if not it.is_local]
@@ -43,6 +48,7 @@ class Executor(AbstractExecutor):
             ask_node("job", "list")
         self.finished = threading.Event()
         patience = workflow.executor_settings.wait_seconds()
+        os.environ["TOMBOLO_DAEMON_WAIT"] = f"{patience}s"
         threading.Thread(target=watchdog.watch, args=(patience, self.finished, self.give_up), daemon=True).start()
 
     def give_up(self) -> None:
@@ -53,37 +59,69 @@ class Executor(AbstractExecutor):
         job = Job(step.name)
         info = SubmittedJobInfo(step, job.name)
         try:
-            arguments = self.prepare(step, job)
+            arguments, survey = self.prepare(step, job)
         except (WorkflowError, OSError) as error:
             shutil.rmtree(job.folder, ignore_errors=True)
             self.fail(info, job, str(error))
             return
         self.report_job_submission(info)
         step.register()
-        thread = self.running[job] = threading.Thread(target=self.follow, args=(info, job, arguments))
+        thread = self.running[job] = threading.Thread(target=self.follow, args=(info, job, arguments, survey))
         thread.start()
 
-    def prepare(self, step: Step, job: Job) -> list[str]:
+    def prepare(self, step: Step, job: Job) -> tuple[list[str], Survey]:
         for member in steps.members(step):
             self.workflow.async_run(member.check_protected_output())
         files = inputs.select(step, self.workflow)
         bundle.write(job.bundle, step, self.workflow, files)
         arguments = options.for_step(step, self.workflow, sum(it.stat().st_size for it in files))
         self.workflow.async_run(step.remove_existing_output())
-        return arguments
+        survey = Survey(step, files)
+        survey.write(job.bundle)
+        for caution in cautions.before(step, self.workflow, survey):
+            self.warn(step, caution)
+        return arguments, survey
+
+    def warn(self, step: Step, text: str) -> None:
+        if (step.name, text) not in self.warnings:
+            self.warnings.add((step.name, text))
+            self.logger.warning(f"warning: rule {step.name}: {text}")
 
     def run_job_pre(self, step: Step) -> None:
         # A checkpoint may have added this step. Reporting it as failed instead would delete its existing outputs.
         steps.check(step, self.workflow)
         super().run_job_pre(step)
 
-    def follow(self, info: SubmittedJobInfo, job: Job, arguments: list[str]) -> None:
-        problem = None
+    def complete(self, step: Step, job: Job, arguments: list[str], survey: Survey) -> str | None:
+        """Runs the job and installs its results. Returns the reason if it has failed."""
+
+        def show(line: str) -> None:
+            self.logger.info(line)
+            if line.startswith(f"{job.name}: ") and (reasons := re.findall("the job is too large[^;]*", line)):
+                self.warn(step, "; ".join([*reasons, TOO_LARGE]))
+
+        code = job.run(arguments, show)
+        if job.cancelled:
+            return None
+        problems = []
+        if code:
+            problems.append(f"exited with code {code}: {REMEDIES.get(code, 'see its output above, and its logs')}")
+        findings = survey.read(job.folder)
+        if findings.used:
+            problems.append(
+                f"the step has tried to use files that weren't sent ({some(findings.used)}): "
+                "add them to `input:` or --tombolo-send, or move them away if they are left over from an earlier run"
+            )
+        results.receive(job.folder, step, not problems, self.workflow.execution_settings.keep_incomplete)
+        if problems:
+            return "; ".join(problems)
+        for caution in cautions.after(findings):
+            self.warn(step, caution)
+        return None
+
+    def follow(self, info: SubmittedJobInfo, job: Job, arguments: list[str], survey: Survey) -> None:
         try:
-            if code := job.run(arguments, self.logger.info):
-                problem = f"exited with code {code}: {REMEDIES.get(code, 'see its output above, and its logs')}"
-            if not job.cancelled:
-                results.receive(job.folder, info.job, succeeded=code == 0)
+            problem = self.complete(info.job, job, arguments, survey)
         except Exception as error:  # noqa: BLE001 - the scheduler would otherwise wait for this step for ever
             problem = str(error) or repr(error)
         try:

@@ -8,7 +8,8 @@ from snakemake.sourcecache import LocalSourceFile
 from snakemake_interface_common.exceptions import WorkflowError
 
 from . import checkpoints
-from .steps import Step, Workflow, inside, members, needs_snakemake, outputs
+from .remote import original
+from .steps import Step, Workflow, cached_sources, inside, members, needs_snakemake, outputs
 
 # By convention, these hold the code and the sample sheets that rules use without declaring them.
 SOURCE_FOLDERS = ("workflow", "config", "scripts")
@@ -17,7 +18,7 @@ SOURCE_FOLDERS = ("workflow", "config", "scripts")
 def select(step: Step, workflow: Workflow) -> list[Path]:
     """Lists files and folders, with each folder before its contents."""
     roots = [Path(it) for it in SOURCE_FOLDERS if os.path.isdir(it)]
-    roots += [inside(it) for it in (*step.input, *(workflow.executor_settings.send or ()))]
+    roots += [inside(it) for it in (*step.input, *(workflow.executor_settings.send or ())) if not original(it)]
     if needs_snakemake(step):
         roots += [inside(os.path.relpath(it)) for it in sources(step, workflow)]
     # An earlier result must not come back as a new one.
@@ -29,6 +30,7 @@ def sources(step: Step, workflow: Workflow) -> Iterator[str | Path]:
     yield from (it.path for it in workflow.included if isinstance(it, LocalSourceFile))
     yield from (it for it in workflow.configfiles if it not in workflow.overwrite_configfiles)
     yield from filter(os.path.exists, checkpoints.consulted(step, workflow))
+    yield from filter(os.path.exists, cached_sources(step))
     for member in members(step):
         name = str(member.rule.script or member.rule.notebook or "")
         if name and "://" not in name and isinstance(member.rule.basedir, LocalSourceFile):

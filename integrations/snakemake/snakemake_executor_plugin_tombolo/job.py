@@ -11,6 +11,7 @@ from snakemake_interface_common.exceptions import WorkflowError
 
 from .bundle import SCRIPT
 from .results import ARCHIVE
+from .survey import REPORT
 
 # Seconds. A healthy node responds at once, even on a busy machine.
 NODE_TIMEOUT = 60
@@ -31,7 +32,8 @@ class Job:
 
     def run(self, options: list[str], show: Callable[[str], None]) -> int:
         """Waits for the job, and returns its exit code. The results arrive in `folder`."""
-        files = [f"--in={self.bundle.name}", "--follow-links", "--shared-folder", f"--out-file={ARCHIVE}"]
+        files = [f"--in={self.bundle.name}", "--follow-links", "--shared-folder"]
+        files += [f"--out-file={it}" for it in (ARCHIVE, REPORT)]
         with self._lock:
             if self.cancelled:
                 return 1

@@ -28,13 +28,13 @@ TRUSTED_NAMES = {
 }
 
 
-def receive(folder: Path, step: Step, succeeded: bool) -> None:
-    """Installs the logs, and the outputs if all of them have arrived."""
+def receive(folder: Path, step: Step, succeeded: bool, keep_incomplete: bool) -> None:
+    """Installs the logs, and the outputs if all of them have arrived or the user wants them anyway."""
     unpacked, files = folder / "results", outputs(step)
     if (folder / ARCHIVE).exists():
         unpack(folder / ARCHIVE, unpacked, {Path(it) for it in (*files, *step.log)})
     wrong = [it for it in files if not (Path.is_dir if it.is_directory else Path.is_file)(unpacked / it)]
-    accepted = files if succeeded and not wrong else []
+    accepted = [it for it in files if it not in wrong] if keep_incomplete or (succeeded and not wrong) else []
     # A folder comes first, and takes along any log or output that it contains.
     for path in sorted(map(Path, (*accepted, *step.log))):
         if (unpacked / path).exists():
@@ -71,9 +71,14 @@ def unpack(archive: Path, folder: Path, declared: set[Path]) -> None:
 
 
 def replace(path: Path, new: Path) -> None:
-    if path.is_dir() and not path.is_symlink():
-        shutil.rmtree(path)
-    else:
-        path.unlink(missing_ok=True)
+    """Snakemake has removed the earlier outputs, so a folder that is still there holds files of other steps."""
+    if path.is_dir():
+        if new.is_dir():
+            for child in list(new.iterdir()):
+                replace(path / child.name, child)
+        elif new.stat().st_size:
+            raise WorkflowError(f"the result '{path}' is a file, but a folder has that name: rename one of them")
+        return
+    path.unlink(missing_ok=True)
     path.parent.mkdir(parents=True, exist_ok=True)
     shutil.move(new, path)

@@ -1,5 +1,7 @@
 """Decides whether and how a step can run on another machine."""
 
+import os
+import re
 from pathlib import Path
 from typing import Any, TypeAlias
 
@@ -7,7 +9,7 @@ from snakemake.io import is_flagged
 from snakemake_interface_common.exceptions import WorkflowError
 from snakemake_interface_executor_plugins.settings import DeploymentMethod
 
-from .remote import UNDETERMINED
+from .remote import UNDETERMINED, original
 
 # Snakemake's interfaces for these lack most of the attributes that are needed to move files.
 Step: TypeAlias = Any
@@ -30,9 +32,15 @@ def needs_snakemake(step: Step) -> bool:
     """A plain shell command runs without Snakemake, which the images of most tools lack."""
     if step.is_group() or not step.is_shell or step.benchmark or step.is_shadow:
         return True
-    # `resources.tmpdir` and `workflow.basedir` have other values at the provider.
-    has_local_paths = UNDETERMINED in step.shellcmd or "{workflow.basedir" in step.rule.shellcmd
-    return has_local_paths or any(is_flagged(file, "ensure") for file in step.output)
+    # `resources.tmpdir`, the working folder and the source cache have other paths at the provider.
+    has_local_paths = re.search(rf"{UNDETERMINED}|(?<![\w.]){re.escape(os.getcwd())}(?![\w.-])", step.shellcmd)
+    if has_local_paths or "{workflow.basedir" in step.rule.shellcmd or cached_sources(step):
+        return True
+    return any(is_flagged(file, "ensure") for file in step.output)
+
+
+def cached_sources(step: Step) -> list[str]:
+    return [name for member in members(step) for it in (*member.input, *member.params) if (name := original(it))]
 
 
 def inside(name: str) -> Path:
@@ -59,12 +67,17 @@ def image(step: Step, workflow: Workflow) -> str:
 def check(step: Step, workflow: Workflow) -> None:
     """Refuses a step that would fail, or behave differently than in a local run."""
     image(step, workflow)
+    if ".." in Path(os.path.relpath(workflow.main_snakefile)).parts and not step.is_group() and not step.is_shell:
+        raise WorkflowError(
+            f"the Snakefile is outside the working folder: move it there, omit --directory and `workdir:`, or {RUN_LOCALLY}"
+        )
     methods = workflow.deployment_settings.deployment_method
     for member in members(step):
         for file in (*member.input, *member.log, *outputs(member)):
             if file.is_storage or is_flagged(file, "update") or is_flagged(file, "before_update"):
                 raise WorkflowError(f"'{file}' uses storage() or update(), which only work locally: {RUN_LOCALLY}")
-            inside(file)
+            if not original(file):
+                inside(file)
         if (member.rule.conda_env and DeploymentMethod.CONDA in methods) or (
             member.rule.env_modules and DeploymentMethod.ENV_MODULES in methods
         ):

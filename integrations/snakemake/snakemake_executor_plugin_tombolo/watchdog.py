@@ -1,4 +1,4 @@
-"""Notices that the node is gone. `tombolo job run` would wait for it without a time limit."""
+"""Notices that the node is gone. `tombolo job run` only limits its wait once it has submitted the job."""
 
 import threading
 import time

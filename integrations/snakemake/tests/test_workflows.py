@@ -26,6 +26,12 @@ def failure(*arguments):
     return result.stdout + result.stderr
 
 
+def success():
+    result = attempt(*SNAKEMAKE)
+    assert result.returncode == 0, result.stderr
+    return result.stderr
+
+
 @contextmanager
 def started(*arguments):
     with subprocess.Popen([*SNAKEMAKE, *arguments], start_new_session=True) as process:
@@ -62,7 +68,8 @@ def test_twenty_steps_give_the_files_of_a_local_run_although_a_lender_pauses(nod
             carla.in_guest("exec 3>/tmp/gate; rm /tmp/gate")
         ben("lend", "--resume")
         assert process.wait(4 * PATIENCE) == 0
-    assert "21 of 21 steps" in capfd.readouterr().err
+    said = capfd.readouterr().err
+    assert "21 of 21 steps" in said and "warning:" not in said
     assert contents(folder) == contents(local)
     assert "Nothing to be done" in attempt(*SNAKEMAKE, *config).stderr
 
@@ -100,6 +107,80 @@ def test_a_step_that_would_differ_at_the_provider_fails(node):
     assert "other values for params" in failure()
     run(*SNAKEMAKE, "--tombolo-send", "data")
     assert Path("out").read_text() == "a\n"
+
+
+@pytest.fixture
+def data():
+    Path("data").mkdir()
+    for name in "ab":
+        Path("data", name).write_text(name)
+
+
+@pytest.mark.parametrize(
+    "lines, path",
+    [
+        (["input: 'data/a'", "shell: 'cat data/* >out'"], "data/b"),
+        (["shell: 'if [ -f data/b ]; then echo yes; fi >out'"], "data"),
+        (["run: Path('out').write_text(str(list(Path('data').glob('*'))))"], "data"),
+    ],
+)
+def test_a_step_that_uses_an_unsent_file_fails(node, data, lines, path):
+    rule("output: 'out'", *lines)
+    assert f"weren't sent ('{path}')" in failure()
+    assert not Path("out").exists()
+
+
+def test_unsent_files_do_not_disturb_other_steps(node, data):
+    Path("empty").mkdir()
+    rule("input: 'data/a'", "output: 'out'", "shell: 'touch empty/x; rm empty/x; cat data/a* >out; echo data/* >>out'")
+    assert "warning" not in success()
+    assert Path("out").read_text() == "adata/a data/b\n"
+
+
+def test_other_differences_from_a_local_run_cause_warnings(node, data, monkeypatch):
+    monkeypatch.setenv("SEED", "1")
+    command = "find data -type f >out; echo ${{SEED:-0}} >>data/a; touch index"
+    rule("input: 'data/a'", "output: 'out'", f"shell: '{command}'\nos.environ['MODE'] = 'strict'")
+    said = success()
+    assert "('data/a', 'index')" in said and "('MODE', 'SEED')" in said and "searches folders" in said
+
+
+def test_paths_of_this_machine_are_translated(node, data):
+    rule("input: workflow.source_path('data/a')", "output: 'out'", "shell: 'cat {input} >out'")
+    success()
+    rule("input: 'out'", "output: 'copy'", "params: os.path.abspath('out')", "shell: 'cat {params} >copy || true'")
+    success()
+    assert Path("copy").read_text() == "a"
+
+
+def test_parameters_and_resources_are_compared_one_by_one(node, data):
+    count = "len(glob_wildcards('data/{x}').x)"
+    params = f"params: type('Own', (), dict(count={count}))(), lambda wildcards, resources: resources.tmpdir"
+    rule("output: 'out'", params, f"resources: parts={count}", "shell: 'echo {params} {resources.parts} >out'")
+    assert "other values for params[0], resources.parts" in failure()
+
+
+def test_a_folder_of_logs_keeps_its_other_files(node, data):
+    rule("output: 'out'", "log: 'data'", "shell: 'mkdir -p data; touch out data/c'")
+    success()
+    assert sorted(os.listdir("data")) == ["a", "b", "c"]
+
+
+def test_incomplete_outputs_are_kept_on_request(node):
+    rule("output: 'out', 'missing'", "shell: 'echo half >out; false'")
+    failure("--keep-incomplete")
+    assert Path("out").read_text() == "half\n"
+
+
+def test_a_snakefile_outside_the_working_folder_is_refused_at_once():
+    rule("output: 'out'", "run: pass")
+    assert "omit --directory" in failure("--directory=elsewhere")
+
+
+def test_a_step_that_is_too_large_gets_advice_while_it_waits(node, capfd):
+    rule("output: 'out'", "resources: gpu=1", "shell: 'true'")
+    with started("--quiet"):
+        eventually(lambda: "lower the rule's" in capfd.readouterr().err)
 
 
 def test_python_code_needs_snakemake_in_the_image(node):
