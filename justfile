@@ -29,9 +29,9 @@ manual:
     for page in docs/decisions/0*.md; do echo "- [$(head -n 1 $page | cut -c3-)]($page)"; done >>target/manual/SUMMARY.md
     mdbook build
 
-# The Debian package, the image, their checksums and the list of dependencies, in dist (wants Debian and cargo-cyclonedx)
-release *folder:
-    deploy/release {{ folder }}
+# Archives, wheels, Debian packages, the image and the install script, in dist (CONTRIBUTING.md lists the tools)
+release *args:
+    deploy/release {{ args }}
 
 # Installs the package in a clean Debian, and follows the first pages of the manual there (wants root, podman and debootstrap)
 package file:
