@@ -12,7 +12,7 @@ from pathlib import Path
 # That of CentOS 7, and the oldest that Rust supports.
 OLDEST_GLIBC = (2, 17)
 # A manylinux wheel may rely on these, and Debian has them in libc6 and libgcc-s1.
-SYSTEM_LIBRARY = re.compile(r"(lib(c|m|dl|rt|util|pthread|gcc_s)|ld-linux-[\w-]+)\.so\.\d")
+SYSTEM_LIBRARY = re.compile(r"(lib(c|m|dl|rt|util|pthread|resolv|gcc_s)|ld-linux-[\w-]+)\.so\.\d")
 
 ELF_PROCESSORS = {62: "x86_64", 183: "aarch64"}
 SHT_DYNAMIC, SHT_GNU_VERNEED, DT_NEEDED, VER_FLG_WEAK = 6, 0x6FFFFFFE, 1, 2
