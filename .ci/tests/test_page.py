@@ -23,6 +23,7 @@ class Page(unittest.TestCase):
         setups = (CI / "guides/setups").read_text()
         scripts = (CI / "package").read_text() + (CI / "kubernetes/page").read_text()
         tests = (CI.parent / "integrations/snakemake/tests/test_workflows.py").read_text()
+        tests += (CI / "installs").read_text()
         guides = sorted(CI.parent.glob("docs/guides/*.md"))
         self.assertTrue(guides)
         for guide in guides:
