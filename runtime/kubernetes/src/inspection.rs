@@ -1,4 +1,4 @@
-//! Runs this program in a short-lived pod of a customer's image, to learn what only the image knows.
+//! Runs a command in a short-lived pod of a customer's image, to learn what only the image knows.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,17 @@ use super::status::{self, Meaning};
 use super::volumes::quota::once_permitted;
 use super::watching::Key;
 
+/// A command that writes its findings to `/dev/termination-log`.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Probe<'a> {
+    /// This program, with these arguments. It runs in any image, but the cluster needs this program's own image.
+    Program(&'a [&'a str]),
+    /// A script for the image's shell.
+    Script(&'a str),
+}
+
 impl Cluster {
-    /// Returns what this program reports with these words, in the image of a container in `pod`, which doesn't exist yet.
+    /// Returns what a probe reports in the image of a container in `pod`, which doesn't exist yet.
     ///
     /// # Errors
     /// If the image can't run.
@@ -28,13 +37,13 @@ impl Cluster {
         key: &Key,
         pod: &Pod,
         container: &Container,
-        words: &[&str],
+        probe: Probe<'_>,
     ) -> Result<String, Ended> {
         // No workload's pod has a dot in its name. The digest keeps late news of another inspection from counting as the result.
-        let question = kernel::Digest::of(format!("{} {words:?}", container.name).as_bytes()).to_string();
+        let question = kernel::Digest::of(format!("{} {probe:?}", container.name).as_bytes()).to_string();
         let key = (key.0.clone(), format!("{}.inspect-{question:.8}", key.1));
         let image = self.endpoint().await.pod.map(|own| own.image);
-        let inspector = inspector(&key.1, pod, container, words, image.as_deref()).map_err(Ended::Final)?;
+        let inspector = inspector(&key.1, pod, container, probe, image.as_deref()).map_err(Ended::Final)?;
         let created = once_permitted(|| Box::pin(self.replace(&key.0, inspector.clone()))).await.map_err(|error| {
             tracing::warn!(pod = key.1, error = message(&error), "cannot create the helper pod that inspects an image");
             not_started("the provider's cluster refuses the pod that inspects an image".to_owned())
@@ -74,7 +83,7 @@ fn last_words(pod: &Pod) -> Option<String> {
 }
 
 /// Returns that pod. It requests nothing, since a placeholder may still have the contract's room.
-fn inspector(name: &str, pod: &Pod, like: &Container, words: &[&str], image: Option<&str>) -> Result<Pod, String> {
+fn inspector(name: &str, pod: &Pod, like: &Container, probe: Probe<'_>, image: Option<&str>) -> Result<Pod, String> {
     let mut limits = like.resources.clone().and_then(|it| it.limits).unwrap_or_default();
     limits.retain(|resource, _| matches!(&**resource, "cpu" | "memory"));
     limits.insert("ephemeral-storage".to_owned(), Quantity((LEAST_DISK + program::bytes()).to_string()));
@@ -83,12 +92,18 @@ fn inspector(name: &str, pod: &Pod, like: &Container, words: &[&str], image: Opt
         name: like.name.clone(),
         image: like.image.clone(),
         image_pull_policy: like.image_pull_policy.clone(),
-        command: Some(program::command(words)),
+        command: Some(match probe {
+            Probe::Program(words) => program::command(words),
+            Probe::Script(script) => ["sh", "-c", script].map(str::to_owned).into(),
+        }),
         resources: Some(ResourceRequirements { limits: Some(limits), requests: Some(requests), claims: None }),
         security_context: like.security_context.clone(),
         ..Container::default()
     };
-    program::mount(&mut container);
+    let needs_program = matches!(probe, Probe::Program(_));
+    if needs_program {
+        program::mount(&mut container);
+    }
     let of_pod = pod.spec.clone().unwrap_or_default();
     let mut spec = PodSpec {
         restart_policy: Some("Never".to_owned()),
@@ -100,7 +115,9 @@ fn inspector(name: &str, pod: &Pod, like: &Container, words: &[&str], image: Opt
         security_context: of_pod.security_context,
         ..helper_spec(container)
     };
-    program::install(&mut spec, image)?;
+    if needs_program {
+        program::install(&mut spec, image)?;
+    }
     let owner_references = pod.metadata.owner_references.clone();
     let metadata = ObjectMeta { name: Some(name.to_owned()), owner_references, ..ObjectMeta::default() };
     Ok(Pod { metadata, spec: Some(spec), status: None })

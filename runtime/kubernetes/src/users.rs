@@ -7,6 +7,7 @@ use driver::lifecycle::Ended;
 use k8s_openapi::api::core::v1::{Container, Pod};
 
 use super::cluster::Cluster;
+use super::inspection::Probe;
 use super::watching::Key;
 
 /// The command with which this program calls [`find_user`].
@@ -52,7 +53,7 @@ impl Cluster {
         container: &Container,
         name: &str,
     ) -> Result<Ids, Ended> {
-        let report = self.inspect(key, pod, container, &[COMMAND, "--", name]).await;
+        let report = self.inspect(key, pod, container, Probe::Program(&[COMMAND, "--", name])).await;
         Ids::of(&report?, "", "").ok_or_else(|| {
             Ended::Final(format!(
                 "the image of container '{}' has no user or group '{name}': use a name from the image's /etc/passwd \

@@ -6,8 +6,9 @@ use k8s_openapi::api::core::v1::{Container, Pod};
 
 use super::PodTask;
 use crate::image_config::ImageConfigs;
+use crate::inspection::Probe;
 use crate::users::Ids;
-use crate::volumes::inside::{COMMAND, IMAGE_VOLUMES};
+use crate::volumes::inside::{COMMAND, IMAGE_VOLUMES, mounts};
 use crate::workload::Workload;
 
 impl PodTask {
@@ -15,18 +16,27 @@ impl PodTask {
     /// must be planned again. Their registry may be back by then, too.
     pub(super) async fn find_image_volumes(&self, pod: &mut Pod, images: &ImageConfigs) -> Result<bool, Ended> {
         let Workload { spec, cluster, key, data, .. } = &*self.workload;
-        if data.options().lifetimes != Lifetimes::Docker || !cluster.has_own_image() {
+        if data.options().lifetimes != Lifetimes::Docker {
             return Ok(false);
         }
         for container in spec.pod.all_containers().filter(|it| images.of(it).is_none()) {
             let is_new = !self.image_volumes.lock().contains_key(&container.image);
             let Some(made) = find(pod, &container.name).filter(|_| is_new).cloned() else { continue };
-            let report = match cluster.inspect(key, pod, &made, &[COMMAND, IMAGE_VOLUMES]).await {
+            let probe = if cluster.has_own_image() {
+                Probe::Program(&[COMMAND, IMAGE_VOLUMES])
+            } else {
+                Probe::Script(mounts::SCRIPT)
+            };
+            let report = match cluster.inspect(key, pod, &made, probe).await {
                 // The pod itself may still run, or will fail with a better reason.
                 Err(Ended::Final(_)) => String::new(),
                 report => report?,
             };
-            self.image_volumes.lock().insert(container.image.clone(), report.lines().map(str::to_owned).collect());
+            let paths = match probe {
+                Probe::Program(_) => report.lines().map(str::to_owned).collect(),
+                Probe::Script(_) => mounts::image_volumes(&report),
+            };
+            self.image_volumes.lock().insert(container.image.clone(), paths);
         }
         Ok(*self.image_volumes.lock() != images.inspected)
     }

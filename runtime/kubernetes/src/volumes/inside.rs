@@ -2,7 +2,7 @@
 //! that are run in customers' containers must keep their meaning.
 
 pub(crate) mod archives;
-mod mounts;
+pub(crate) mod mounts;
 pub(crate) mod preparing;
 
 use std::collections::BTreeSet;

@@ -97,3 +97,22 @@ async fn volume_of_an_image_from_an_unreachable_registry_gets_a_claim_or_a_refus
         }
     }
 }
+
+#[tokio::test]
+async fn node_without_its_own_image_finds_volumes_with_the_shell() {
+    let with_volume = json!({"exitCode": 0, "message": format!("2 1 8:1 /volumes/{} /var/db", "a".repeat(64))});
+    let without_shell = json!({"exitCode": 128, "reason": "StartError"});
+    for (end, is_refused) in [(with_volume, true), (json!({"exitCode": 0}), false), (without_shell, false)] {
+        let (provider, mut options) = (Provider::new().await, PodOptions::default());
+        options.data.lifetimes = Lifetimes::Docker;
+        let spec = web_with(|spec| spec.pod.containers[0].image = "127.0.0.1:1/db".to_owned());
+        provider.driver.start_pod_with(spec, options).await.unwrap();
+        provider.kubelet.end(&inspector(&provider).await, end);
+        if is_refused {
+            let Status::Failed { reason } = provider.end(WEB).await else { panic!() };
+            assert!(reason.text().contains("VOLUME /var/db"), "{reason}");
+        } else {
+            assert!(provider.scheduled(WEB).await.ends_with("/web"));
+        }
+    }
+}
