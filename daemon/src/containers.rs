@@ -163,6 +163,9 @@ pub(crate) async fn add_driver(
     let (owner, clock) = (signer.id().to_string(), Arc::clone(clock));
     let clock: runtime::Clock = Arc::new(move || clock.read().0);
     let unusable = "this node is configured to run containers; to run without them, remove \"oci\" from vfabric.runtimes and from the offers";
+    if !::system::IS_LINUX {
+        return Err(anyhow::anyhow!(::system::NEEDS_LINUX).context(unusable));
+    }
     let grace = config.vfabric.grace.to_std();
     if config.runtime.containers == ContainerEngine::Kubernetes {
         let containers = connect_cluster(&config.runtime, owner, Some(clock), network, events);

@@ -106,7 +106,7 @@ pub(crate) async fn run(args: &DemoArgs, is_json: bool, is_verbose: bool) -> any
         _ => stories.iter().copied().collect(),
     };
     let dashboard = Dashboard { is_wanted: *open, is_open: AtomicBool::new(false) };
-    let program = std::env::current_exe().context("cannot determine the path of this program")?;
+    let program = system::program::path().context("cannot determine the path of this program")?;
     let printer = Printer::new(is_json, is_verbose);
     printer.legend()?;
     let mut outcomes = Vec::new();

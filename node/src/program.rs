@@ -18,7 +18,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Finds another program of Tombolo, in the folder of this one or on the PATH.
 pub fn find(name: &str) -> Option<PathBuf> {
-    let own = env::current_exe().ok();
+    let own = system::program::path().ok();
     let beside = own.as_deref().and_then(Path::parent).map(Path::to_owned);
     let on_path = env::var_os("PATH").map(|path| env::split_paths(&path).collect::<Vec<_>>());
     let folders = beside.into_iter().chain(on_path.into_iter().flatten());

@@ -125,8 +125,12 @@ pub async fn closed() -> io::Error {
     thread::spawn(move || {
         let output = io::stdout();
         // Without requested events, only errors and the end of the reader are reported.
-        while poll(&mut [PollFd::new(&output, PollFlags::empty())], None) == Err(Errno::INTR) {}
-        let _ = sender.send(());
+        let mut polled = [PollFd::new(&output, PollFlags::empty())];
+        while poll(&mut polled, None) == Err(Errno::INTR) {}
+        // macOS can't poll devices, and reports them as invalid.
+        if polled[0].revents().intersects(PollFlags::ERR | PollFlags::HUP) {
+            let _ = sender.send(());
+        }
     });
     if receiver.await.is_err() {
         future::pending::<()>().await;

@@ -56,9 +56,14 @@ pub struct MeasureError {
     source: Box<dyn std::error::Error + Send + Sync>,
 }
 
+/// Returns the name of this machine as the system reports it.
+pub fn full_host_name() -> Option<String> {
+    System::host_name().ok()
+}
+
 /// Returns the name of this machine, without its domain; empty if it has none that others could use.
 pub fn host_name() -> String {
-    let name = System::host_name().unwrap_or_default();
+    let name = full_host_name().unwrap_or_default();
     let name = name.split('.').next().unwrap_or_default().to_owned();
     if name == "localhost" || !federation::is_node_name(&name) { String::new() } else { name }
 }

@@ -8,11 +8,12 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// could prevent a node from opening its own files.
 pub fn raise() -> Option<u64> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    if current == maximum {
+    let most = system::process::most_open_files();
+    if current == most {
         return current;
     }
-    match setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
-        Ok(()) => maximum,
+    match setrlimit(Resource::Nofile, Rlimit { current: most, maximum }) {
+        Ok(()) => most,
         Err(error) => {
             tracing::warn!(%error, ?current, "cannot raise the open file limit");
             current

@@ -2,9 +2,7 @@
 
 use std::{
     env, fs, io,
-    os::{
-        linux::net::SocketAddrExt as _, unix::fs::PermissionsExt as _, unix::net::SocketAddr, unix::net::UnixDatagram,
-    },
+    os::unix::{fs::PermissionsExt as _, net::UnixDatagram},
     path::{Path, PathBuf},
 };
 
@@ -26,11 +24,7 @@ pub fn notify_ready() {
 
 fn notify(state: &str) -> io::Result<()> {
     let Some(path) = env::var_os("NOTIFY_SOCKET") else { return Ok(()) };
-    let path = path.to_string_lossy().into_owned();
-    let address = match path.strip_prefix('@') {
-        Some(name) => SocketAddr::from_abstract_name(name)?,
-        None => SocketAddr::from_pathname(&path)?,
-    };
+    let address = system::sockets::unix_address(&path.to_string_lossy())?;
     UnixDatagram::unbound()?.send_to_addr(state.as_bytes(), &address).map(drop)
 }
 

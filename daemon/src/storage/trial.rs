@@ -13,7 +13,7 @@ use std::{
 };
 
 use ledger::store::{Checksums, Store, TABLES};
-use rustix::process::{Resource, Rlimit, Signal, set_parent_process_death_signal, setrlimit};
+use system::process;
 
 /// The command with which this program runs [`read_tables`].
 const READ_TABLES: &str = "read-tables";
@@ -35,8 +35,7 @@ impl Trial {
         if !dir.join(TABLES).is_dir() {
             return None;
         }
-        // This is the running program, even if an upgrade has replaced its file.
-        let mut command = Command::new("/proc/self/exe");
+        let mut command = Command::new(system::program::running());
         command.arg(READ_TABLES).arg(std::path::absolute(dir).ok()?);
         // In the daemon's group, the signals of a terminal would end it like a crash.
         command.process_group(0);
@@ -70,12 +69,10 @@ impl Drop for Trial {
 pub fn read_tables(dir: &Path) -> ExitCode {
     let files = fs::read_dir(dir.join(TABLES)).into_iter().flatten().flatten();
     let bytes: u64 = files.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum();
-    let limit = |most| Rlimit { current: Some(most), maximum: Some(most) };
-    // Each of these fails only if a stricter limit applies already.
-    let _ = setrlimit(Resource::Data, limit(MEMORY.saturating_add(bytes)));
-    let _ = setrlimit(Resource::Core, limit(0));
+    let _ = process::limit_memory(MEMORY.saturating_add(bytes));
+    process::forgo_core_dump();
     // The next daemon needs the lock of the tables.
-    let _ = set_parent_process_death_signal(Some(Signal::KILL));
+    process::end_with_parent();
     let timeout = READ_TIMEOUT + Duration::from_secs(bytes / BYTES_PER_SECOND);
     let _ = std::thread::Builder::new().spawn(move || {
         std::thread::sleep(timeout);

@@ -109,9 +109,7 @@ pub(crate) async fn debug(global: &Global, args: &DebugArgs) -> anyhow::Result<(
 }
 
 fn about() -> Entry {
-    let read = |path| std::fs::read_to_string(path).unwrap_or_default();
-    let text =
-        format!("tombolo {}\n{}{}", env!("CARGO_PKG_VERSION"), read("/proc/version"), read("/proc/self/cgroup"),);
+    let text = format!("tombolo {}\n{}", env!("CARGO_PKG_VERSION"), system::description());
     ("about.txt".to_owned(), text.into_bytes())
 }
 

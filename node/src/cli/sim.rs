@@ -84,7 +84,7 @@ pub enum On {
 /// # Errors
 /// If the simulator is not installed.
 pub(crate) fn start() -> anyhow::Result<()> {
-    let own = env::current_exe().context("cannot determine the path of this program")?;
+    let own = system::program::path().context("cannot determine the path of this program")?;
     // `cargo run` names the folder of the package. Otherwise, cargo has built this program in SOURCE/target/PROFILE.
     let package = env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
     let root = package.as_deref().map_or_else(|| own.ancestors().nth(3), Path::parent);

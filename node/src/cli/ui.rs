@@ -1,14 +1,12 @@
 //! `tombolo ui`: opens the dashboard, or prints how to reach it from another machine.
 
-use std::{
-    env, fs,
-    process::{Command, Stdio},
-};
+use std::{env, fs};
 
 use clap::Args;
 use daemon::api::schema::{NewToken, Scope, SessionBody, SessionCode, TokenBody};
 use kernel::Span;
 use serde_json::json;
+use system::desktop::{has_screen, open};
 
 use super::{Global, client::Client, response, terminal};
 
@@ -79,8 +77,8 @@ fn tunnel(port: u16) -> Option<String> {
     }
     // `sudo` keeps the user's name, but not the connection.
     if let Some(user) = variable("SUDO_USER").filter(|_| variable("SSH_CONNECTION").is_none() && !has_screen()) {
-        let host = fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
-        return Some(format!("ssh -N -L {port}:127.0.0.1:{port} {user}@{}", host.trim()));
+        let host = daemon::measure::full_host_name()?;
+        return Some(format!("ssh -N -L {port}:127.0.0.1:{port} {user}@{host}"));
     }
     // The addresses and ports of the client and of this machine.
     let connection = variable("SSH_CONNECTION")?;
@@ -89,15 +87,4 @@ fn tunnel(port: u16) -> Option<String> {
     let ssh_port = ssh_port.map_or_else(String::new, |port| format!(" -p {port}"));
     let user = variable("USER").map_or_else(String::new, |user| format!("{user}@"));
     Some(format!("ssh -N{ssh_port} -L {port}:127.0.0.1:{port} {user}{host}"))
-}
-
-fn has_screen() -> bool {
-    cfg!(target_os = "macos") || ["DISPLAY", "WAYLAND_DISPLAY"].iter().any(|name| env::var_os(name).is_some())
-}
-
-fn open(link: &str) -> bool {
-    let program = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
-    let mut command = Command::new(program);
-    command.arg(link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    command.status().is_ok_and(|status| status.success())
 }

@@ -391,10 +391,10 @@ impl Node {
     pub async fn wait_until_halted(&self) -> anyhow::Result<()> {
         let pid = self.running.as_ref().and_then(|running| pid(&running.child)).context("the node is not running")?;
         let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-        let halted = tokio::task::spawn_blocking(move || waitid(WaitId::Pid(pid), options));
+        let halted = tokio::task::spawn_blocking(move || waitid(WaitId::Pid(pid), options).map(drop));
         let halted =
             timeout(TIMEOUT, halted).await.map_err(|_| anyhow!("the daemon did not stop in time: {}", self.log()))?;
-        halted?.map(drop).context("cannot wait for the daemon")
+        halted?.context("cannot wait for the daemon")
     }
 
     /// Suspends the daemon (SIGSTOP), and waits until it is suspended.

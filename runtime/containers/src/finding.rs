@@ -37,6 +37,10 @@ impl fmt::Display for EngineProblem {
 /// # Errors
 /// If there is none on this machine.
 pub fn find_engine() -> Result<PathBuf, EngineError> {
+    // Elsewhere, the engine is in a virtual machine, whose containers can neither run this program nor share sockets with it.
+    if !system::IS_LINUX {
+        return Err(EngineError::NotFound);
+    }
     if let Some(address) = env::var("DOCKER_HOST").ok().filter(|address| !address.is_empty()) {
         return address.strip_prefix("unix://").map(PathBuf::from).ok_or(EngineError::Remote(address));
     }

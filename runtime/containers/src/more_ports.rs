@@ -60,7 +60,7 @@ impl Carriers {
         let accepting = serve(listener, Arc::clone(&self.connections), move |stream: TcpStream| {
             let (id, network, names) = (id.clone(), Arc::clone(&network), Arc::clone(&names));
             async move {
-                let to = rustix::net::sockopt::ip_original_dst(&stream)?;
+                let to = system::sockets::original_destination(&stream)?;
                 let Some(name) = names.lock().get(to.ip()).cloned() else { return stream.set_zero_linger() };
                 carry(stream, &id, &*network, &Target::Workload(name), to.port()).await
             }

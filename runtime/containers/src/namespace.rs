@@ -20,7 +20,6 @@ use driver::dns::{self, MAX_QUERY};
 use driver::pod::POD_ADDRESS;
 use parking_lot::Mutex;
 use pod_files::merge;
-use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Resource, Rlimit, WaitOptions, setrlimit};
 
 use super::packet_queue;
@@ -146,7 +145,7 @@ impl Namespace {
             Command::Prepare(volumes) => volumes.into_iter().try_for_each(prepare).map(|()| (0, None)),
             Command::Seed(seed) => {
                 let root = folder_of(seed.volume);
-                let conflicts = fs::File::from(memfd_create("conflicts", MemfdFlags::CLOEXEC)?);
+                let conflicts = system::files::in_memory()?;
                 conflicts.write_all_at(&serde_json::to_vec(&seed.merge(&root)?)?, 0)?;
                 Ok((0, Some(conflicts.into())))
             }

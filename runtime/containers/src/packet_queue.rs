@@ -13,7 +13,7 @@ use std::thread;
 use netlink_bindings::utils::{align, find_attr, push_header};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
-use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket, sockopt};
+use rustix::net::{RecvFlags, SendFlags, recv, send, sockopt};
 
 use super::rules::{self, REFUSED_MARK, Redirect};
 
@@ -75,7 +75,7 @@ impl Packet {
 /// # Errors
 /// If the kernel can't queue packets.
 pub(super) fn start(held: &[Redirect]) -> io::Result<OwnedFd> {
-    let socket = socket(AddressFamily::NETLINK, SocketType::RAW, Some(netlink::NETFILTER))?;
+    let socket = system::sockets::netfilter()?;
     sockopt::set_socket_recv_buffer_size(&socket, RECEIVE_BUFFER)?;
     let queue = Queue { socket, number: NEXT_QUEUE.fetch_add(1, Ordering::Relaxed) };
     queue.send(MSG_CONFIG, [BIND, COPY_HEADERS])?;

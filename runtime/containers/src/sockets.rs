@@ -18,8 +18,7 @@ use driver::fair::{FairPermit, FairSemaphore};
 use pod_files::merge::Seed;
 use rear_proto::wire::codec;
 use rustix::net::{
-    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
-    recvmsg, sendmsg,
+    RecvAncillaryBuffer, RecvAncillaryMessage, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
 };
 use serde::{Deserialize, Serialize};
 
@@ -151,7 +150,8 @@ fn request(folder: &Path, command: &Command) -> io::Result<(u64, Option<OwnedFd>
         let mut piece = [0; 1024];
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut ancillary = RecvAncillaryBuffer::new(&mut space);
-        let read = recvmsg(&line, &mut [IoSliceMut::new(&mut piece)], &mut ancillary, RecvFlags::CMSG_CLOEXEC)?.bytes;
+        let read =
+            recvmsg(&line, &mut [IoSliceMut::new(&mut piece)], &mut ancillary, system::sockets::RECEIVE_CLOEXEC)?.bytes;
         for message in ancillary.drain() {
             if let RecvAncillaryMessage::ScmRights(mut sockets) = message {
                 socket = sockets.next().or(socket);

@@ -116,24 +116,7 @@ fn taken(metadata: &std::fs::Metadata) -> u64 {
 /// Returns the disk space of deleted files below a directory that are still open. They use space until closed, but no
 /// directory lists them. Only Linux reports them.
 fn removed_but_open(directory: &Path) -> io::Result<u64> {
-    if !cfg!(target_os = "linux") {
-        return Ok(0);
-    }
-    // Linux reports the path without symbolic links, followed by " (deleted)".
-    let directory = directory.canonicalize()?;
-    let mut total = 0;
-    for entry in std::fs::read_dir("/proc/self/fd")? {
-        let entry = entry?.path();
-        // Skip files closed in the meantime.
-        let Ok(path) = std::fs::read_link(&entry) else { continue };
-        if path.starts_with(&directory)
-            && path.as_os_str().as_encoded_bytes().ends_with(b" (deleted)")
-            && let Ok(metadata) = std::fs::metadata(&entry)
-        {
-            total += taken(&metadata);
-        }
-    }
-    Ok(total)
+    Ok(system::files::deleted_but_open(directory)?.iter().map(taken).sum())
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
@@ -192,7 +175,7 @@ mod tests {
         let open = std::fs::File::create(mine.join("gone")).unwrap();
         open.set_len(5 * BLOCK).unwrap();
         std::fs::remove_file(mine.join("gone")).unwrap();
-        let hidden = if cfg!(target_os = "linux") { 5 * BLOCK } else { 0 };
+        let hidden = if system::IS_LINUX { 5 * BLOCK } else { 0 };
         assert_eq!(size(&mine).unwrap(), hidden);
         assert_eq!(size(root.path()).unwrap(), BLOCK + hidden);
         drop(open);

@@ -16,8 +16,6 @@ use crate::atomic::{self, with_suffix};
 const DAMAGED: &str = ".damaged";
 /// The most bytes of a small file: a larger one has taken its place by mistake, and might not fit into memory.
 const MAX_BYTES: u64 = 64 << 20;
-/// The system's numbers for an unreadable sector (`EIO`) and for a wrong checksum (`EBADMSG`, `EUCLEAN`).
-const BAD_MEDIUM: [i32; 3] = [5, 74, 117];
 
 /// The place of a small file, which only its owner may read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,7 +60,7 @@ impl SmallFile {
             Ok(Ok(value)) => return Ok(Some(value)),
             Ok(Err(problem)) => problem,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) if error.raw_os_error().is_some_and(|number| BAD_MEDIUM.contains(&number)) => error.to_string(),
+            Err(error) if system::files::is_bad_medium(&error) => error.to_string(),
             Err(error) => return Err(io::Error::new(error.kind(), format!("cannot read {}: {error}", self.shown()))),
         };
         self.set_aside(problem);

@@ -14,7 +14,7 @@ use agent::Managers;
 use daemon_host::{host::AgentHandle, stored::StoredMap};
 use kernel::IntentId;
 use orchestrator::intent::{Component, Protocol};
-use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
+use rustix::net::{AddressFamily, SocketType, sockopt};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -190,7 +190,7 @@ impl Drop for PublicListener {
 pub(super) fn bind_beside<S: From<OwnedFd>>(local: impl AsFd, address: SocketAddr) -> io::Result<S> {
     let kind = sockopt::socket_type(&local)?;
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
-    let socket = rustix::net::socket_with(family, kind, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, None)?;
+    let socket = system::sockets::non_blocking(family, kind)?;
     let is_tcp = kind == SocketType::STREAM;
     sockopt::set_socket_reuseaddr(&socket, is_tcp)?;
     let share =

@@ -60,9 +60,9 @@ pub(super) struct Numbers {
 /// Replaces them in all files, and the path of the data directory.
 pub(super) fn without_names(entries: Vec<Entry>, data: &str) -> Vec<Entry> {
     let mut numbers = Numbers::default();
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let host = daemon::measure::full_host_name().unwrap_or_default();
     let of_user = ["USER", "SUDO_USER", "LOGNAME", "HOME"].into_iter().filter_map(|name| std::env::var(name).ok());
-    numbers.names.extend(of_user.chain([host.trim().to_owned(), data.to_owned()]).filter(|name| !name.is_empty()));
+    numbers.names.extend(of_user.chain([host, data.to_owned()]).filter(|name| !name.is_empty()));
     for (_, bytes) in &entries {
         if let Ok(value) = serde_json::from_slice::<Value>(bytes) {
             numbers.collect(&value);

@@ -93,10 +93,12 @@ pub(super) async fn offer_machine(settings: &mut Settings, data: &DataDir, clien
         return Ok(());
     }
     let engine = runtime::check_engine().await;
-    // A daemon that is configured for containers reports its own problem.
-    if let Err(problem) = &engine
+    if !::system::IS_LINUX {
+        terminal::eprint_line(&format!("note: {}", ::system::NEEDS_LINUX));
+    } else if let Err(problem) = &engine
         && !runs_containers(&config)
     {
+        // A daemon that is configured for containers reports its own problem.
         terminal::eprint_line(&format!("note: borrowers can't run containers: {problem}. Then repeat this command"));
     }
     let flavours: Vec<Flavour> = client.read("/v1/flavours").await?;

@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 
 use durable::atomic::remove;
-use rustix::fs::{AtFlags, CWD, StatVfsMountFlags, getxattr, linkat, statvfs};
+use rustix::fs::{AtFlags, CWD, getxattr, linkat, statvfs};
 
 const MODE: u32 = 0o755;
 /// A copy may take one part in this many of the free space, since the node's own data matters more.
@@ -21,7 +21,7 @@ pub(super) fn update(original: &Path, folder: &Path, name: &str) -> io::Result<(
     }
     fs::set_permissions(folder, Permissions::from_mode(MODE))?;
     let disk = statvfs(folder)?;
-    if disk.f_flag.contains(StatVfsMountFlags::NOEXEC) {
+    if system::files::is_noexec(folder)? {
         return Err(io::Error::other("its file system is mounted with noexec"));
     }
     let (copy, next) = (folder.join(name), folder.join(format!("{name}.new")));

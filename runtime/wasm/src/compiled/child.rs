@@ -8,8 +8,8 @@ use std::fs;
 use std::io::{self, Read as _, Write as _};
 
 use driver::spec::Digest;
-use rustix::process::{self, DumpableBehavior, Resource, Rlimit};
 use serde::{Deserialize, Serialize};
+use system::process;
 use wasmtime::Engine;
 
 use super::error::{CompileError, Exceeded};
@@ -86,21 +86,15 @@ fn prepare() -> io::Result<Order> {
     })?;
     // The limits hold without the next three wishes, which a sandbox may refuse. A machine without free memory should end this
     // process, and not the daemon.
-    let _ = fs::write("/proc/self/oom_score_adj", "1000");
+    process::volunteer_for_oom_kill();
     // Both limits end the process with a signal that would write a core file.
-    let _ = process::set_dumpable_behavior(DumpableBehavior::NotDumpable);
+    process::forgo_core_dump();
     if order.has_low_priority {
-        let _ = process::nice(NICENESS);
+        let _ = rustix::process::nice(NICENESS);
     }
-    lower(Resource::Data, order.budget.memory_bytes)?;
-    lower(Resource::Cpu, order.budget.seconds)?;
+    process::limit_memory(order.budget.memory_bytes)?;
+    process::limit_cpu_time(order.budget.seconds)?;
     Ok(order)
-}
-
-/// Sets only the soft limit: at the hard limit of time, the signal would not tell the reason.
-fn lower(resource: Resource, limit: u64) -> io::Result<()> {
-    let maximum = process::getrlimit(resource).maximum;
-    Ok(process::setrlimit(resource, Rlimit { current: Some(limit.min(maximum.unwrap_or(limit))), maximum })?)
 }
 
 fn compile(order: &Order) -> Result<(), (u8, String)> {

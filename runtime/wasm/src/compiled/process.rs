@@ -46,7 +46,7 @@ impl CompilerProcess {
     /// Uses the running program with `args`, and the default limits.
     pub fn new(args: impl IntoIterator<Item = impl Into<OsString>>, directory: impl Into<PathBuf>) -> Self {
         Self {
-            program: "/proc/self/exe".into(),
+            program: system::program::running(),
             args: args.into_iter().map(Into::into).collect(),
             directory: directory.into(),
             directory_bytes: 1 << 30,

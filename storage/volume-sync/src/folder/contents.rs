@@ -3,7 +3,7 @@
 use std::{fs::File, io, os::unix::fs::FileExt as _};
 
 use rustix::{
-    fs::{FallocateFlags, SeekFrom, fallocate, seek},
+    fs::{SeekFrom, seek},
     io::Errno,
 };
 
@@ -39,9 +39,7 @@ pub(super) fn skip_hole(file: &File, start: u64, end: u64) -> u64 {
 pub(super) fn clear(file: &File, mut start: u64, end: u64) -> io::Result<()> {
     loop {
         start = skip_hole(file, start, end);
-        if start == end
-            || fallocate(file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, start, end - start).is_ok()
-        {
+        if start == end || system::files::punch_hole(file, start, end - start) {
             return Ok(());
         }
         let length = CHUNK.min(end - start);

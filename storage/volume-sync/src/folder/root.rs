@@ -52,7 +52,7 @@ impl Root {
     }
 
     pub(super) fn metadata(&self, path: &Path) -> io::Result<Option<Metadata>> {
-        Ok(self.find(path, OFlags::PATH)?.map(|(_, metadata)| metadata))
+        Ok(self.find(path, system::files::METADATA_ONLY)?.map(|(_, metadata)| metadata))
     }
 }
 

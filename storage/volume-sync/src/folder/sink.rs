@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use rustix::fs::{AtFlags, Mode, OFlags, linkat, mkdirat, renameat, symlinkat, syncfs, unlinkat};
+use rustix::fs::{AtFlags, Mode, OFlags, linkat, mkdirat, renameat, symlinkat, unlinkat};
 
 use super::{
     attributes::{self, keeping_time},
@@ -158,7 +158,7 @@ impl Sink for FolderSink {
         pass.outline.finish()?;
         pass.remove_unoffered()?;
         // After every pass, so that the last one has little to wait for.
-        syncfs(&pass.root.0)?;
+        system::files::sync_file_system(&pass.root.0)?;
         self.used.insert(pass.volume, measure(&pass.folder)?);
         self.prepared.insert(pass.volume, (pass.missing == 0).then_some(pass.after));
         Ok(())

@@ -56,7 +56,7 @@ impl Walk {
     }
 
     fn visit(&mut self, path: RelativePath) -> Result<Option<Found>, Error> {
-        let mut found = self.root.find(&path, OFlags::PATH)?;
+        let mut found = self.root.find(&path, system::files::METADATA_ONLY)?;
         if found.as_ref().is_some_and(|(_, metadata)| metadata.is_file() || metadata.is_dir()) {
             found = self.root.find(&path, OFlags::RDONLY)?;
         }

@@ -108,7 +108,7 @@ impl Sink for StoreSink {
             verified = verified.and(self.chunks.load_or_discard(id).map(drop));
         }
         verified?;
-        rustix::fs::syncfs(&file)?;
+        system::files::sync_file_system(file.as_file())?;
         file.persist(&self.path).map_err(io::Error::from)?;
         Ok(durable::atomic::sync_parent(&self.path)?)
     }

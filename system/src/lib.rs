@@ -1,0 +1,34 @@
+//! The calls that differ between Linux and macOS. Nothing here depends on `/proc`, which some sandboxes hide.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `program.rs` | finds the running program's file |
+//! | `process.rs` | sets the limits of this process |
+//! | `other_process.rs` | looks at another process |
+//! | `files.rs` | operations on files and file systems |
+//! | `sockets.rs` | operations on sockets |
+//! | `name_lock.rs` | a name that only one process of the machine can hold |
+//! | `desktop.rs` | opens links in the user's browser |
+
+pub mod desktop;
+pub mod files;
+mod name_lock;
+pub mod other_process;
+pub mod process;
+pub mod program;
+pub mod sockets;
+
+pub use name_lock::NameLock;
+
+/// Whether this is Linux, the only system on which a node can run containers itself.
+pub const IS_LINUX: bool = cfg!(target_os = "linux");
+
+/// What to tell a user who wants that on another system.
+pub const NEEDS_LINUX: &str = "lending containers needs Linux: use a Linux machine or virtual machine for that. This \
+    machine can still borrow capacity for containers, and run WebAssembly components";
+
+/// Returns the kernel's version and the control groups of this process, as far as the system reports them.
+pub fn description() -> String {
+    let details = ["/proc/version", "/proc/self/cgroup"].map(|file| std::fs::read_to_string(file).unwrap_or_default());
+    format!("{} on {}\n{}", std::env::consts::OS, std::env::consts::ARCH, details.concat())
+}
