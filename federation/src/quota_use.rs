@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::planted::{self, Bug};
-use kernel::{AllocationId, ContractId, DomainKey, Quantity, Resource, Resources, Span, Time};
+use kernel::{AllocationId, ContractId, DomainKey, Quantity, Resource, Resources, Shortage, Span, Time};
 use manager_messages::QuotaOrder;
 use rear_proto::{
     Code, Refusal,
@@ -14,6 +14,8 @@ use rear_proto::{
     unused::{UnusedSale, UnusedSales},
 };
 use serde::{Deserialize, Serialize};
+
+const MIB: u64 = 1 << 20;
 
 /// The part of a quota that one order of a partner uses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,8 +121,17 @@ impl QuotaTable {
         let before = self.by_order.remove(&order);
         let taken = self.kept(partner, &zone);
         let left = quota.limit.saturating_sub(&taken);
-        let refusal = if left.holds(&checked).is_err() && !planted::is(Bug::ExceedQuota) {
-            let text = format!("quota exceeded: the limit is {}, and {taken} is in use", quota.limits());
+        let refusal = if let Err(Shortage { resource, .. }) = left.holds(&checked)
+            && !planted::is(Bug::ExceedQuota)
+        {
+            let used = match resource {
+                Resource::Memory | Resource::Storage => {
+                    Quantity::bytes(taken.of(resource).to_units().div_ceil(MIB).saturating_mul(MIB))
+                }
+                Resource::Cpu | Resource::Pods | Resource::Gpu => taken.of(resource),
+            };
+            let text =
+                format!("quota exceeded: the limit is {resource} {}, and {used} is in use", quota.limit.of(resource));
             Some(Refusal::new(Code::QuotaExceeded, text))
         } else {
             let lately = self.recently_taken(overlaps);

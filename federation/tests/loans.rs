@@ -145,5 +145,5 @@ fn an_order_beyond_the_limit_is_refused_without_naming_the_zone() {
     let mut net = Net::two();
     let token = lend(&mut net, None, Some(4)).unwrap().unwrap();
     join(&mut net, ALPHA, &token).unwrap();
-    assert!(net.order(1, 1, 5).unwrap_err().text().starts_with("quota exceeded: the limit is"));
+    assert_eq!(net.order(1, 1, 5).unwrap_err().text(), "quota exceeded: the limit is cpu 4, and 0 is in use");
 }

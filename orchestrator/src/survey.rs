@@ -317,6 +317,13 @@ const fn noun(resource: Resource) -> &'static str {
 /// Returns an amount as a part of a sentence, such as "0.5 cores" or "2Gi of memory".
 pub(crate) fn amount(resource: Resource, amount: Quantity) -> String {
     if matches!(resource, Resource::Memory | Resource::Storage) {
+        const MIB: u64 = 1 << 20;
+        let bytes = amount.to_units();
+        // A job's storage includes the exact size of its input.
+        if bytes > MIB && !bytes.is_multiple_of(MIB) && !bytes.is_multiple_of(1_000_000) {
+            let tenths = bytes.saturating_mul(10).div_ceil(MIB);
+            return format!("{}.{}Mi of {}", tenths / 10, tenths % 10, noun(resource));
+        }
         return format!("{amount} of {}", noun(resource));
     }
     let millis = amount.to_millis();

@@ -180,6 +180,12 @@ impl Placer {
                     format!("{name} was running free of charge, but only paid offers are left: {PAYING_REMEDY}")
                 }
                 Code::PriceTooLow => format!("the offers for {name} cost more than its maximum price"),
+                // A survey is about to name the lender and the resource.
+                Code::QuotaExceeded
+                    if replica.is_slot() && self.queue.is_queued_job(set) && self.queue.survey().is_none() =>
+                {
+                    format!("the quota at the provider doesn't have {} left", amounts(&replica.workload.resources))
+                }
                 Code::QuotaExceeded => {
                     format!("the quota at the provider is used up, so {name} can't be placed: {}", cut(&refusal.text()))
                 }

@@ -231,3 +231,17 @@ fn job_that_loses_its_slots_gives_up_after_a_week_and_keeps_its_results() {
     refuse(&mut harness, &requests);
     assert_eq!(harness.view().standing.deadline, Some(harness.now + DAY.times(7)));
 }
+
+#[test]
+fn reason_before_the_first_survey_has_no_byte_counts_or_cut_text() {
+    for code in [rear_proto::Code::Unavailable, rear_proto::Code::QuotaExceeded] {
+        let (mut harness, mut intent) = (Harness::new(), job(""));
+        intent.workloads[0].workload.resources.storage = Quantity::bytes((2 << 30) + 12_345);
+        let request = harness.submit_intent(intent)[0];
+        harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
+        let refusal = rear_proto::Refusal::new(code, "storage 2147495993 is in use; ".repeat(9));
+        harness.handle(Input::Manager(ToOrchestrator::Failed { request, refusal }));
+        let problem = harness.view().standing.problem.unwrap();
+        assert!(problem.contains("2048.1Mi of") && !problem.contains('…'), "{problem}");
+    }
+}
