@@ -12,6 +12,7 @@ use std::{
 use anyhow::Context as _;
 use daemon::{
     api::schema::{ApiError, Partner},
+    data_dir::DataDir,
     system,
 };
 use futures::{Stream, StreamExt as _, stream};
@@ -25,7 +26,7 @@ use super::{Global, api_path::ApiPath, exit::NoDaemon, names, response, terminal
 /// Size of the parts in which files are sent.
 const CHUNK: usize = 256 * 1024;
 /// Time for reading a table. The daemon itself waits for at most 30 s, such as for changes.
-const READ_TIMEOUT: Duration = Duration::from_secs(45);
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Time for each response to `doctor` and `debug`, which must end although the daemon hangs.
 pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -106,6 +107,12 @@ impl Client {
             None => data.token()?.to_string(),
         };
         Self::new(base, token, false)
+    }
+
+    /// Connects to the daemon of a data directory with the node's own token, whatever the options and variables say.
+    pub(super) fn of_owner(data: &DataDir) -> Option<Self> {
+        let base = Url::parse(&data.read_api_address().ok()??).ok().filter(Url::has_host)?;
+        Self::new(base, data.token().ok()?.to_string(), false).ok()
     }
 
     pub(super) fn address(&self) -> &str {

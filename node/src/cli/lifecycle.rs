@@ -138,7 +138,7 @@ pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<(
     let timeout = args.timeout.min(START_TIMEOUT);
     let watch = Stopwatch::start();
     while let Err(error) = wait(global, client.now(), id, timeout).await {
-        if watch.elapsed() >= timeout.to_std() || !client.waits_after(&error).await {
+        if watch.elapsed() >= timeout.to_std() || !client.waits_after(&error).await? {
             return Err(error);
         }
     }

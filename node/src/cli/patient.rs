@@ -3,29 +3,50 @@
 use std::time::Duration;
 
 use daemon::api::schema::{ApiError, STOPPING};
+use kernel::Span;
 use serde_json::Value;
 
 use super::{
     Global,
     api_path::ApiPath,
-    client::{Client, Unresponsive},
+    client::{Client, READ_TIMEOUT, Unresponsive},
     exit::NoDaemon,
-    terminal,
+    system, terminal,
 };
 
 /// Pause between two attempts to reach the daemon.
 const PAUSE: Duration = Duration::from_millis(500);
+/// The default limit of a wait: enough for an upgrade, or for a start with a large ledger.
+const OUTAGE_TIMEOUT: Span = Span::secs(600);
+/// The environment variable with another limit.
+const LIMIT_VARIABLE: &str = "TOMBOLO_DAEMON_WAIT";
 
 /// A client that waits for a daemon which has answered before.
 pub(crate) struct PatientClient<'a> {
     global: &'a Global,
     client: Client,
     has_answered: bool,
+    /// The sum of the pauses and timeouts since the last response. Unlike a clock, it doesn't count the machine's sleep.
+    waited: Duration,
+    /// When to give up, and what the user can do once the daemon is back.
+    limit: Option<(Span, String)>,
 }
 
 impl<'a> PatientClient<'a> {
     pub(crate) fn find(global: &'a Global) -> anyhow::Result<Self> {
-        Ok(Self { global, client: Client::find(global)?, has_answered: false })
+        Ok(Self { global, client: Client::find(global)?, has_answered: false, waited: Duration::ZERO, limit: None })
+    }
+
+    /// Limits the wait for the daemon. The error ends with `next_step`.
+    pub(crate) fn limit_wait(&mut self, next_step: String) {
+        let chosen = std::env::var(LIMIT_VARIABLE).ok().filter(|text| !text.is_empty());
+        let limit = chosen.map_or(Ok(OUTAGE_TIMEOUT), |text| text.parse()).unwrap_or_else(|_| {
+            terminal::eprint_line(&format!(
+                "note: {LIMIT_VARIABLE} is ignored: set it to a duration such as 30s or 8h"
+            ));
+            OUTAGE_TIMEOUT
+        });
+        self.limit = Some((limit, next_step));
     }
 
     /// Returns the client for single requests.
@@ -40,36 +61,52 @@ impl<'a> PatientClient<'a> {
             match self.client.get(path.clone()).await {
                 Err(error) if self.has_answered && is_restarting(&error) => {
                     if !std::mem::replace(&mut is_away, true) {
-                        terminal::eprint_line("tombolo: the daemon isn't responding: waiting for it");
+                        let limit =
+                            self.limit.as_ref().map(|(limit, _)| format!(" for up to {limit}")).unwrap_or_default();
+                        terminal::eprint_line(&format!("tombolo: the daemon isn't responding: waiting for it{limit}"));
                     }
+                    self.pause(&error).await?;
                 }
                 answer => {
                     if is_away && answer.is_ok() {
                         terminal::eprint_line("tombolo: the daemon is responding again");
                     }
                     self.has_answered |= answer.is_ok();
+                    self.waited = Duration::ZERO;
                     return answer;
                 }
             }
-            self.pause().await;
         }
     }
 
     /// Waits a moment if a single request has failed because the daemon is away; returns whether it has.
-    pub(crate) async fn waits_after(&mut self, error: &anyhow::Error) -> bool {
+    pub(crate) async fn waits_after(&mut self, error: &anyhow::Error) -> Result<bool, NoDaemon> {
         let is_restarting = is_restarting(error);
         if is_restarting {
-            self.pause().await;
+            self.pause(error).await?;
         }
-        is_restarting
+        Ok(is_restarting)
     }
 
-    async fn pause(&mut self) {
+    async fn pause(&mut self, error: &anyhow::Error) -> Result<(), NoDaemon> {
+        let is_hung = error.is::<Unresponsive>();
+        self.waited += if is_hung { READ_TIMEOUT } else { PAUSE };
+        if let Some((limit, next_step)) = self.limit.as_ref().filter(|(limit, _)| self.waited > limit.to_std()) {
+            let remedy = if self.global.api().is_some() || self.global.fallback_api().is_some() {
+                "check that it is running".to_owned()
+            } else if is_hung {
+                format!("restart it with `{}`", system::restart_command(self.global))
+            } else {
+                format!("start it with `{}`", system::start_command(self.global))
+            };
+            return Err(NoDaemon(format!("the daemon hasn't responded for {limit}: {remedy}, and then {next_step}")));
+        }
         tokio::time::sleep(PAUSE).await;
         // It may have another port now.
         if let Ok(client) = Client::find(self.global) {
             self.client = client;
         }
+        Ok(())
     }
 }
 

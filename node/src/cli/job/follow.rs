@@ -110,6 +110,8 @@ impl Follow {
             client.now().learn_names().await;
             let (name, stop, interrupt) =
                 (full_name(&job), intents::path(&job.id.to_string())?.push("stop"), self.interrupt);
+            let attach = global.command(&format!("tombolo job attach {name}"));
+            client.limit_wait(format!("run `{attach}` to get the job's output and files"));
             let mut signals = Signals::watch(interrupt, Client::find(global)?, stop.clone())?;
             let mut follower = Follower::new(self, global.json(), client, job, &signals)?;
             let mut has_reader = true;
@@ -447,7 +449,7 @@ impl<'a> Follower<'a> {
             if is_closed(&error) || self.unpacker.is_interrupted.load(Ordering::Relaxed) {
                 return Err(error);
             }
-            if !self.client.waits_after(&error).await {
+            if !self.client.waits_after(&error).await? {
                 if let Some(ResultArchive { digest, data: None, .. }) = &result.archive {
                     stored::parse(self.client.get(stored::path(&self.job.id.to_string(), Some(*digest))?).await)?;
                 }
