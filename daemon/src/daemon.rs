@@ -43,7 +43,12 @@ impl Daemon {
     ///
     /// # Errors
     /// One sentence that names the cause and the remedy.
-    pub fn start(data: &DataDir, mut config: Config, repairs: Repairs) -> BoxFuture<'_, anyhow::Result<Self>> {
+    pub fn start(
+        data: &DataDir,
+        mut config: Config,
+        repairs: Repairs,
+        control: api::ProcessControl,
+    ) -> BoxFuture<'_, anyhow::Result<Self>> {
         Box::pin(async move {
             let (platform, machine) = machine::open(data, &mut config, &repairs).await?;
             // With another port, a workload could get the former one, and with it the session of a dashboard that is still open.
@@ -87,7 +92,8 @@ impl Daemon {
                     data: data.path().to_owned(),
                     repaired: Arc::clone(&repaired),
                     cluster: node.cluster.clone().map(|provider| Arc::new(provider) as _),
-                    program: std::env::current_exe().unwrap_or_default(),
+                    control,
+                    program: ::system::program::path().unwrap_or_default(),
                 }),
             };
             serve_api(listener, api::State::new(parts), &config, &node).await?;

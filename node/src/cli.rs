@@ -3,6 +3,7 @@
 mod amounts;
 mod api_path;
 mod archive;
+mod autostart;
 mod background;
 mod blob_writer;
 mod client;
@@ -34,6 +35,7 @@ mod join;
 mod lend;
 mod library;
 mod lifecycle;
+mod local_daemon;
 mod local_images;
 mod logins;
 mod logs;
@@ -69,6 +71,7 @@ mod usage;
 mod user;
 mod volume;
 mod wait;
+mod written;
 mod zone;
 
 use std::{ffi::OsString, io::Write as _, path::PathBuf, process::ExitCode};
@@ -494,6 +497,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Node(NodeCommand::Run(args)) => node::run(&global, args, Some(Role::Node)).await,
         Command::Node(NodeCommand::Start) => background::start_command(&global).await,
         Command::Node(NodeCommand::Stop) => background::stop_command(&global).await,
+        Command::Node(NodeCommand::Autostart(args)) => autostart::autostart(&global, &args),
         Command::Node(NodeCommand::Remove(args)) => removal::remove(&global, args).await,
         Command::Node(NodeCommand::Drain(args)) => drain::drain(&global, args).await,
         Command::Supernode(RunOnly::Run(args)) => node::run(&global, args, Some(Role::Supernode)).await,

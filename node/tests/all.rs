@@ -10,6 +10,7 @@ mod compose;
 mod compose_pods;
 mod connections;
 mod containers;
+mod daemon_control;
 mod data;
 mod debug;
 mod deploy;

@@ -12,7 +12,7 @@
 //! | data | `volumes.rs`, `backups.rs` |
 //! | other domains | `partners.rs`, `operators.rs`, `zones.rs`, `loans.rs`, `loan_list.rs`, `federations.rs`, `interconnect.rs` |
 //! | the library | `library.rs`, `local_images.rs` |
-//! | other handlers | `routes.rs`, `overview.rs` |
+//! | other handlers | `routes.rs`, `overview.rs`, `process.rs` |
 //! | measurements | `ps.rs`, `usage.rs`, `history.rs` |
 //! | the dashboard | `ui.rs` |
 
@@ -57,6 +57,7 @@ mod partners;
 mod pools;
 mod ports;
 mod posted_intent;
+mod process;
 mod ps;
 mod reachability;
 mod reader;
@@ -100,6 +101,7 @@ use tokio_util::sync::CancellationToken;
 
 use access::Routes;
 pub use daemon_schema as schema;
+pub use process::ProcessControl;
 use schema::Scope;
 pub use tokens::Tokens;
 
@@ -143,6 +145,8 @@ pub struct Surroundings {
     pub cluster: Option<Arc<dyn Cluster>>,
     /// The path of its program, where a later version may be by now.
     pub program: PathBuf,
+    /// Stops or restarts its process.
+    pub control: ProcessControl,
 }
 
 /// The parts of a node that the handlers use.

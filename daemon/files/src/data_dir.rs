@@ -140,6 +140,21 @@ impl DataDir {
         self.0.join("api.port")
     }
 
+    /// Returns the path of the file whose lock identifies the daemon's process.
+    pub fn daemon_lock(&self) -> PathBuf {
+        self.path().join("daemon.lock")
+    }
+
+    /// Returns the path of the script that starts the node at boot.
+    pub fn autostart_script(&self) -> PathBuf {
+        self.path().join("autostart.sh")
+    }
+
+    /// Returns the path of the marker that the user has chosen whether the node starts at boot.
+    pub fn autostart_chosen(&self) -> PathBuf {
+        self.path().join("autostart.chosen")
+    }
+
     /// Returns the path of the marker that keeps the node drained at its next start.
     pub fn drained(&self) -> PathBuf {
         self.path().join("drained")

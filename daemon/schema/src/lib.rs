@@ -28,6 +28,7 @@
 //! | `library.rs` | models, images and other files |
 //! | `tokens.rs`, `sessions.rs` | rights, and how a browser gets them |
 //! | `users.rs` | users and their limits |
+//! | `process.rs` | the daemon's process |
 //! | `rows.rs` | the key and the state of each kind of row |
 //! | `volatile.rs` | the mark of ages, and of other fields that change by themselves |
 //! | `doctor.rs`, `problem.rs` | results of checks; errors |
@@ -59,6 +60,7 @@ mod partners;
 mod peers;
 mod pools;
 mod problem;
+mod process;
 mod ps;
 mod ratings;
 mod receipts;
@@ -130,6 +132,7 @@ pub use partners::{
 pub use peers::{Connection, Peer, Reachability};
 pub use pools::{Pool, PoolBody, PoolInvitation, PoolInvitationBody};
 pub use problem::{ApiError, STOPPING};
+pub use process::DaemonProcess;
 pub use ps::{RunningWorkload, StoredWorkload};
 pub use ratings::Rating;
 pub use receipts::{Receipt, ReceiptQuery, ReceiptSide, SignedHours, SignedUse, UsageSigned};

@@ -4,26 +4,29 @@ use std::{
     collections::BTreeMap,
     ffi::OsString,
     fs::{self, OpenOptions},
-    io,
-    path::{self, Path, PathBuf},
+    io::{self, IsTerminal as _},
+    path::{self, Path},
     process::{Child, Command, Stdio},
     time::Duration,
 };
 
+use ::system::NameLock;
 use anyhow::{Context as _, bail, ensure};
 use daemon::{
     api::schema::{RunningWorkload, Status},
     data_dir::DataDir,
 };
-use ledger::{DirLock, LockError};
-use rustix::process::{Pid, Signal, kill_process};
+use kernel::Digest;
+use rustix::process::Pid;
 use tokio::time::{sleep, timeout};
 
 use super::{
     Global,
+    autostart::{self, Starts},
     cells::{Cell as _, listed},
     client::Client,
-    in_place, system, terminal,
+    local_daemon::{LocalDaemon, is_locked},
+    system, terminal,
 };
 
 /// Longest wait for a daemon to start or to end: a large ledger takes many seconds to read.
@@ -40,8 +43,6 @@ const MAX_LOG: u64 = 16 << 20;
 const TRIM_INTERVAL: Duration = Duration::from_secs(60);
 /// The exit code of a Rust program that has panicked.
 const PANICKED: i32 = 101;
-/// The options of `run` that a restart repeats.
-const REPEATED: [&str; 2] = ["--listen", "--api"];
 
 /// The way in which a daemon was started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,17 +55,41 @@ impl Started {
     /// Returns how long the daemon runs, and the commands for it.
     pub(super) fn describe(self, global: &Global) -> String {
         let stop = global.command("tombolo node stop");
+        let data = global.own_data_dir();
+        let starts = autostart::state(&data);
         match self {
-            Self::Service => format!(
-                "runs as a service while you are logged in, or always after `loginctl enable-linger`\n`{stop}` stops it"
-            ),
-            Self::Detached => format!(
-                "runs in the background, with its log in {}\n`{stop}` stops it\n`{}` starts it again, for example after a reboot",
-                global.own_data_dir().log().display(),
-                global.command("tombolo node start"),
-            ),
+            Self::Service => format!("runs as a service\n`{stop}` stops it\nit {}", starts.describe(global)),
+            Self::Detached => {
+                let again = match starts {
+                    Starts::Manually => format!(
+                        "`{}` starts it again, for example after a reboot",
+                        global.command("tombolo node start")
+                    ),
+                    Starts::AtBoot(_) | Starts::AtLogin(_) => format!("it {}", starts.describe(global)),
+                };
+                format!("runs in the background, with its log in {}\n`{stop}` stops it\n{again}", data.log().display())
+            }
         }
     }
+}
+
+/// Starts the stopped daemon of this user's own node, if a person has typed the command.
+pub(super) async fn start_for_person(global: &Global) -> anyhow::Result<()> {
+    // People also pipe a file into the command, or redirect its output.
+    let is_person = io::stderr().is_terminal() && (io::stdin().is_terminal() || io::stdout().is_terminal());
+    let data = global.own_data_dir();
+    if !is_person || terminal::is_in_script() || global.json() || global.api().is_some() || !system::is_own_node(&data)
+    {
+        return Ok(());
+    }
+    let _turn = take_turn(&data, CHANGE_TIMEOUT).await;
+    if !is_locked(&data) {
+        // The command's folder may be on a disk that the user wants to unmount later.
+        start(global, &data, Vec::new(), Some("/")).await?;
+        let stop = global.command("tombolo node stop");
+        terminal::eprint_line(&format!("note: started this node's daemon, which wasn't running; `{stop}` stops it"));
+    }
+    Ok(())
 }
 
 /// Runs `tombolo node start`.
@@ -77,12 +102,14 @@ pub(super) async fn start_command(global: &Global) -> anyhow::Result<()> {
 
 /// Runs `tombolo node stop`.
 pub(super) async fn stop_command(global: &Global) -> anyhow::Result<()> {
-    let Some(process) = find(&own_node(global, "stop")?)? else {
+    let data = own_node(global, "stop")?;
+    // A daemon that is being started may not have locked its directory yet.
+    drop(take_turn(&data, STATUS_TIMEOUT).await);
+    let Some(daemon) = LocalDaemon::find(&data).await? else {
         return Ok(terminal::print_line("the daemon is not running")?);
     };
     let before = workloads(global).await;
-    let data = global.own_data_dir();
-    let workloads = stop(global, &data, process).await?.or(before);
+    let workloads = stop(global, &data, &daemon).await?.or(before);
     terminal::print_line("the daemon has stopped")?;
     let survivors = match workloads {
         Some(workloads) => survivors(workloads),
@@ -123,8 +150,12 @@ fn own_node(global: &Global, verb: &str) -> anyhow::Result<DataDir> {
 
 /// Starts the daemon unless it runs, and waits until it answers.
 pub(super) async fn ensure_running(global: &Global, data: &DataDir) -> anyhow::Result<Option<Started>> {
-    if find(data)?.is_none() {
-        return start(global, data, Vec::new()).await.map(Some);
+    let _turn = take_turn(data, CHANGE_TIMEOUT).await;
+    if is_locked(data) && workloads(global).await.is_some() {
+        return Ok(None);
+    }
+    if LocalDaemon::find(data).await?.is_none() {
+        return start(global, data, Vec::new(), None).await.map(Some);
     }
     wait_until_ready(global, data, None).await.map(|()| None)
 }
@@ -138,37 +169,43 @@ pub(super) fn has_newer_config(data: &DataDir) -> Option<bool> {
 
 /// Restarts a daemon that has started this many times: in place if something else has started it, or else in the background.
 pub(super) async fn restart(global: &Global, data: &DataDir, starts: u32) -> anyhow::Result<Option<Started>> {
+    let _turn = take_turn(data, CHANGE_TIMEOUT).await;
     let mut options = Vec::new();
-    if let Some(process) = find(data)? {
-        if in_place::suits(process) {
-            return restart_in_place(global, process, starts).await.map(|()| None);
+    if let Some(daemon) = LocalDaemon::find(data).await? {
+        if daemon.restarts_in_place() {
+            return restart_in_place(global, &daemon, starts).await.map(|()| None);
         }
+        let (Some(process), Some(launch)) = (daemon.process, &daemon.launch) else {
+            bail!(
+                "the configuration has changed, but this command can't restart the daemon: restart it, and repeat this command"
+            );
+        };
         ensure!(
-            !is_service(process) || system::user_service_process(global) == Some(process.as_raw_pid()),
+            !launch.service || system::user_service_process(global) == Some(process.as_raw_pid()),
             "the configuration has changed, and this node runs as a service: restart the service, and repeat \
              this command"
         );
-        options = repeated_options(&fs::read_to_string(about(process, "cmdline")).unwrap_or_default());
-        stop(global, data, process).await?;
+        options.extend(launch.options.iter().map(OsString::from));
+        stop(global, data, &daemon).await?;
     }
-    start(global, data, options).await.map(Some)
+    start(global, data, options, None).await.map(Some)
 }
 
-async fn restart_in_place(global: &Global, process: Pid, starts: u32) -> anyhow::Result<()> {
-    in_place::request(process).context("cannot restart the daemon")?;
+async fn restart_in_place(global: &Global, daemon: &LocalDaemon, starts: u32) -> anyhow::Result<()> {
+    daemon.request_restart().await?;
     let has_restarted = async || {
         let status = Client::find(global)?.read::<Vec<Status>>("/v1/status").await?;
         anyhow::Ok(status.iter().any(|status| status.starts != starts))
     };
     let restarted = async {
         while !has_restarted().await.unwrap_or(false) {
-            ensure!(about(process, "exe").exists(), "the daemon did not start again: its log says why");
+            ensure!(!daemon.has_ended(), "the daemon did not start again: its log says why");
             sleep(LOOK_INTERVAL).await;
         }
         Ok(())
     };
     let late = async {
-        follow_shutdowns(global, process.as_raw_pid(), &mut None).await;
+        follow_shutdowns(global, daemon.process, &mut None).await;
         sleep(CHANGE_TIMEOUT).await;
     };
     tokio::select! {
@@ -177,7 +214,29 @@ async fn restart_in_place(global: &Global, process: Pid, starts: u32) -> anyhow:
     }
 }
 
-async fn start(global: &Global, data: &DataDir, mut options: Vec<OsString>) -> anyhow::Result<Started> {
+/// Waits until no other command is starting the daemon, and keeps them waiting until the result is dropped. A second daemon
+/// would wait for the data directory, and take over as soon as the first one is stopped.
+async fn take_turn(data: &DataDir, patience: Duration) -> Option<NameLock> {
+    let folder = fs::canonicalize(data.path()).ok()?;
+    let name = format!("tombolo-start-{}", Digest::of(folder.as_os_str().as_encoded_bytes()));
+    let taken = async {
+        loop {
+            match NameLock::take(&name) {
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse => sleep(LOOK_INTERVAL).await,
+                result => return result.ok(),
+            }
+        }
+    };
+    timeout(patience, taken).await.ok()?
+}
+
+/// Starts the daemon in a working folder; by default, in that of this command.
+async fn start(
+    global: &Global,
+    data: &DataDir,
+    mut options: Vec<OsString>,
+    folder: Option<&str>,
+) -> anyhow::Result<Started> {
     ensure!(
         data.used_config() != data.config_path(),
         "{} is damaged, so the node's configuration is unknown: name the configuration with `tombolo run --config \
@@ -204,8 +263,13 @@ async fn start(global: &Global, data: &DataDir, mut options: Vec<OsString>) -> a
         opened => opened,
     };
     let log = log.with_context(|| format!("cannot write {}", data.log().display()))?;
-    let mut command = Command::new(std::env::current_exe()?);
+    let mut command = Command::new(::system::program::path().context("cannot determine the path of this program")?);
     command.args(["run", "--detached", "--data-dir"]).arg(path::absolute(data.path())?).args(options);
+    if let Some(folder) = folder {
+        command.current_dir(folder);
+    }
+    // Otherwise the daemon would keep the caller's pipes open, and hold its locks.
+    close_fds::set_fds_cloexec_threadsafe(3, &[]);
     let child = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn();
     wait_until_ready(global, data, Some(child.context("cannot start the daemon")?)).await.map(|()| Started::Detached)
 }
@@ -241,28 +305,30 @@ async fn wait_until_ready(global: &Global, data: &DataDir, mut child: Option<Chi
 pub(super) async fn stop(
     global: &Global,
     data: &DataDir,
-    process: Pid,
+    daemon: &LocalDaemon,
 ) -> anyhow::Result<Option<Vec<RunningWorkload>>> {
-    kill_process(process, Signal::TERM).context("cannot stop the daemon")?;
+    daemon.request_stop(data).await?;
     let ended = async {
-        while matches!(DirLock::take(data.path()), Err(LockError::InUse { .. })) {
+        while is_locked(data) {
             sleep(LOOK_INTERVAL).await;
         }
     };
-    let (seconds, number) = (CHANGE_TIMEOUT.as_secs(), process.as_raw_pid());
+    let seconds = CHANGE_TIMEOUT.as_secs();
+    let kill =
+        daemon.process.map_or_else(|| "kill its process".to_owned(), |it| format!("run `kill -9 {}`", it.as_raw_pid()));
     let mut latest = None;
     let late = async {
-        follow_shutdowns(global, number, &mut latest).await;
+        follow_shutdowns(global, daemon.process, &mut latest).await;
         sleep(CHANGE_TIMEOUT).await;
     };
     tokio::select! {
         () = ended => Ok(latest),
-        () = late => bail!("the daemon did not stop within {seconds} s: run `kill -9 {number}` to force it to stop"),
+        () = late => bail!("the daemon did not stop within {seconds} s: {kill} to force it to stop"),
     }
 }
 
 /// Completes once the daemon no longer waits for workloads to shut down, and names those that it waits for.
-async fn follow_shutdowns(global: &Global, process: i32, latest: &mut Option<Vec<RunningWorkload>>) {
+async fn follow_shutdowns(global: &Global, process: Option<Pid>, latest: &mut Option<Vec<RunningWorkload>>) {
     loop {
         sleep(SHUTDOWN_INTERVAL).await;
         let Some(workloads) = workloads(global).await else { return };
@@ -273,65 +339,14 @@ async fn follow_shutdowns(global: &Global, process: i32, latest: &mut Option<Vec
             return;
         }
         if is_first {
-            terminal::eprint_line(&format!(
-                "waiting for {} to shut down; to stop the daemon at once, run `kill -INT {process}`",
-                listed(&names)
-            ));
+            let hint = process.map(|it| format!("; to stop the daemon at once, run `kill -INT {}`", it.as_raw_pid()));
+            terminal::eprint_line(&format!("waiting for {} to shut down{}", listed(&names), hint.unwrap_or_default()));
         }
     }
 }
 
 async fn workloads(global: &Global) -> Option<Vec<RunningWorkload>> {
     timeout(STATUS_TIMEOUT, async { Client::find(global)?.read("/v1/ps").await }).await.ok()?.ok()
-}
-
-/// Returns the daemon that has locked the data directory.
-pub(super) fn find(data: &DataDir) -> anyhow::Result<Option<Pid>> {
-    let number = match DirLock::take(data.path()) {
-        Ok(_) => return Ok(None),
-        Err(LockError::InUse { pid, .. }) => pid,
-        Err(error) => return Err(error.into()),
-    };
-    // A daemon in a container has another number here, so this one could name any process.
-    let folder = fs::canonicalize(data.path())?;
-    let has_it_open = |process: &Pid| {
-        let files = fs::read_dir(about(*process, "fd")).into_iter().flatten().flatten();
-        files.filter_map(|file| fs::read_link(file.path()).ok()).any(|file| file == folder.join("lock"))
-    };
-    let process = number.and_then(|number| Pid::from_raw(number.try_into().ok()?)).filter(has_it_open);
-    let foreign = || {
-        format!(
-            "{} is in use by a daemon that runs as another user or in a container: run this command as that \
-             user or in that container",
-            folder.display()
-        )
-    };
-    let process = process.with_context(foreign)?;
-    // `init` and the commands for maintenance take the same lock.
-    ensure!(
-        fs::read(about(process, "cmdline"))?.split(|byte| *byte == 0).any(|word| word == b"run"),
-        "process {} uses {}, and is not a daemon: wait until that process has ended",
-        process.as_raw_pid(),
-        folder.display()
-    );
-    Ok(Some(process))
-}
-
-/// Returns whether systemd has started a process.
-fn is_service(process: Pid) -> bool {
-    let mark = format!("SYSTEMD_EXEC_PID={}", process.as_raw_pid());
-    let variables = fs::read(about(process, "environ")).unwrap_or_default();
-    variables.split(|byte| *byte == 0).any(|variable| variable == mark.as_bytes())
-}
-
-fn about(process: Pid, file: &str) -> PathBuf {
-    format!("/proc/{}/{file}", process.as_raw_pid()).into()
-}
-
-/// Returns the options to repeat from a command line whose words end with zero bytes.
-fn repeated_options(line: &str) -> Vec<OsString> {
-    let words: Vec<&str> = line.split('\0').flat_map(|word| word.splitn(2, '=')).collect();
-    words.windows(2).filter(|pair| REPEATED.contains(&pair[0])).flatten().map(OsString::from).collect()
 }
 
 /// Separates the daemon from its terminal, and limits the size of its log.
@@ -369,12 +384,6 @@ mod tests {
     use std::io::Write as _;
 
     use super::*;
-
-    #[test]
-    fn a_restart_repeats_the_addresses_but_not_the_role() {
-        let line = "tombolo\0run\0--role\0node\0--listen\0/ip4/127.0.0.1/tcp/1\0--api=127.0.0.1:2\0";
-        assert_eq!(repeated_options(line), ["--listen", "/ip4/127.0.0.1/tcp/1", "--api", "127.0.0.1:2"]);
-    }
 
     #[test]
     fn a_long_log_continues_in_its_open_file() {

@@ -53,7 +53,7 @@ pub(crate) struct LendArgs {
     #[arg(long, value_name = "AMOUNTS")]
     limit: Option<String>,
     /// Don't ask for confirmation when --limit removes an existing limit, --pool creates an additional pool, or
-    /// --replace replaces a borrower's key
+    /// --replace replaces a borrower's key, and don't offer to start the node at boot
     #[arg(short, long)]
     yes: bool,
     /// The lifetime of the invitation; the loan lasts until you end it
@@ -103,6 +103,7 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     let body = args.body()?;
     let offers = args.node.is_none() && !args.no_offer;
     let mut node = ReadyNode::provide(global, &args.new, args.new.own_domain(), offers).await?;
+    node.offers_autostart = !args.yes;
     let is_lent = node.status.lending.as_ref().is_some_and(|lending| lending.lent);
     if args.only_changes_availability() {
         availability::require_machine(&node.client()?).await?;

@@ -11,6 +11,7 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
 use daemon::{
     Daemon,
+    api::ProcessControl,
     config::Config,
     config::ContainerEngine,
     containers,
@@ -34,8 +35,8 @@ use serde_json::json;
 use tokio::task::unconstrained;
 
 use super::{
-    Global, RoleArg, background, domain, drain::DrainArgs, exit::WrongUsage, greeting, in_place, paths, presence,
-    removal::RemoveArgs, system, terminal,
+    Global, RoleArg, autostart::AutostartArgs, background, domain, drain::DrainArgs, exit::WrongUsage, greeting,
+    in_place, local_daemon, paths, presence, removal::RemoveArgs, system, terminal,
 };
 
 #[derive(Debug, Args)]
@@ -100,6 +101,11 @@ pub(crate) enum NodeCommand {
     Start,
     /// Stop the daemon, but not its containers
     Stop,
+    /// Show or change whether this node starts at boot
+    ///
+    /// Needs no root privileges. Uses a systemd user service, or otherwise your crontab. On macOS, the node starts when
+    /// you log in. This command doesn't start or stop the daemon.
+    Autostart(AutostartArgs),
     /// Stop offering capacity, and move or stop everything that runs on this node
     Drain(DrainArgs),
     /// Permanently remove this node, with its containers, volumes, images, service and files
@@ -120,6 +126,8 @@ const OTHER_FILES: u64 = 1024;
 
 /// Creates a node.
 pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> {
+    let wants_containers = args.runtime.iter().any(|runtime| *runtime != RuntimeArg::Wasm);
+    anyhow::ensure!(::system::IS_LINUX || !wants_containers, ::system::NEEDS_LINUX);
     if args.system {
         return system::init(args.runtime.contains(&RuntimeArg::Docker));
     }
@@ -276,12 +284,12 @@ async fn add_containers(global: &Global, data: &DataDir) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs the daemon until a signal ends it.
+/// Runs the daemon until a signal or its API ends it.
 pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> anyhow::Result<()> {
     let RunArgs { config, role: configured, listen, detached } = args;
     // Handle signals from here on, so that even an early one ends the daemon cleanly.
     let (signal, late_signal) = (crate::signals::termination()?, crate::signals::termination()?);
-    let restart = in_place::requested()?.shared();
+    let restart = in_place::requested()?;
     let data = global.own_data_dir();
     // Check for a node first: without one, that is the error to report, not its missing configuration.
     system::as_owner(&data)?;
@@ -290,7 +298,13 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     if detached {
         background::detach(&data).context("cannot detach from the terminal")?;
     }
+    // Only needed if the API doesn't respond, and a node also starts on a full disk.
+    let _badge = ::system::other_process::Badge::take(&data.daemon_lock());
     let repairs = recreate(&data, config.is_none())?;
+    let control =
+        ProcessControl::new(local_daemon::this_process(&data, detached, role.is_some() || configured.is_some()));
+    let [stop, late_stop] = [signal, late_signal].map(|it| select(it.boxed(), control.stop_requested().boxed()));
+    let restart = select(restart.boxed(), control.restart_requested().boxed()).map(drop).boxed().shared();
     // A node also starts on a full disk.
     if let Err(error) = data.use_config(config.as_deref()) {
         tracing::warn!(%error, "cannot store the path of the configuration: `tombolo doctor` may check the wrong file");
@@ -325,7 +339,7 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     {
         tracing::warn!("{warning}");
     }
-    let daemon = Daemon::start(&data, config, repairs).await?;
+    let daemon = Daemon::start(&data, config, repairs, control).await?;
     let _presence = presence::announce(daemon.id);
     own_text.iter().for_each(|text| LastConfig::of(&data).keep(text));
     let flavours: Vec<_> = daemon.agent_handle.read(|managers, _| managers.rear.flavours().collect()).await?;
@@ -342,10 +356,10 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
         terminal::print_line(&format!("ready {node} api http://{} listening {}", daemon.api, addresses.join(" ")))?;
     }
     daemon::system::notify_ready();
-    let either = select(signal.boxed(), restart.clone()).map(drop);
+    let either = select(stop, restart.clone()).map(drop);
     let shutdown = shutdown_after(either, daemon.agent_handle.clone()).boxed();
     daemon.serve(shutdown).await?;
-    let is_stopped = unconstrained(late_signal).now_or_never().is_some();
+    let is_stopped = unconstrained(late_stop).now_or_never().is_some();
     if restart.peek().is_some() && !is_stopped { in_place::start_again() } else { Ok(()) }
 }
 

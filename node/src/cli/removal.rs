@@ -20,14 +20,14 @@ use daemon::{
 use kernel::NodeId;
 use ledger::DirLock;
 use runtime::Footprint;
-use rustix::process::Pid;
 use serde_json::json;
 
 use super::{
-    Global, background,
+    Global, autostart, background,
     cells::{Cell as _, count, listed},
     client::Client,
     exit::WrongUsage,
+    local_daemon::LocalDaemon,
     presence, system, terminal,
 };
 
@@ -53,10 +53,10 @@ pub(super) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
     }
     let id = data.signer()?.id();
     let node = id.to_string();
-    let daemon = background::find(&data)?;
+    let daemon = LocalDaemon::find(&data).await?;
     // This command would end with the daemon, before it has deleted the files.
     ensure!(
-        !daemon.is_some_and(Pid::is_init),
+        !daemon.as_ref().is_some_and(LocalDaemon::is_init),
         "the daemon is the first process of its container, so remove the container and its volume instead. In Kubernetes, \
          run `tombolo node drain`, then `helm uninstall`, and follow the chart's notes to delete the customers' data"
     );
@@ -106,11 +106,15 @@ pub(super) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
             Ok(()) => {}
         }
     }
+    // An entry that stays does nothing once its script is deleted.
+    if let Err(error) = autostart::remove_entries(&data) {
+        terminal::eprint_line(&format!("note: {error:#}"));
+    }
     if system::has_service(&data) {
         system::remove_service(&data)?;
     }
-    if let Some(process) = background::find(&data)? {
-        background::stop(global, &data, process).await?;
+    if let Some(daemon) = LocalDaemon::find(&data).await? {
+        background::stop(global, &data, &daemon).await?;
     }
     let _lock = DirLock::take(data.path())?;
     let unfinished = "the node is only partly removed (fix the cause, and repeat this command)";
@@ -169,6 +173,8 @@ fn print_plan(data: &DataDir, holdings: &anyhow::Result<Holdings>, footprint: Op
     item(&format!("its keys, contracts, library, job results and volume backups in {}", data.path().display()));
     if system::has_service(data) {
         terminal::eprint_line("Its systemd service will be disabled.");
+    } else if data.autostart_script().exists() {
+        terminal::eprint_line("It will no longer start automatically.");
     }
     if !is_running {
         terminal::eprint_line(

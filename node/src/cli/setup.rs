@@ -17,12 +17,13 @@ use kernel::ip_of;
 use rear_proto::membership::Role;
 
 use super::{
-    Global,
+    Global, autostart,
     background::{self, Started},
     cells::Cell as _,
     client::Client,
     domain,
     facts::fact,
+    local_daemon::LocalDaemon,
     node,
     settings::Settings,
     system, terminal,
@@ -61,6 +62,8 @@ pub(super) struct ReadyNode<'a> {
     pub(super) status: Status,
     /// How this command has started the daemon, if it has.
     started: Option<Started>,
+    /// Whether the command may still offer to start the node at boot.
+    pub(super) offers_autostart: bool,
 }
 
 impl<'a> ReadyNode<'a> {
@@ -88,7 +91,7 @@ impl<'a> ReadyNode<'a> {
                 "note: the daemon is running version {version}: restart it if this command fails"
             ));
         }
-        Ok(Self { global, data, status, started })
+        Ok(Self { global, data, status, started, offers_autostart: true })
     }
 
     /// Returns whether [`Self::provide`] would create a node.
@@ -180,10 +183,27 @@ impl<'a> ReadyNode<'a> {
             self.started = started?;
             self.status = status(self.global).await?;
         }
+        let accepted = self.offer_autostart().await.unwrap_or_else(|error| {
+            terminal::eprint_line(&format!("note: {error:#}"));
+            None
+        });
         if let Some(started) = self.started.take() {
             print_fact("daemon", &started.describe(self.global));
+        } else if let Some(starts) = accepted {
+            print_fact("daemon", &starts.describe(self.global));
         }
         Ok(())
+    }
+
+    async fn offer_autostart(&mut self) -> anyhow::Result<Option<autostart::Starts>> {
+        let may_offer = std::mem::take(&mut self.offers_autostart);
+        let Some(data) = self.data.as_ref().filter(|data| may_offer && autostart::can_offer(self.global, data)) else {
+            return Ok(None);
+        };
+        let launch = LocalDaemon::find(data).await?.and_then(|daemon| daemon.launch);
+        // Any other daemon may have a supervisor already.
+        let is_ours = launch.is_some_and(|it| it.detached || it.service && system::has_service(data));
+        if is_ours { autostart::offer(self.global, data) } else { Ok(None) }
     }
 }
 

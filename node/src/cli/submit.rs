@@ -187,6 +187,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     if args.dry_run {
         return intents.iter().zip(&images).try_for_each(|(described, images)| plan::show(global, described, images));
     }
+    super::background::start_for_person(global).await?;
     let client = Client::find(global)?;
     if document.is_some() && !args.replace && !args.delete_data && args.user.is_none() {
         refuse_taken_names(&client, &intents).await?;

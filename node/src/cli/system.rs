@@ -68,6 +68,13 @@ pub(crate) fn as_owner(data: &DataDir) -> anyhow::Result<()> {
     Err(command.exec()).context("cannot run this command as the owner of the system's node")
 }
 
+/// Returns whether a directory has a node that belongs to this user, and not to the system's service.
+pub(super) fn is_own_node(data: &DataDir) -> bool {
+    let is_owner =
+        fs::metadata(data.path().join("node.key")).is_ok_and(|key| key.uid() == rustix::process::geteuid().as_raw());
+    is_owner && data.path() != Path::new(DATA)
+}
+
 /// Returns the command that starts the node that this user means.
 pub(crate) fn start_command(global: &Global) -> String {
     if global.means_system() {
@@ -100,15 +107,20 @@ fn has_user_service(global: &Global) -> bool {
     has_systemd() && Path::new(USER_UNIT).exists() && global.has_default_dir() && serves(global.own_data_dir().path())
 }
 
-/// Starts that service, also at later logins. Returns whether it runs: a session of `su` has no services, for example.
+/// Starts that service, also at later logins unless the user has decided that. Returns whether it runs: a session of `su` has no
+/// services, for example.
 pub(crate) fn start_user_service(global: &Global) -> bool {
     if !has_user_service(global) {
         return false;
     }
     // `use_folder` may have changed the service.
     let runs = user_services(&["daemon-reload"]).and_then(|_| user_services(&["restart", "tombolo"])).is_some();
-    // A service that has failed would try again, beside the daemon that replaces it.
-    user_services(&[if runs { "enable" } else { "stop" }, "tombolo"]);
+    if !runs {
+        // A service that has failed would try again, beside the daemon that replaces it.
+        user_services(&["stop", "tombolo"]);
+    } else if !global.own_data_dir().autostart_chosen().exists() {
+        user_services(&["enable", "tombolo"]);
+    }
     runs
 }
 
@@ -146,7 +158,7 @@ pub(crate) fn user_service_process(global: &Global) -> Option<i32> {
 }
 
 /// Runs `systemctl --user`, and returns its output if it succeeds.
-fn user_services(arguments: &[&str]) -> Option<String> {
+pub(super) fn user_services(arguments: &[&str]) -> Option<String> {
     let output = Command::new("systemctl").arg("--user").args(arguments).output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
@@ -220,7 +232,7 @@ fn folder_setting(folder: &Path) -> String {
 
 fn program() -> std::path::PathBuf {
     let installed = Path::new(PROGRAM).exists().then(|| PROGRAM.into());
-    installed.or_else(|| std::env::current_exe().ok()).unwrap_or_else(|| "tombolo".into())
+    installed.or_else(|| ::system::program::path().ok()).unwrap_or_else(|| "tombolo".into())
 }
 
 fn has_systemd() -> bool {

@@ -82,8 +82,10 @@ fn place(bytes: &[u8], rng: &mut StdRng) -> usize {
     (1..=at).rev().find(|at| !bytes[at - 1..=*at].contains(&b'\n')).unwrap_or(0)
 }
 
-/// Returns whether other TOML would take the place of the configuration, which the node refuses as a wrong edit.
+/// Returns whether other TOML would take the place of the configuration, which the node refuses as a wrong edit,
+/// or an empty list that of the tokens, which is valid.
 fn is_like_edit(root: &Path, place: &Path, other: &Path) -> bool {
     let table = || fs::read_to_string(root.join(other)).ok()?.parse::<toml::Table>().ok();
     place == Path::new("config.toml") && table().is_some_and(|table| !table.is_empty())
+        || place == Path::new("tokens.json") && fs::read(root.join(other)).is_ok_and(|bytes| bytes == b"[]")
 }

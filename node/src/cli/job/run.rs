@@ -18,6 +18,7 @@ use super::{
 use crate::cli::{
     Global,
     api_path::ApiPath,
+    background,
     client::Client,
     local_images::{LocalImageArgs, Plan, Replaces},
     logins::LoginArgs,
@@ -95,7 +96,8 @@ pub(crate) struct RunArgs {
     /// The time limit for each task; a task that exceeds it gets SIGTERM, and has 30 seconds to exit
     #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
     time: Option<Span>,
-    /// How long to wait for capacity before the job starts [default: 1d]
+    /// How long to wait for capacity before the job first starts. A job that is interrupted later waits at least a
+    /// week, so that it can finish its work [default: 1d]
     #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
     wait: Option<Span>,
     /// How long the tasks keep running while this node is offline [default: 3d]
@@ -145,6 +147,9 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
         !args.stdin || !args.each.iter().any(|source| matches!(&**source, "-" | "/dev/stdin")),
         "--stdin and --each cannot both read standard input: put the values into a file"
     );
+    if !args.dry_run {
+        background::start_for_person(global).await?;
+    }
     let client = (!args.dry_run).then(|| Client::find(global)).transpose()?;
     let name = match (args.name.clone(), &client) {
         (Some(name), _) => name,

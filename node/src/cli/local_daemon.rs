@@ -1,0 +1,149 @@
+//! The daemon that has locked a data directory. Its API controls it, unless it hangs, is still starting, or predates 0.4.
+
+use std::{fs, time::Duration};
+
+use anyhow::{Context as _, ensure};
+use daemon::{api::schema::DaemonProcess, data_dir::DataDir};
+use ledger::{DirLock, LockError};
+use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+use system::other_process::{Badge, Invocation};
+use tokio::time::timeout;
+
+use super::client::Client;
+
+/// Longest wait for a response, after which the daemon counts as hung.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The options of `run` that a restart repeats.
+const REPEATED: [&str; 2] = ["--listen", "--api"];
+
+pub(super) struct LocalDaemon {
+    /// Its process, if the operating system has confirmed that this id means the daemon.
+    pub(super) process: Option<Pid>,
+    /// How it was started, if that is known.
+    pub(super) launch: Option<DaemonProcess>,
+    api: Option<Client>,
+}
+
+impl LocalDaemon {
+    pub(super) async fn find(data: &DataDir) -> anyhow::Result<Option<Self>> {
+        let number = match DirLock::take(data.path()) {
+            Ok(_) => return Ok(None),
+            Err(LockError::InUse { pid, .. }) => pid,
+            Err(error) => return Err(error.into()),
+        };
+        let folder = fs::canonicalize(data.path())?;
+        // A copy of a data directory has the address and the token of the original's daemon.
+        let (api, reported) = ask(data).await.filter(|(_, it)| it.data_dir == folder.to_string_lossy()).unzip();
+        let named = number.and_then(|number| Pid::from_raw(number.try_into().ok()?));
+        let mut daemon = Self {
+            process: Badge::holder(&data.daemon_lock()).filter(|holder| Some(*holder) == named),
+            launch: reported,
+            api,
+        };
+        if (daemon.process.is_none() || daemon.launch.is_none())
+            && let Some(process) = named
+            && let Some(Invocation { arguments, is_service }) = Invocation::of_user_of(&folder.join("lock"), process)
+        {
+            // `init` and the commands for maintenance take the same lock.
+            ensure!(
+                arguments.iter().any(|word| word == "run"),
+                "process {} uses {}, and is not a daemon: wait until that process has ended",
+                process.as_raw_pid(),
+                folder.display()
+            );
+            daemon.process = Some(process);
+            daemon.launch.get_or_insert_with(|| DaemonProcess {
+                options: repeated_options(&arguments),
+                service: is_service,
+                ..DaemonProcess::default()
+            });
+        }
+        if !is_locked(data) {
+            return Ok(None);
+        }
+        ensure!(
+            daemon.api.is_some() || daemon.process.is_some(),
+            "{} is in use by a process that this command can't identify: if it runs as another user or in a container, \
+             run this command there; otherwise, wait for that process or stop it yourself",
+            folder.display()
+        );
+        Ok(Some(daemon))
+    }
+
+    /// Returns whether it is the first process of a container.
+    pub(super) fn is_init(&self) -> bool {
+        self.process.is_some_and(Pid::is_init) || self.launch.as_ref().is_some_and(|it| it.process_id == 1)
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.process.is_some_and(|process| test_kill_process(process) == Err(rustix::io::Errno::SRCH))
+    }
+
+    /// Returns whether it can restart itself as well as a command could.
+    pub(super) fn restarts_in_place(&self) -> bool {
+        let is_this_program = |path: &str| system::program::path().is_ok_and(|own| own.to_string_lossy() == path);
+        self.launch.as_ref().is_some_and(|it| !it.detached && !it.overrides_role && is_this_program(&it.program))
+    }
+
+    pub(super) async fn request_restart(&self) -> anyhow::Result<()> {
+        self.post("/v1/daemon/restart").await.context("cannot restart the daemon")
+    }
+
+    pub(super) async fn request_stop(&self, data: &DataDir) -> anyhow::Result<()> {
+        let Err(error) = self.post("/v1/daemon/stop").await else { return Ok(()) };
+        // It may have ended while this command was waiting, and its id may then be reused.
+        let holder = match DirLock::take(data.path()) {
+            Err(LockError::InUse { pid, .. }) => pid,
+            other => return Ok(other.map(drop)?),
+        };
+        let process = self.process.filter(|process| process.as_raw_pid().try_into().ok() == holder).ok_or(error);
+        process.and_then(|process| Ok(kill_process(process, Signal::TERM)?)).context("cannot stop the daemon")
+    }
+
+    async fn post(&self, path: &'static str) -> anyhow::Result<()> {
+        let response = async { timeout(RESPONSE_TIMEOUT, self.api.as_ref()?.post_empty(path)).await.ok() };
+        response.await.context("it isn't responding: repeat this command")?.map(drop)
+    }
+}
+
+pub(super) fn is_locked(data: &DataDir) -> bool {
+    matches!(DirLock::take(data.path()), Err(LockError::InUse { .. }))
+}
+
+async fn ask(data: &DataDir) -> Option<(Client, DaemonProcess)> {
+    let client = Client::of_owner(data)?;
+    let process = timeout(RESPONSE_TIMEOUT, client.read("/v1/daemon")).await.ok()?.ok()?;
+    Some((client, process))
+}
+
+/// Describes this process, which is about to become the daemon.
+pub(super) fn this_process(data: &DataDir, detached: bool, overrides_role: bool) -> DaemonProcess {
+    let process_id = std::process::id();
+    let arguments: Vec<_> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
+    DaemonProcess {
+        process_id,
+        program: system::program::path().unwrap_or_default().to_string_lossy().into_owned(),
+        data_dir: fs::canonicalize(data.path()).unwrap_or_default().to_string_lossy().into_owned(),
+        options: repeated_options(&arguments),
+        service: std::env::var("SYSTEMD_EXEC_PID").is_ok_and(|id| id.parse() == Ok(process_id)),
+        detached,
+        overrides_role,
+    }
+}
+
+fn repeated_options(arguments: &[String]) -> Vec<String> {
+    let words: Vec<&str> = arguments.iter().flat_map(|word| word.splitn(2, '=')).collect();
+    words.windows(2).filter(|pair| REPEATED.contains(&pair[0])).flatten().map(|word| (*word).to_owned()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restart_repeats_the_addresses_but_not_the_role() {
+        let words =
+            ["run", "--role", "node", "--listen", "/ip4/127.0.0.1/tcp/1", "--api=127.0.0.1:2"].map(str::to_owned);
+        assert_eq!(repeated_options(&words), ["--listen", "/ip4/127.0.0.1/tcp/1", "--api", "127.0.0.1:2"]);
+    }
+}
