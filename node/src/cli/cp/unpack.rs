@@ -10,6 +10,8 @@ use std::{
 use anyhow::Context as _;
 use archive::{Entry, Kind};
 
+use crate::cli::written::Written;
+
 /// Bytes that are written at once.
 const BUFFER: usize = 256 << 10;
 
@@ -25,8 +27,9 @@ pub(super) fn unpack(
 ) -> anyhow::Result<()> {
     // The user's own link may be followed.
     let root = fs::canonicalize(root).unwrap_or_else(|_| root.to_owned());
+    let mut files = Written::default();
     archive::read(bytes, |mut entry| {
-        let written = write(&mut entry, top, &root);
+        let written = write(&mut entry, top, &root, &mut files);
         if let Some(reason) = written.with_context(|| format!("cannot copy {:?} to {}", entry.path, root.display()))? {
             leave_out(&entry.path, reason);
         }
@@ -50,7 +53,12 @@ fn path_of(root: &Path, inner: &Path) -> Option<PathBuf> {
 }
 
 /// Writes one entry; returns the reason if it is left out.
-fn write(entry: &mut Entry<'_>, top: Option<&Path>, root: &Path) -> io::Result<Option<&'static str>> {
+fn write(
+    entry: &mut Entry<'_>,
+    top: Option<&Path>,
+    root: &Path,
+    files: &mut Written,
+) -> io::Result<Option<&'static str>> {
     if entry.kind == Kind::Outside {
         return Ok(Some(LEADS_OUT));
     }
@@ -61,6 +69,12 @@ fn write(entry: &mut Entry<'_>, top: Option<&Path>, root: &Path) -> io::Result<O
     let old = fs::symlink_metadata(&path).ok();
     if entry.kind != Kind::Folder && old.as_ref().is_some_and(|old| !old.is_file() && !old.is_symlink()) {
         return Err(io::Error::other("a folder or special file with the same name already exists"));
+    }
+    if old.as_ref().is_some_and(|old| files.contains(&path, old)) {
+        return Err(io::Error::other(
+            "it would overwrite another copied file, because this disk ignores letter case in names: copy the two files \
+             separately, or to a case-sensitive disk",
+        ));
     }
     let make_way = || if old.is_some() { fs::remove_file(&path) } else { fs::create_dir_all(parent) };
     match &entry.kind {
@@ -89,6 +103,7 @@ fn write(entry: &mut Entry<'_>, top: Option<&Path>, root: &Path) -> io::Result<O
         }
         Kind::Special => return Ok(Some("it is a special file, such as a socket, pipe or device")),
     }
+    files.add(&path);
     Ok(None)
 }
 
@@ -143,6 +158,14 @@ mod tests {
         assert_eq!(fs::read_to_string(root.join("b/up/same")).unwrap(), "new");
         assert_eq!(fs::metadata(root.join("same")).unwrap().permissions().mode() & 0o7100, 0o100);
         assert_eq!(fs::metadata(&root).unwrap().permissions().mode() & 0o777, 0o700);
+    }
+
+    #[test]
+    fn two_files_with_one_place_fail_but_a_repeated_copy_does_not() {
+        let folder = tempfile::tempdir().unwrap();
+        let copy =
+            |count| unpack(&*archive(&[("a/b", EntryType::Regular, "")].repeat(count)), None, folder.path(), |_, _| ());
+        assert_eq!([1, 1, 2].map(|count| copy(count).is_ok()), [true, true, false]);
     }
 
     #[test]

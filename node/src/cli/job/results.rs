@@ -26,6 +26,7 @@ use super::{
     staging::{Staging, move_file},
     table::{self, Table},
 };
+use crate::cli::written::Written;
 
 /// The content of an entry in an archive.
 pub(super) enum Content<'a> {
@@ -129,6 +130,9 @@ impl Writer {
         }
         // A task's new folder is assembled elsewhere, so that it appears whole.
         let (mut assembled, mut folders) = (BTreeMap::new(), Vec::new());
+        let mut written = Written::default();
+        // If the disk takes a file and a folder for namesakes, the file can get another name.
+        self.staged.sort_by_key(|(_, staged)| matches!(staged, Staged::File(_)));
         for (to, staged) in std::mem::take(&mut self.staged) {
             if to.is_own && !assembled.contains_key(&to.folder) && !to.folder.exists() {
                 let path = self.staging.path_near(parent(&to.folder)).with_context(|| cannot_write(&to.folder))?;
@@ -145,7 +149,7 @@ impl Writer {
                     self.remarks.leave_out(&to.path());
                     Ok(())
                 }
-                Staged::File(from) | Staged::Link(from) => self.put(&from, root, &to, result),
+                Staged::File(from) | Staged::Link(from) => self.put(&from, root, &to, result, &mut written),
             }
             .with_context(|| cannot_write(&to.path()))?;
         }
@@ -174,7 +178,14 @@ impl Writer {
     }
 
     /// Moves a file or a link below `root`. It gets another name if the file there must stay.
-    fn put(&mut self, from: &Path, root: &Path, to: &Destination, result: &TaskResult) -> io::Result<()> {
+    fn put(
+        &mut self,
+        from: &Path,
+        root: &Path,
+        to: &Destination,
+        result: &TaskResult,
+        written: &mut Written,
+    ) -> io::Result<()> {
         if result.failure.is_some() {
             self.remarks.lacks_attributes |= attributes::mark_provisional(from, self.id).is_err();
         }
@@ -183,7 +194,8 @@ impl Writer {
             let path = root.join(&name);
             let is_outdated = to.replaces && conflicts == 0 && !attributes::has_changed_since(&old, self.began);
             let is_folder = old.is_dir() || path.is_dir() && !from.is_symlink();
-            if root == to.folder && !is_folder && (is_outdated || attributes::is_provisional(&path, self.id)) {
+            let may_go = root == to.folder && !is_folder && !written.contains(&path, &old);
+            if may_go && (is_outdated || attributes::is_provisional(&path, self.id)) {
                 break;
             }
             if is_same(from, &path) {
@@ -198,7 +210,9 @@ impl Writer {
         }
         self.remarks.beside.extend((conflicts > 0).then(|| to.folder.join(&name)));
         let path = root.join(name);
-        fs::create_dir_all(parent(&path)).and_then(|()| move_file(from, &path))
+        fs::create_dir_all(parent(&path)).and_then(|()| move_file(from, &path))?;
+        written.add(&path);
+        Ok(())
     }
 
     /// Writes the table of a job with many tasks.

@@ -157,3 +157,19 @@ fn damaged_result_writes_nothing() {
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
     }
 }
+
+#[test]
+fn two_files_of_a_result_with_one_place_are_both_kept() {
+    for has_failed in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        Fetch::new(directory.path(), "out", 1, 1).write(has_failed, &["out/a=lower", "out/a=upper"]);
+        assert_eq!(["out/a", "out/a.job"].map(|name| read(directory.path(), name)), ["lower", "upper"]);
+    }
+}
+
+#[test]
+fn file_makes_way_for_a_folder_with_the_same_place() {
+    let directory = tempfile::tempdir().unwrap();
+    Fetch::new(directory.path(), "out", 1, 1).write(false, &["out/build=rules", "out/build", "out/build/a=built"]);
+    assert_eq!(["out/build.job", "out/build/a"].map(|name| read(directory.path(), name)), ["rules", "built"]);
+}
