@@ -6,6 +6,7 @@ mod limits;
 mod pools;
 mod read_only;
 mod repair;
+mod without_proc;
 
 use std::{
     fs,
