@@ -8,6 +8,7 @@ use std::{
 };
 
 use anstyle::{AnsiColor, Style};
+use nix::unistd::{getpgid, getpgrp, getppid, getsid};
 use rustix::{
     event::{PollFd, PollFlags, poll},
     io::Errno,
@@ -85,6 +86,12 @@ pub(crate) fn confirm(question: &str) -> io::Result<bool> {
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;
     Ok(matches!(&*answer.trim().to_lowercase(), "y" | "yes"))
+}
+
+/// Returns whether a script runs this command, although it may have the script's terminal. Unlike an interactive shell, a script
+/// shares its process group with its commands. The first group of a session, as with `ssh -t HOST COMMAND`, doesn't count.
+pub(crate) fn is_in_script() -> bool {
+    getpgid(Some(getppid())) == Ok(getpgrp()) && getsid(None) != Ok(getpgrp())
 }
 
 /// Clears the screen and moves the cursor to the top.

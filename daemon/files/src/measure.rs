@@ -77,6 +77,9 @@ pub fn machine(data_dir: &Path, engine_free: Option<u64>) -> Result<Machine, Mea
     let error = |what| move |source: sysinfo::Error| MeasureError { what, source: source.into() };
     let mut system = System::new().map_err(error("memory"))?;
     system.refresh_memory();
+    if system.total_memory() == 0 {
+        return Err(MeasureError { what: "memory", source: "the system doesn't report its size".into() });
+    }
     let (cores, limits) = (cores(), Limits::read());
     // All of them, busy or not: the load of this moment, such as a build, says little about the next months.
     let cpu = (cores * 1000).min(limits.cpu.unwrap_or(u64::MAX));
@@ -167,7 +170,11 @@ fn whole_machine() -> Option<Resources> {
     let limits = Limits::read();
     let cpu = limits.cpu.unwrap_or(u64::MAX).min(cores() * 1000);
     let memory = limits.memory.unwrap_or(u64::MAX).min(system.total_memory()) / MEMORY_STEP * MEMORY_STEP;
-    Some(Resources { cpu: Quantity::millis(cpu), memory: Quantity::bytes(memory), ..Resources::default() })
+    (system.total_memory() > 0).then(|| Resources {
+        cpu: Quantity::millis(cpu),
+        memory: Quantity::bytes(memory),
+        ..Resources::default()
+    })
 }
 
 fn beyond(offered: impl IntoIterator<Item = Resources>, most: &Resources) -> Option<String> {
