@@ -80,7 +80,8 @@ fetch() {
     case $source in
         http://* | https://*)
             if has curl; then
-                curl --fail --silent --show-error --location --proto-redir "=https,${source%%:*}" --output "$work/$1" "$source"
+                curl --fail --silent --show-error --location --speed-limit 1 --speed-time 60 \
+                    --proto-redir "=https,${source%%:*}" --output "$work/$1" "$source"
             elif has wget; then
                 wget -q -O "$work/$1" "$source"
             else
