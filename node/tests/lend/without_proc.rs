@@ -6,9 +6,11 @@ use tombolo::sandbox::Sandbox;
 
 use super::Machine;
 use crate::{
-    containers::{IMAGE, create_image},
+    containers::{create_image, import},
     support::{self, page, text},
 };
+
+const IMAGE: &str = "without-proc:1";
 
 /// Returns a sandbox whose commands and daemons see neither; `None` if this user can't hide them.
 fn without_proc(usual: &Sandbox) -> Option<Sandbox> {
@@ -36,6 +38,7 @@ async fn borrower_joins_submits_runs_jobs_restarts_and_leaves() {
     mira.run(&["node", "start"]).await;
     assert!(mira.status().await["starts"].as_u64() > Some(1));
 
+    import(IMAGE, "sent from the borrower's engine\n");
     fs::write(usual.path().join("question"), "six times seven").unwrap();
     let job =
         format!("job run --image {IMAGE} --cpu 100m --in question --out-file answer -- busybox cp question answer");
