@@ -316,7 +316,7 @@ impl Auditor {
             // A running instance keeps its capacity until it is gone.
             for instance in world.instances(node) {
                 if !managers.rear.living().any(|allocation| allocation.id == instance.allocation) {
-                    let detail = format!("{instance} still runs, but its capacity was released");
+                    let detail = format!("{instance} is still running, but its capacity was released");
                     return failed("invariant 1", node, detail);
                 }
             }

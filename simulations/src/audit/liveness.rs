@@ -124,7 +124,7 @@ impl Liveness {
                 "liveness",
                 tracked.node,
                 format!(
-                    "workload {} of intent {intent} has no provider, and the node does not look for one",
+                    "workload {} of intent {intent} has no provider, and the node is not looking for one",
                     workload.name
                 ),
             )

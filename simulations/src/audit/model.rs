@@ -188,7 +188,14 @@ impl Model {
         let mut holds = self.nodes[node as usize].values().filter(|it| it.contract.is_none() && it.ended.is_none());
         match holds.find(|it| it.held_until.is_some_and(|until| now.since(until) > HOLD_GRACE)) {
             None => Ok(()),
-            Some(promise) => failed("holds", node, format!("overdue hold: {} of {}", promise.part, promise.flavour)),
+            Some(promise) => failed(
+                "holds",
+                node,
+                format!(
+                    "an expired reservation has not been released: {} of flavour {}",
+                    promise.part, promise.flavour
+                ),
+            ),
         }
     }
 

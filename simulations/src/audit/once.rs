@@ -45,7 +45,7 @@ impl Once {
         let has_run = self.started.get(name).is_some_and(|at| *at != node || !world.is_restored(node));
         // A worker may start again to hand over its results.
         if has_run && workload.restart == Restart::Never && !workload.image.has_worker() {
-            return failed("twice", node, format!("{name} starts again, though it may run only once"));
+            return failed("twice", node, format!("{name} was started again, although it must run at most once"));
         }
         Ok(())
     }

@@ -82,7 +82,7 @@ fn check_received(world: &World, receiver: NodeNo, sender: NodeNo) -> Checked {
         let used = managers.federation.taken(&world.domain_key(sender), zone);
         if !used.is_zero() {
             let detail = format!(
-                "partner {} still uses {used} of zone {zone} after the end of all workloads",
+                "partner {} is still using {used} of zone {zone} after all workloads have ended",
                 world.name(sender)
             );
             return failed("invariant 6", receiver, detail);

@@ -185,9 +185,9 @@ impl Parties {
         let is_live = back.as_ref().is_some_and(|back| back.state.is_live());
         if front.state.is_live() != is_live {
             let (ended, remaining) = if is_live {
-                ("the sold one", "its backing contract")
+                ("the resold contract", "its backing contract")
             } else {
-                ("the backing one", "the sold contract")
+                ("its backing contract", "the resold contract")
             };
             let detail = format!(
                 "resold contract {} and the contract that backs it must end together, but \
@@ -252,7 +252,8 @@ impl Parties {
             };
             if kind == OneSided::Lives && own.is_some() && both.into_iter().all(is_well) {
                 let detail = format!(
-                    "contract {contract} is live at only one of its parties, though they have long been in contact"
+                    "only one party considers contract {contract} to be in force, although the two \
+                     have had time to synchronise"
                 );
                 return failed("leftover", node, detail);
             }
@@ -263,7 +264,14 @@ impl Parties {
             // Only the time in which a node runs counts.
             if world.now().since(since.max(self.awake.get(&node).copied().unwrap_or_default())) > most {
                 let number = if kind == OneSided::Lives { "invariant 4" } else { "invariant 2" };
-                return failed(number, node, format!("one-sided contract {contract} ({kind:?}) for over {most}"));
+                return failed(
+                    number,
+                    node,
+                    format!(
+                        "the parties have disagreed about the status of contract {contract} ({kind:?}) for \
+                         over {most}"
+                    ),
+                );
             }
         }
         self.check_terms(world)
@@ -322,7 +330,11 @@ impl Parties {
         let lease = world.config(node).contract.lease;
         let overdue = contract.role == Side::Provider && now > contract.end + SLACK.plus(world.was_set(node));
         if overdue && now.since(world.jumped(node)) > lease.times(2).plus(SLACK) && managers.contract.unsettled() == 0 {
-            return failed("term", node, format!("contract {} is live after the end of its term", contract.id));
+            return failed(
+                "term",
+                node,
+                format!("contract {} is still in force after the end of its term", contract.id),
+            );
         }
         Ok(())
     }

@@ -72,7 +72,10 @@ impl PoolChecks {
             // The other side may have accepted a request that the operator has made here.
             let has_agreed = self.partners.contains(&(other, node));
             if !(has_agreed || is_invited(world, pool, node, other) || is_member(node) && is_member(other)) {
-                let detail = format!("{} has become a partner, but the two aren't both members", world.name(other));
+                let detail = format!(
+                    "{} has become a partner, although one of the two domains is not a member of the pool",
+                    world.name(other)
+                );
                 return failed("pool", node, detail);
             }
             self.partners.insert((node, other));
@@ -105,7 +108,7 @@ impl PoolChecks {
             && has_capacity(it)
             && self.exclusions.get(&(node, other)).is_some_and(|known| !known.running.contains(&id))
         {
-            "has started, although this node knew that one of the two is no longer a member"
+            "has started, although this node knew that one of the parties was no longer in the pool"
         } else {
             return Ok(());
         };
@@ -127,7 +130,14 @@ impl PoolChecks {
                 && let Some(left) = sales(world, managers, other).next()
             {
                 let (id, name) = (left.id, world.name(other));
-                return failed("pool", node, format!("contract {id} with {name} has outlasted the membership"));
+                return failed(
+                    "pool",
+                    node,
+                    format!(
+                        "contract {id} with {name} is still in force, although one of the parties is no \
+                         longer in the pool"
+                    ),
+                );
             }
         }
         Ok(())
@@ -170,7 +180,11 @@ pub(super) fn check_quiet(world: &World) -> Checked {
         let is_member =
             world.pool_membership(founder).is_some_and(|it| it.members.contains_key(&world.domain_key(node)));
         if is_member != must_be_member {
-            let detail = if is_member { "its removal was never decided" } else { "it was invited, but isn't a member" };
+            let detail = if is_member {
+                "this domain should have been removed from the pool, but is still a member"
+            } else {
+                "this domain was invited to the pool, but is not a member"
+            };
             return failed("pool", node, detail);
         }
     }
@@ -178,14 +192,18 @@ pub(super) fn check_quiet(world: &World) -> Checked {
         let Some(managers) = world.managers(node).filter(|_| node != lender.node) else { continue };
         let (name, are_members) = (world.name(lender.node), members.contains(&node) && members.contains(&lender.node));
         if are_members && !world.has_as_partner(node, lender.node) {
-            return failed("pool", node, format!("{name} is a member, too, but hasn't become a partner"));
+            return failed("pool", node, format!("{name} is in the same pool, but has not become a partner"));
         }
         let link = managers.federation.interconnect().link(&world.domain_key(lender.node));
         let offered = link.iter().flat_map(|link| link.offered().filter(|(zone, _)| link.granted(zone).is_some()));
         let usable: BTreeSet<_> = offered.map(|(zone, _)| zone).collect();
         let lent: BTreeSet<_> = lender.lent.iter().filter(|_| are_members).collect();
         if usable != lent {
-            return failed("pool", node, format!("it must have the zones {lent:?} of {name}, but has {usable:?}"));
+            return failed(
+                "pool",
+                node,
+                format!("this domain should have access to the zones {lent:?} of {name}, but has access to {usable:?}"),
+            );
         }
     }
     Ok(())

@@ -103,8 +103,10 @@ impl Promises {
                     let Some(contract) = signed.claimed() else { continue };
                     let Some(order) = contract.order.claimed() else { continue };
                     if contract.price.within(&order.ceiling) != Some(true) {
-                        let detail =
-                            format!("the price of {} exceeds the ceiling of {}", contract.price, order.ceiling);
+                        let detail = format!(
+                            "the contract's price of {} exceeds the buyer's maximum of {}",
+                            contract.price, order.ceiling
+                        );
                         return failed("price", node, detail);
                     }
                     returns = order.returns();
@@ -198,7 +200,8 @@ impl Promises {
             }
             let contract = world.managers(node).and_then(|managers| managers.contract.contract(&id));
             if contract.is_some_and(|it| it.state == contract::ContractState::Signed) && !self.clocks_off {
-                let detail = format!("contract {id} is live, although its buyer has not used it in time");
+                let detail =
+                    format!("contract {id} is still in force, although its buyer did not start using it in time");
                 return failed("activation", node, detail);
             }
         }

@@ -41,11 +41,11 @@ pub(super) fn check(world: &World, parties: &Parties, model: &Model) -> Checked 
             ("routers", world.routers(node)),
             ("instances", world.instances(node).count()),
             ("commands without a response", world.commands(node)),
-            ("requests of other nodes without a response", world.questions(node).saturating_sub(MAX_PENDING)),
+            ("unanswered requests from other nodes", world.questions(node).saturating_sub(MAX_PENDING)),
             ("intents", managers.orchestrator.intents().filter(|it| it.phase != Phase::Deleted).count()),
         ];
         if let Some((what, count)) = remaining.into_iter().find(|(_, count)| *count > 0) {
-            return failed("invariant 3", node, format!("{count} {what} left at the end"));
+            return failed("invariant 3", node, format!("{count} {what} remain at the end of the run"));
         }
         if world.count() <= MAX_COMPARED {
             check_memory(world, node).or_else(|what| failed("disk", node, what))?;

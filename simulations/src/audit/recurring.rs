@@ -50,7 +50,9 @@ impl Schedules {
                     Some(at) if going == 0 => {
                         format!("intent {intent} missed the run that was scheduled for timestamp {}", at.0)
                     }
-                    _ if view.runs.len() > 2 * kept => format!("intent {intent} keeps {} runs", view.runs.len()),
+                    _ if view.runs.len() > 2 * kept => {
+                        format!("intent {intent} has {} runs in its history, which exceeds its limit", view.runs.len())
+                    }
                     _ => continue,
                 };
                 // The manager acts in the event after the end of a run.

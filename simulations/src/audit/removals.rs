@@ -44,7 +44,7 @@ impl Removals {
             let id = world.id(removed);
             if let Some(what) = batch.outputs.iter().find_map(|output| dealing_with(output, &id)) {
                 let detail = format!(
-                    "the node {what} {}, although it knows that the latter was removed from its domain",
+                    "the node {what} {}, which it knows to have been removed from its domain",
                     world.name(removed)
                 );
                 return failed("removal", node, detail);
@@ -157,7 +157,7 @@ fn check_ended(world: &World, node: NodeNo, managers: &Managers, removed: NodeNo
     }
     let mut held = managers.contract.reservations(world.clock(node)).filter(|it| it.state == ReservationState::Held);
     if let Some(hold) = held.find(|it| it.buyer == id || it.seller == id) {
-        return failed("removal", node, format!("hold {} with the removed node {name} still exists", hold.id));
+        return failed("removal", node, format!("reservation {} with the removed node {name} still exists", hold.id));
     }
     Ok(())
 }

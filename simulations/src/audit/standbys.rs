@@ -120,7 +120,11 @@ impl Offer<'_> {
         for (guest, ..) in changes.noticed.iter().filter(|(it, cause, _)| self.has(it) && *cause == NoticeCause::Owner)
         {
             if self.book.base.holds(&taken.saturating_add(&guest.resources)).is_ok() {
-                return failed("preemption", self.node, format!("guest {} was preempted unnecessarily", guest.id));
+                return failed(
+                    "preemption",
+                    self.node,
+                    format!("the borrower's allocation {} was preempted unnecessarily", guest.id),
+                );
             }
         }
         Ok(())

@@ -154,7 +154,8 @@ impl Tasks {
         }
         let (least, most) = (job.confirmed.len(), job.reported.len());
         if !(least..=most).contains(&(succeeded as usize)) || succeeded + given_up > count {
-            let detail = format!("job {id} counts {succeeded} successes and {given_up} failures of {count} tasks");
+            let detail =
+                format!("job {id} counts {succeeded} successes and {given_up} failures among its {count} tasks");
             let detail = format!("{detail}, but it has confirmed {least} of {most} reported successes");
             return failed("tasks", node, detail);
         }

@@ -146,7 +146,9 @@ impl Usage {
             for key in sums.keys().chain(most.keys()) {
                 let [least, sum, most] = [&least, &sums, &most].map(|it| it.get(key).copied().unwrap_or_default());
                 if (0..sum.len()).any(|at| !(least[at]..=most[at]).contains(&sum[at])) {
-                    let detail = format!("the sums for {key:?} are {sum:?}, but must be from {least:?} to {most:?}");
+                    let detail = format!(
+                        "the usage totals for {key:?} are {sum:?}, but should be between {least:?} and {most:?}"
+                    );
                     return failed("usage", *node, detail);
                 }
             }

@@ -51,7 +51,11 @@ pub(super) fn check_quiet(world: &World) -> Checked {
         for (id, _) in governance.federations() {
             let is_late = |it: &Proposal| it.teller == world.id(node) && it.ends + COUNTED_WITHIN < world.clock(node);
             if governance.open(&id).any(|(_, proposal, ..)| is_late(proposal)) {
-                return failed("invariant 7", node, "the node has not counted the votes on an ended proposal");
+                return failed(
+                    "invariant 7",
+                    node,
+                    "voting on a proposal has ended, but the node has not counted the votes",
+                );
             }
             if let Ok(chronicle) = governance.chronicle(&id) {
                 known.entry(id).or_default().push((node, governance, chronicle.membership().clone()));

@@ -165,7 +165,7 @@ impl Watched {
         (self.costs.offers, self.costs.unused) = (self.costs.offers.max(offers), self.costs.unused.max(unused));
         let allowance = self.allowance(config);
         self.within("offers", offers, allowance.offers)?;
-        self.within("holds and unused contracts", unused, allowance.unused)
+        self.within("reservations and unused contracts", unused, allowance.unused)
     }
 
     const fn allowance(&self, Config { discovery, contract, .. }: &Config) -> Allowance {
@@ -181,6 +181,6 @@ impl Watched {
         if count <= most {
             return Ok(());
         }
-        Err(format!("the node keeps {count} {what} of {}; the limit is {most}", self.costs.node))
+        Err(format!("the node stores {count} {what} from {}, but the limit is {most}", self.costs.node))
     }
 }

@@ -47,7 +47,10 @@ impl FromStr for JobTrace {
             jobs.push(job.map_err(|why| PlanError(format!("line {line}: {why}")))?);
         }
         jobs.sort_by_key(|job| job.submitted);
-        let first = jobs.first().ok_or_else(|| PlanError("the file has no jobs".to_owned()))?.submitted;
+        let first = jobs
+            .first()
+            .ok_or_else(|| PlanError("the file has no jobs: add one line for each job below the header".to_owned()))?
+            .submitted;
         jobs.iter_mut().for_each(|job| job.submitted = job.submitted.minus(first));
         Ok(Self(jobs))
     }
@@ -99,7 +102,10 @@ mod tests {
         let error = |text: &str| text.parse::<JobTrace>().unwrap_err().0;
         assert!(error("").starts_with("cannot read the header"));
         assert!(error("submitted,group,seconds").starts_with("no column 'gpus' or 'cpus'"));
-        assert_eq!(error("submitted,group,gpus,seconds"), "the file has no jobs");
+        assert_eq!(
+            error("submitted,group,gpus,seconds"),
+            "the file has no jobs: add one line for each job below the header"
+        );
         for line in ["0,a,1", "0,a,1,1,200", "-1,a,1,1", "0,a,0,1", "0,a,0.5,1", "0,a,1,NaN", "1e99,a,1,1", "0,\"a,1,1"]
         {
             assert!(error(&format!("submitted,group,gpus,seconds\n{line}")).starts_with("line 2"), "{line}");

@@ -53,7 +53,9 @@ impl Users {
     pub(super) fn new(plan: &Plan, spec: &ReplaySpec, trace: &JobTrace, seed: u64) -> Result<Self, PlanError> {
         let cores = plan.nodes.iter().flat_map(|node| &node.offers).map(|offer| offer.base.cpu.to_millis() / 1000);
         let largest = cores.max().filter(|cores| *cores > 0);
-        let largest = largest.ok_or_else(|| PlanError("no machine has a whole core: raise 'cpu'".to_owned()))?;
+        let largest = largest.ok_or_else(|| {
+            PlanError("no machine offers a whole CPU core: set 'cpu' to at least 1 in a [[domains]] table".to_owned())
+        })?;
         let speed = u64::from(spec.speed.max(1));
         let mut rng = Rng::from_number(seed);
         let mut jobs = Vec::new();

@@ -97,10 +97,10 @@ impl Page<'_> {
             .text("Node", |it| text::escape(&it.node))
             .text("Misbehaviour", |it| it.kinds.join(", "))
             .number("Lowest rating", |it| it.rating.map_or_else(|| "—".to_owned(), text::three))
-            .number("Tried last by", |it| count(it.tried_last_by))
+            .number("Nodes that try it last", |it| count(it.tried_last_by))
             .number("Offers kept", |it| count(it.offers))
             .number("Unused orders", |it| count(it.unused))
-            .number("Their capacity", |it| text::percent(it.unused_share))
+            .number("Capacity of unused orders", |it| text::percent(it.unused_share))
             .number("Rows", |it| count(it.rows))
             .write(html);
     }

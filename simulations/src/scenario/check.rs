@@ -68,7 +68,7 @@ fn check_times(times: &[(&str, Option<Range<Span>>)]) -> Checked {
 
 fn share(path: &str, what: f64) -> Checked {
     // NaN is not in the range either.
-    ensure((0.0..=1.0).contains(&what), path, || format!("{what} is not a share from 0 to 1"))
+    ensure((0.0..=1.0).contains(&what), path, || format!("{what} is out of range: use a fraction between 0 and 1"))
 }
 
 fn percentage(percent: u64, most: u64) -> Checked {
@@ -131,7 +131,7 @@ impl Scenario {
     fn check_pool(&self, pool: &PoolSpec) -> Checked {
         at_most("domains", self.domain_count(), federation::MAX_POOL_MEMBERS as u64)?;
         ensure(self.partners == Partners::None, "partners", || {
-            "the members of a pool become partners by themselves: remove this key".to_owned()
+            "the members of a pool become partners automatically: remove this key".to_owned()
         })?;
         for (at, domains) in self.domains.iter().enumerate() {
             at_least(&format!("domains[{at}].supernodes"), domains.supernodes, 1)?;
@@ -142,7 +142,9 @@ impl Scenario {
         for (at, fault) in self.faults.iter().enumerate() {
             let interferes = matches!(fault.trouble, FaultKind::Deal | FaultKind::Propose | FaultKind::LostDisk);
             ensure(!interferes, &format!("faults[{at}].kind"), || {
-                "this kind would change the pool's members or loans: remove the fault, or [pool]".to_owned()
+                "this kind of fault would change the pool's members or loans: remove either the fault \
+                 or [pool]"
+                    .to_owned()
             })?;
         }
         within("pool.join-count", &pool.join_count, 1, u32::MAX)?;
@@ -185,7 +187,9 @@ impl Scenario {
     }
 
     fn check_domains(&self) -> Checked {
-        ensure(!self.domains.is_empty(), "domains", || "at least one domain is required".to_owned())?;
+        ensure(!self.domains.is_empty(), "domains", || {
+            "the scenario has no domains: add a [[domains]] table".to_owned()
+        })?;
         // Checked before the domains are created.
         at_most("domains", self.domain_count(), MAX_DOMAINS)?;
         at_most("domains", self.nodes(), MAX_NODES)?;
@@ -242,7 +246,9 @@ impl Scenario {
             self.check_name("from", from)?;
         }
         ensure(self.has_source(load), "from", || {
-            "the selected domains have no ordinary node that could submit these intents".to_owned()
+            "the selected domains have no ordinary nodes to submit these intents: set 'nodes' to at \
+             least 1 in one of them"
+                .to_owned()
         })?;
         let least = Quantity::millis(1);
         within("cpu", &load.cpu, least, MOST)?;
@@ -263,7 +269,10 @@ impl Scenario {
         let seconds = self.length.0 as f64 / 1000.0;
         let all: f64 = self.load.iter().map(|load| load.per_second * load.pattern.most() * seconds).sum();
         ensure(all <= MAX_INTENTS, "load", || {
-            format!("{all:.0} intents in the whole run exceed the maximum of {MAX_INTENTS:.0}")
+            format!(
+                "the run would submit up to {all:.0} intents, but the maximum is {MAX_INTENTS:.0}: reduce \
+                 'per-second' or 'length'"
+            )
         })
     }
 
@@ -294,7 +303,9 @@ impl Scenario {
             | FaultKind::Withdraw => {}
             FaultKind::Deal | FaultKind::Propose | FaultKind::Publish | FaultKind::HttpOutage => {
                 ensure(self.has_operator(&fault.who), "who", || {
-                    "none of these domains has a supernode as its first node, which this fault needs".to_owned()
+                    "this kind of fault acts on a domain's first supernode, but none is selected: \
+                     select a domain that has a supernode"
+                        .to_owned()
                 })?;
             }
             FaultKind::Remove => {
@@ -307,11 +318,15 @@ impl Scenario {
         }
         let whole = fault.cuts_whole_domains();
         ensure(!whole || self.domain_count() > 1, "who", || {
-            "the only domain cannot be cut off from others; use 'nodes', 'supernodes' or a single node".to_owned()
+            "this fault cuts off whole domains, but the scenario has only one: select 'nodes', \
+             'supernodes' or a single node"
+                .to_owned()
         })?;
         let times = match &fault.when {
             Schedule::At(at) => {
-                ensure(*at < self.length, "at", || format!("{at} is not before the run's end at {}", self.length))?;
+                ensure(*at < self.length, "at", || {
+                    format!("{at} is too late: choose a time before the run ends at {}", self.length)
+                })?;
                 1
             }
             Schedule::Every(pauses) => {
@@ -320,7 +335,9 @@ impl Scenario {
                 2 * self.length.0 / pauses.least.plus(pauses.most).0 + 1
             }
             Schedule::Rolling(from, pauses) => {
-                ensure(*from < self.length, "at", || format!("{from} is not before the run's end at {}", self.length))?;
+                ensure(*from < self.length, "at", || {
+                    format!("{from} is too late: choose a time before the run ends at {}", self.length)
+                })?;
                 within("rolling", pauses, Span::ZERO, MAX_LENGTH)?;
                 target_count.div_ceil(u64::from(fault.count))
             }
@@ -370,11 +387,16 @@ impl Scenario {
         match target {
             FaultTarget::Domain(name) => self.check_name("who", name)?,
             FaultTarget::Node(name) => ensure(target_count > 0, "who", || {
-                format!("unknown node '{name}'; names of nodes look like alpha/3, alpha-2/s1 or alpha/k1")
+                format!(
+                    "unknown node '{name}'; node names look like alpha/3, alpha-2/s1 (a supernode) or \
+                     alpha/k1 (a catalogue)"
+                )
             })?,
             FaultTarget::Anybody | FaultTarget::Nodes | FaultTarget::Supernodes | FaultTarget::Catalogues => {}
         }
-        ensure(target_count > 0, "who", || "no node matches".to_owned())?;
+        ensure(target_count > 0, "who", || {
+            "the scenario has no nodes of this kind: select other nodes, or add some to a [[domains]] table".to_owned()
+        })?;
         Ok((target_count, largest))
     }
 }
@@ -391,7 +413,8 @@ impl DomainSpec {
             && !FaultTarget::WORDS.contains(&name.as_str());
         ensure(is_name, "name", || {
             format!(
-                "invalid name '{name}': use lower-case letters, digits and inner hyphens, and none of {:?}",
+                "invalid name '{name}': use lower-case letters, digits and hyphens (not at the start \
+                 or end), and avoid the reserved names {:?}",
                 FaultTarget::WORDS
             )
         })?;

@@ -153,7 +153,7 @@ impl FaultTable {
             (Some(_), Some(_), _) => return Err(Invalid::new("every", "cannot be combined with 'at'")),
             (None, Some(_), Some(_)) => return Err(Invalid::new("rolling", "cannot be combined with 'every'")),
             (None, None, None) => {
-                return Err(Invalid::new("kind", "the time is missing: add 'at', 'every' or 'rolling'"));
+                return Err(Invalid::new("kind", "the fault has no start time: add 'at', 'every' or 'rolling'"));
             }
         };
         let Self { kind, latency, lost, twice, late, bandwidth, .. } = self;

@@ -144,9 +144,12 @@ fn errors_name_line_and_key() {
         ),
         (
             load.replace("second = 1\n", "second = 90000\n"),
-            "line 6, load: 54000000 intents in the whole run exceed the maximum of 5000000",
+            "line 6, load: the run would submit up to 54000000 intents, but the maximum is 5000000: ",
         ),
-        ("offering = 1.5".to_owned(), "line 6, domains[0].offering: 1.5 is not a share from 0 to 1"),
+        (
+            "offering = 1.5".to_owned(),
+            "line 6, domains[0].offering: 1.5 is out of range: use a fraction between 0 and 1",
+        ),
         ("count = 2000".to_owned(), "line 3, domains: 2000 exceeds the maximum of 1000"),
         (
             "count = 4294967295\nsupernodes = 4294967295".to_owned(),
@@ -166,25 +169,34 @@ fn errors_name_line_and_key() {
             "[[faults]]\nkind = \"crash\"\nat = \"1m\"".to_owned(),
             "line 7, faults[0].kind: 'crash' requires 'lasts', which is missing",
         ),
-        (crash.to_owned(), "line 7, faults[0].kind: the time is missing: add 'at', 'every' or 'rolling'"),
+        (crash.to_owned(), "line 7, faults[0].kind: the fault has no start time: add 'at', 'every' or 'rolling'"),
         (format!("{crash}at = \"1m\"\npercent = 1"), "line 10, faults[0].percent: 'crash' does not support 'percent'"),
         (format!("{crash}at = \"1m\"\nevery = \"1m\""), "line 10, faults[0].every: cannot be combined with 'at'"),
-        (format!("{crash}at = \"1h\""), "line 9, faults[0].at: 1h is not before the run's end at 10m"),
+        (
+            format!("{crash}at = \"1h\""),
+            "line 9, faults[0].at: 1h is too late: choose a time before the run ends at 10m",
+        ),
         (format!("{crash}every = \"0s\""), "line 9, faults[0].every: 0s is below the minimum of 1ms"),
         (
             format!("{crash}every = \"1ms\"\ncount = 400"),
             "line 10, faults[0].count: 400 exceeds 4, the number of nodes",
         ),
         (format!("{crash}at = \"1m\"\nwho = \"a/9\""), "line 10, faults[0].who: unknown node 'a/9'; "),
-        (format!("{crash}at = \"1m\"\nwho = \"catalogues\""), "line 10, faults[0].who: no node matches"),
+        (
+            format!("{crash}at = \"1m\"\nwho = \"catalogues\""),
+            "line 10, faults[0].who: the scenario has no nodes of this kind: ",
+        ),
         (format!("{crash}at = \"1m\"\ncount = \"some\""), "line 10, faults[0].count: expected a number or \"all\""),
-        (crash.replace("crash", "partition") + "at = \"1m\"", "line 6, faults[0].who: the only domain "),
+        (
+            crash.replace("crash", "partition") + "at = \"1m\"",
+            "line 6, faults[0].who: this fault cuts off whole domains",
+        ),
         (
             "[[faults]]\nkind = \"remove\"\nat = \"1m\"\nwho = \"a/s1\"".to_owned(),
             "line 9, faults[0].who: this selects only issuers (nodes that admit and remove members), \
              and an issuer cannot remove itself: select other nodes",
         ),
-        ("[hold]\nrunning = 2".to_owned(), "line 7, hold.running: 2 is not a share from 0 to 1"),
+        ("[hold]\nrunning = 2".to_owned(), "line 7, hold.running: 2 is out of range: use a fraction between 0 and 1"),
         ("name = \"b\"".to_owned(), "line 6: duplicate key"),
     ];
     let mut bad = Vec::new();

@@ -11,7 +11,7 @@ pub struct Indices(Vec<u32>);
 
 /// A text that is not a list of indices.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("'{0}' is not a list of numbers; write it like 0-12,40, or none")]
+#[error("'{0}' is not a list of numbers: use numbers and ranges such as 0-12,40, or the word 'none'")]
 pub struct ParseIndicesError(String);
 
 impl Indices {

@@ -43,7 +43,8 @@ impl World {
             }
             Output::FabricReply { ticket, response } => {
                 let Some(back) = self.node_mut(node).running.channel_requests.remove(&ticket) else {
-                    let detail = format!("second channel response: {:?}", response.answer);
+                    let detail =
+                        format!("the node responded twice to the same request on a channel: {:?}", response.answer);
                     return self.record_violation("answers", node, detail);
                 };
                 let (body, _) = self.body(*response);

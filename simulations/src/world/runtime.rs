@@ -82,7 +82,11 @@ impl World {
             Image::Oci(_) | Image::Component { .. } => return,
         }
         if !self.node_mut(node).running.instances.insert(instance.clone()) {
-            return self.record_violation("doers", node, format!("{instance} was started although it is running"));
+            return self.record_violation(
+                "doers",
+                node,
+                format!("{instance} was started although it was already running"),
+            );
         }
         self.start_instance(node, instance, workload, options);
     }

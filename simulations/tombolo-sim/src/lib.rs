@@ -379,7 +379,7 @@ impl Sim {
         }
         let count = seeds.end - seeds.start;
         if found.passed < count {
-            bail!("interrupted: all invariants held in {} of {count} runs", found.passed);
+            bail!("interrupted after {} of {count} runs; no check had failed", found.passed);
         }
         Ok(())
     }

@@ -54,11 +54,13 @@ pub(super) fn begin(scenario: &Scenario, seeds: &Range<u64>, trim: &Trim) -> io:
     let length = trim.length.unwrap_or(scenario.length);
     let seeds = match seeds.end - seeds.start {
         1 => format!("seed {}", seeds.start),
-        many => format!("{many} seeds from {} on", seeds.start),
+        many => format!("{many} seeds starting at {}", seeds.start),
     };
     terminal::print_line(&format!("{DIM}{} nodes, {length}, {seeds}{DIM:#}", thousands(nodes)))?;
     if trim.nodes.is_some_and(|wanted| u64::from(wanted) > nodes) {
-        terminal::eprint_line("note: this scenario has no more nodes: `--nodes` can only reduce their number");
+        terminal::eprint_line(
+            "note: `--nodes` is higher than the scenario's number of nodes: to add nodes, edit the scenario",
+        );
     }
     Ok(())
 }
@@ -99,8 +101,15 @@ pub(super) fn outcome(outcome: &Outcome) -> io::Result<()> {
         for it in costs.nodes.iter().take(MOST) {
             let rating = or_dash(it.rating.map(|rating| format!("{rating:.2}")).unwrap_or_default());
             let (node, kinds, share) = (clean(&it.node), it.kinds.join(", "), it.unused_share * 100.0);
-            let kept = format!("{} offers, {} unused orders ({share:.0} %), {} rows", it.offers, it.unused, it.rows);
-            row("", &format!("{node} ({kinds}): rated {rating}, tried last by {}; {kept}", it.tried_last_by))?;
+            let kept = format!(
+                "other nodes store up to {} of its offers, {} unused orders ({share:.0} % of capacity) \
+                 and {} database rows",
+                it.offers, it.unused, it.rows
+            );
+            row(
+                "",
+                &format!("{node} ({kinds}): lowest rating {rating}, tried last by {} nodes; {kept}", it.tried_last_by),
+            )?;
         }
     }
     if measures.bytes_per_node > 0 {
@@ -140,7 +149,7 @@ pub(super) fn shrunk(scenario: &Scenario, seed: u64, shrunk: &Shrunk) -> io::Res
         let (nodes, acts, arrivals) = (size.nodes, size.acts, size.arrivals);
         format!("{nodes} nodes, {}, {acts} faults, {arrivals} intents", size.length)
     };
-    let end = if shrunk.done { "" } else { "; stopped at the limit" };
+    let end = if shrunk.done { "" } else { "; the search for a smaller run stopped early" };
     row("before", &size(&shrunk.from))?;
     row("after", &format!("{} ({} runs{end})", size(&shrunk.to), shrunk.runs))?;
     let Ok(plan) = Plan::new(scenario, seed, &shrunk.trim) else { return Ok(()) };
@@ -193,12 +202,20 @@ fn describe_fault(plan: &Plan, act: &simulations::plan::FaultAct) -> String {
         if more == 0 { named.join(", ") } else { format!("{} and {more} more", named.join(", ")) }
     };
     match act {
-        FaultAct::Partition { side, lasts } => format!("{} cut off for {}", some(side), short(*lasts)),
+        FaultAct::Partition { side, lasts } => {
+            format!("a network partition cuts off {} for {}", some(side), short(*lasts))
+        }
         FaultAct::Hold { side, lasts } => format!("messages of {} are delayed for {}", some(side), short(*lasts)),
-        FaultAct::Line { nodes, lasts, .. } => format!("bad connections at {} for {}", some(nodes), short(*lasts)),
-        FaultAct::Crash { node, back_after } => format!("{} crashes, back after {}", one(node), short(*back_after)),
+        FaultAct::Line { nodes, lasts, .. } => {
+            format!("the connections of {} are degraded for {}", some(nodes), short(*lasts))
+        }
+        FaultAct::Crash { node, back_after } => {
+            format!("{} crashes, and restarts after {}", one(node), short(*back_after))
+        }
         FaultAct::Bounce { node } => format!("{} is restarted", one(node)),
-        FaultAct::Leave { node, back_after } => format!("{} leaves, back after {}", one(node), short(*back_after)),
+        FaultAct::Leave { node, back_after } => {
+            format!("{} leaves, and returns after {}", one(node), short(*back_after))
+        }
         FaultAct::Sleep { node, lasts } => format!("{} sleeps for {}", one(node), short(*lasts)),
         FaultAct::Return { node } => format!("{} comes back if it has left", one(node)),
         FaultAct::Skew { node, ahead, lasts } => {

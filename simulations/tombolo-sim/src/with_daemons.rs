@@ -62,7 +62,7 @@ pub(super) async fn run_with_daemons(
     }
     super::check_violations(&outcome)?;
     if interrupted.get() {
-        anyhow::bail!("interrupted: all invariants held so far");
+        anyhow::bail!("interrupted; no check had failed");
     }
     if json { Ok(()) } else { Ok(show::print_passed(1)?) }
 }

@@ -74,8 +74,10 @@ pub(super) fn check(world: &World, counted: &BTreeMap<NodeNo, Counted>) -> Check
                 let sums = sums.with(world, with).remove(&month).unwrap_or_default();
                 if agreed.as_flattened().iter().zip(sums.as_flattened()).any(|(agreed, sum)| agreed > sum) {
                     let (side, with) = (world.name(side), world.name(with));
-                    let detail =
-                        format!("{side} has counted {sums:?} with {with} in {month}, but {agreed:?} is agreed");
+                    let detail = format!(
+                        "{side} recorded usage of {sums:?} with {with} in {month}, but the receipt \
+                         shows {agreed:?} as agreed"
+                    );
                     return failed("usage", node, detail);
                 }
             }
@@ -89,8 +91,10 @@ pub(super) fn check(world: &World, counted: &BTreeMap<NodeNo, Counted>) -> Check
                 let signed = signed.get(&(other, month));
                 if signed != Some(&sums) {
                     let name = world.name(other);
-                    let detail =
-                        format!("it has counted {sums:?} with {name} in {month}, but its receipt has {signed:?}");
+                    let detail = format!(
+                        "this node recorded usage of {sums:?} with {name} in {month}, but its receipt \
+                         shows {signed:?}"
+                    );
                     return failed("usage", node, detail);
                 }
             }

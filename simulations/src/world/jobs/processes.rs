@@ -134,7 +134,7 @@ impl World {
         if let Some(job) = once
             && !self.jobs.begun.insert((job.clone(), task))
         {
-            let detail = format!("task {task} of {job} starts again, though it may run only once");
+            let detail = format!("task {task} of {job} was started again, although it must run at most once");
             self.record_violation("twice", node, detail);
         }
     }

@@ -189,7 +189,15 @@ impl Auditor {
                 let (base, taken) = (flavour.characteristics.base.0.of(resource), taken.of(resource));
                 let available = flavour.available.0.of(resource);
                 if taken > base {
-                    self.report(1, node, at, format!("flavour {}: {resource} {taken} taken of {base}", flavour.id));
+                    self.report(
+                        1,
+                        node,
+                        at,
+                        format!(
+                            "flavour {}: the allocated {resource} ({taken}) exceeds the total of {base}",
+                            flavour.id
+                        ),
+                    );
                 } else if available.checked_add(taken).is_none_or(|sum| sum > base) {
                     let what = format!(
                         "flavour {}: the available {resource} ({available}) plus the allocated \

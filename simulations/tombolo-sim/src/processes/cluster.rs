@@ -109,7 +109,9 @@ impl DaemonCluster {
                 let domain = usize::try_from(*domain).ok().and_then(|at| plan.domains.get(at));
                 domain.map(|domain| domain.name.clone()).context("a partnership names an unknown domain")
             };
-            let (one, other) = first(a).zip(first(b)).context("each partner needs a supernode")?;
+            let (one, other) = first(a).zip(first(b)).context(
+                "a partner domain has no supernode: set 'supernodes' to at least 1 in its [[domains]] table",
+            )?;
             self.sandbox.make_partners(one, other, &name(b)?, &name(a)?).await?;
         }
         Ok(())

@@ -161,7 +161,7 @@ impl<'a> Observer<'a> {
                 return Some((tables, start_number));
             }
             Ok(Err(error)) => self.report_unresponsive(&mut watch, node, start_number, &format!("{error:#}")).await,
-            Err(_) => self.report_unresponsive(&mut watch, node, start_number, "it does not answer").await,
+            Err(_) => self.report_unresponsive(&mut watch, node, start_number, "it is not responding").await,
         }
         None
     }
@@ -169,7 +169,7 @@ impl<'a> Observer<'a> {
     /// Reports a daemon that failed to respond, unless it turns out to have ended.
     async fn report_unresponsive(&self, watch: &mut DaemonWatch, node: usize, start_number: u32, what: &str) {
         if timeout(IDLE_INTERVAL, watch.while_up(start_number, std::future::pending::<()>())).await.is_err() {
-            self.report("daemon", node, format!("its tables can't be read: {what}"));
+            self.report("daemon", node, format!("cannot read the daemon's state: {what}"));
         }
     }
 

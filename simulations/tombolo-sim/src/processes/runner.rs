@@ -197,7 +197,7 @@ impl<'a> PlanRun<'a> {
             if let Some(refused) = result.as_ref().err().and_then(|error| error.downcast_ref::<ApiError>())
                 && refused.reason == "Malformed"
             {
-                observer.report("plan", node, format!("intent {name} is none: {}", refused.detail));
+                observer.report("plan", node, format!("intent {name} was rejected as invalid: {}", refused.detail));
             }
             observer.users().record_response(&name, result, observer.age());
         })
@@ -374,7 +374,7 @@ async fn end_and_audit(observer: &Observer<'_>, nodes: &mut [Node]) -> anyhow::R
 async fn audited(observer: &Observer<'_>, node: usize, ledger: &Path, against: Option<&PathBuf>) -> anyhow::Result<()> {
     let (ledger, other) = (ledger.to_owned(), against.cloned());
     let report = tokio::task::spawn_blocking(move || audit::audit(&ledger, other.as_deref())).await?;
-    let against = against.map(|other| format!("against {}: ", other.display())).unwrap_or_default();
+    let against = against.map(|other| format!("when compared with {}: ", other.display())).unwrap_or_default();
     match report {
         Ok(report) if report.ok => {}
         Ok(report) => observer.report("audit", node, format!("{against}{}", report.problems.join("; "))),

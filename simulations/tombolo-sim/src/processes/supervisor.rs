@@ -277,7 +277,7 @@ impl SupervisedDaemon {
         self.held = false;
         self.set_state(DaemonState::Down);
         let how = status.map_or_else(|error| error.to_string(), |status| status.to_string());
-        self.find(format!("the daemon ended by itself ({how}): {}", self.node.log()));
+        self.find(format!("the daemon exited unexpectedly ({how}): {}", self.node.log()));
     }
 
     fn set_state(&self, state: DaemonState) {

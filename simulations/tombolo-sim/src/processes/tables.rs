@@ -60,9 +60,12 @@ impl Tables {
         let allocation = || allocation().map(|it| format!("allocation {} ({}) is still {}", it.id, it.kind, it.status));
         let short = || self.flavours.iter().find(|it| it.available != it.characteristics.base);
         let short = || {
-            short().map(|it| format!("flavour {}: {} available of {}", it.id, it.available, it.characteristics.base))
+            short().map(|it| {
+                format!("flavour {}: only {} of {} is available", it.id, it.available, it.characteristics.base)
+            })
         };
-        let router = || (!self.routers.is_empty()).then(|| format!("{} routers are still there", self.routers.len()));
+        let router =
+            || (!self.routers.is_empty()).then(|| format!("{} routers have not been removed", self.routers.len()));
         contract.or_else(hold).or_else(allocation).or_else(short).or_else(router)
     }
 }
