@@ -71,8 +71,8 @@ fn unread_image(container: &Container, layout: &Layout) -> String {
     let effect = if kept.any(|(name, _)| *name == container.name) {
         "ignores the image's HEALTHCHECK: declare the health check yourself if you need it"
     } else {
-        "ignores the image's HEALTHCHECK, and may lose the files in its VOLUMEs: if you need the health check or the \
-         volumes, declare them yourself"
+        "ignores the image's HEALTHCHECK, and may lose the files in its VOLUMEs: declare the ones that you need, or \
+         send the image from your machine by putting docker-daemon: before its name"
     };
     format!("the provider can't read the configuration of image '{}', so it {effect}", container.image)
 }
