@@ -160,7 +160,7 @@ impl Intent {
         if self.within.is_some() {
             return wrong(
                 "within",
-                "a job with tasks buys its own capacity, so it cannot use another intent's capacity",
+                "a job with tasks can't run on capacity that was reserved in advance: remove 'within'",
             );
         }
         component.check_job(&format!("spec.workloads[{at}]"), tasks)
