@@ -11,12 +11,15 @@ from . import command
 from .results import ARCHIVE
 from .steps import Step, Workflow, needs_snakemake, outputs
 from .survey import REPORT
+from .undeclared import CHANGES
 
 SCRIPT = "step.sh"
 TEMPLATE = """set -e
-command -v tar >/dev/null || {{ echo 'the image has no tar: install it there' >&2; exit 127; }}
+for tool in tar stat; do
+    command -v $tool >/dev/null || {{ echo "the image has no $tool: install it there" >&2; exit 127; }}
+done
 # An interrupted step starts afresh.
-rm -rf work {archive}
+rm -rf work before not-sent changes {changes} {archive}
 : >{report}
 mkdir work
 cd work
@@ -34,6 +37,7 @@ for path do
     [ ! -e "$path" ] || set -- "$@" "$path"
 done
 [ $# = 0 ] || tar -chf ../{archive} "$@"
+sh ../survey.sh changes
 exit $status
 """
 
@@ -47,6 +51,7 @@ def write(folder: Path, step: Step, workflow: Workflow, inputs: list[Path]) -> N
         unpack.append(f"ln ../files/{number} {literal(file)}")
     script = TEMPLATE.format(
         archive=ARCHIVE,
+        changes=CHANGES,
         report=REPORT,
         keep_incomplete="true" if workflow.execution_settings.keep_incomplete else "false",
         unpack="\n".join(unpack),

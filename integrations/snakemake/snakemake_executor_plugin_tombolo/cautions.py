@@ -7,17 +7,33 @@ from pathlib import Path
 
 from .steps import Step, Workflow, members, needs_snakemake
 from .survey import Findings, Survey, some
+from .undeclared import Changes
 
 # Snakemake imports its plugins before it reads the Snakefile.
 FIRST_ENVIRONMENT = dict(os.environ)
 MACHINE_VARIABLES = re.compile(r"HOME|HOSTNAME|PATH|(OLD)?PWD|SHELL|USER|_|TE?MP(DIR)?|\w+_NUM_THREADS|TOMBOLO_\w+")
 # These commands skip links, so the survey can't see what they miss.
 SEARCHES = re.compile(r"\b(?:find|du|rg|grep(?= [^|;&\n]*(?<= )-\w*r)) ([^|;&\n)]*)")
+# How shells, Python, R, Perl and Julia read a variable.
+VARIABLES = re.compile(r"""(?:\$ENV\{|\$\{*|(?:environ(?:\.get)?|getenv|ENV)[\[(])["']?(\w+)""")
+SCRIPT_SUFFIXES = {".sh", ".bash", ".py", ".r", ".rmd", ".pl", ".jl"}
+
+
+def code(step: Step, inputs: set[Path]) -> Iterator[str]:
+    """Yields the body of a rule, and the scripts that it names."""
+    body = step.shellcmd or step.rule.run_func_src or ""
+    yield body
+    names = set(re.findall(r"[\w.+-]+", body))
+    if step.is_script:
+        names.add(Path(step.format_wildcards(str(step.rule.script))).name)
+    for file in inputs:
+        if file.name in names and file.suffix.lower() in SCRIPT_SUFFIXES and file.is_file():
+            yield file.read_text(errors="replace")
 
 
 def before(step: Step, workflow: Workflow, survey: Survey) -> Iterator[str]:
-    command = "\n".join(it.shellcmd or "" for it in members(step))
-    mentioned = {it for it in re.findall(r"\$\{?(\w+)", command) if it in os.environ}
+    command = "\n".join(text for it in members(step) for text in code(it, survey.inputs))
+    mentioned = {it for it in VARIABLES.findall(command) if it in os.environ}
     assigned = {name for name, value in os.environ.items() if FIRST_ENVIRONMENT.get(name) != value}
     wanted = mentioned - assigned if needs_snakemake(step) else mentioned | assigned
     # They may hold secrets, so only the user can decide to send them.
@@ -31,7 +47,17 @@ def before(step: Step, workflow: Workflow, survey: Survey) -> Iterator[str]:
 
 
 def after(findings: Findings) -> Iterator[str]:
-    if findings.changed:
-        yield f"changes to undeclared files are lost ({some(findings.changed)}): add those that you need to `output:`"
     if not findings.reliable:
         yield "cannot check whether the step has used files that weren't sent: make sure that its `input:` is complete"
+
+
+def about(changes: Changes, kept: Path) -> Iterator[str]:
+    if changes.replaced:
+        yield (
+            f"the step has rewritten undeclared files without seeing their contents ({some(changes.replaced)}): "
+            f"declare them in `output:` or `log:`; earlier versions that differ are in {kept}"
+        )
+    if changes.unsafe:
+        yield f"undeclared files that could run as code ({some(changes.unsafe)}) are in {kept}: check and move them"
+    if changes.links:
+        yield f"undeclared links that don't lead to a file aren't copied ({some(changes.links)}): create them locally"

@@ -1,7 +1,6 @@
 """Connects Snakemake's scheduler to Tombolo, with a thread for each running step."""
 
 import os
-import re
 import shutil
 import signal
 import threading
@@ -10,17 +9,19 @@ from typing import Any
 from snakemake_interface_common.exceptions import WorkflowError
 from snakemake_interface_executor_plugins.executors.base import AbstractExecutor, SubmittedJobInfo
 
-from . import bundle, cautions, inputs, options, results, steps, watchdog
+from . import bundle, cautions, inputs, options, results, steps, undeclared, watchdog
 from .job import Job, ask_node
 from .steps import Step, Workflow
 from .survey import Survey, some
 
+# Tombolo couldn't complete the job, and its last line says why.
+INCOMPLETE = 125
 REMEDIES = {
     -signal.SIGKILL: "check that your node is running",
     124: "raise the rule's `runtime`",
+    INCOMPLETE: "adjust the rule's threads or resources if the step didn't fit",
     137: "raise the rule's `mem_mb` if it ran out of memory",
 }
-TOO_LARGE = "unless another lender has room, press Ctrl-C and lower the rule's threads or resources"
 
 
 class Executor(AbstractExecutor):
@@ -94,22 +95,31 @@ class Executor(AbstractExecutor):
 
     def complete(self, step: Step, job: Job, arguments: list[str], survey: Survey) -> str | None:
         """Runs the job and installs its results. Returns the reason if it has failed."""
-
-        def show(line: str) -> None:
-            self.logger.info(line)
-            if line.startswith(f"{job.name}: ") and (reasons := re.findall("the job is too large[^;]*", line)):
-                self.warn(step, "; ".join([*reasons, TOO_LARGE]))
-
-        code = job.run(arguments, show)
+        code = job.run(arguments, self.logger.info)
         if job.cancelled:
             return None
-        problems = []
+        problems = [job.last_line] if code == INCOMPLETE else []
         if code:
             problems.append(f"exited with code {code}: {REMEDIES.get(code, 'see its output above, and its logs')}")
         findings = survey.read(job.folder)
-        if findings.used:
+        changes = undeclared.receive(job.folder, survey.inputs, survey.folders, job.kept)
+        for caution in cautions.about(changes, job.kept):
+            self.warn(step, caution)
+        if changes.edited:
+            copies = f"; the changed files are in {job.kept}" if changes.edited & changes.written else ""
             problems.append(
-                f"the step has tried to use files that weren't sent ({some(findings.used)}): "
+                f"the step has changed or deleted its input ({some(changes.edited)}), but your files are untouched: "
+                f"let it work on a copy, use temp() to delete files, or {steps.RUN_LOCALLY}{copies}"
+            )
+        if changes.conflicting:
+            problems.append(
+                "the step would overwrite files that it didn't get, or write to a read-only folder "
+                f"({some(changes.conflicting)}): move yours away, or declare them in `output:` or `log:`; "
+                f"its versions are in {job.kept}"
+            )
+        if used := survey.used(findings, changes):
+            problems.append(
+                f"the step has tried to use files that weren't sent ({some(used)}): "
                 "add them to `input:` or --tombolo-send, or move them away if they are left over from an earlier run"
             )
         results.receive(job.folder, step, not problems, self.workflow.execution_settings.keep_incomplete)

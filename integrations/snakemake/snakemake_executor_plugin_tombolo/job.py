@@ -12,6 +12,7 @@ from snakemake_interface_common.exceptions import WorkflowError
 from .bundle import SCRIPT
 from .results import ARCHIVE
 from .survey import REPORT
+from .undeclared import CHANGES
 
 # Seconds. A healthy node responds at once, even on a busy machine.
 NODE_TIMEOUT = 60
@@ -26,6 +27,8 @@ class Job:
         self.folder = Path(".snakemake/tombolo", self.name).absolute()
         self.bundle = self.folder / "bundle"
         self.log = Path(".snakemake/tombolo", f"{self.name}.log")
+        self.kept = self.log.with_suffix(".kept")
+        self.last_line = ""
         self.cancelled = False
         self._process: subprocess.Popen[str] | None = None
         self._lock = threading.Lock()
@@ -33,7 +36,7 @@ class Job:
     def run(self, options: list[str], show: Callable[[str], None]) -> int:
         """Waits for the job, and returns its exit code. The results arrive in `folder`."""
         files = [f"--in={self.bundle.name}", "--follow-links", "--shared-folder"]
-        files += [f"--out-file={it}" for it in (ARCHIVE, REPORT)]
+        files += [f"--out-file={it}" for it in (ARCHIVE, CHANGES, REPORT)]
         with self._lock:
             if self.cancelled:
                 return 1
@@ -52,7 +55,7 @@ class Job:
                 # `delete` follows this advice for the user.
                 if line.startswith(f"{self.name}: not removed"):
                     continue
-                text = CONTROLS.sub("", line)
+                text = self.last_line = CONTROLS.sub("", line)
                 print(text, file=log)
                 show(text)
         return process.returncode

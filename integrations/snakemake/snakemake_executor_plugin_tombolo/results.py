@@ -46,16 +46,12 @@ def receive(folder: Path, step: Step, succeeded: bool, keep_incomplete: bool) ->
         file.touch()
 
 
-def unpack(archive: Path, folder: Path, declared: set[Path]) -> None:
+def unpack(archive: Path, folder: Path, declared: set[Path], refused: set[str] = TRUSTED_NAMES) -> None:
     with tarfile.open(archive, "r:") as entries:
         for entry in entries:
             path = Path(entry.name)
             root = next((it for it in (path, *path.parents) if it in declared), None)
-            if (
-                root is None
-                or ".." in path.parts
-                or TRUSTED_NAMES & {it.lower() for it in path.relative_to(root).parts}
-            ):
+            if root is None or ".." in path.parts or refused & {it.lower() for it in path.relative_to(root).parts}:
                 raise WorkflowError(f"{entry.name!r} isn't safe to accept from a provider: omit it, or {RUN_LOCALLY}")
             target = folder / path
             target.parent.mkdir(parents=True, exist_ok=True)

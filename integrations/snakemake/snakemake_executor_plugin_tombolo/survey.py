@@ -2,76 +2,84 @@
 
 In the folders that a step gets, a broken link stands in for each file or folder that isn't sent. Patterns therefore
 match the same names as in a local run. Following a link changes its access time, even if the program ignores the error.
+Writing to a link creates its target, outside the working folder.
 """
 
 import os
 import re
 import shutil
 import tarfile
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from shlex import quote
 
+from . import undeclared
 from .steps import Step, members
 
 REPORT = "survey"
 PROBE = Path(".snakemake/probe")
-NOWHERE = "/not-sent/by-tombolo"
+BOOKKEEPING = {".snakemake", ".snakemake_timestamp", "__pycache__"}
 NAMES_SHOWN = 5
-
-
-class Entry(NamedTuple):
-    is_link: bool
-    accessed: str
-    version: str
 
 
 @dataclass
 class Findings:
     reliable: bool
-    used: set[Path]
-    changed: set[Path]
+    followed: set[Path]
 
 
 class Survey:
     def __init__(self, step: Step, inputs: list[Path]) -> None:
         self.products = {Path(it) for one in members(step) for it in (*one.output, *one.log, one.benchmark) if it}
-        known = {*inputs, *self.products}
-        folders = {Path(), *(folder for path in known for folder in path.parents)}
-        self.unsent = {it for folder in folders for it in children(folder) if self.matters(it)} - known - folders
+        self.inputs = set(inputs)
+        self.folders = {Path(), *(folder for path in (*inputs, *self.products) for folder in path.parents)}
+        self.folders.update(filter(Path.is_dir, inputs))
+        with undeclared.LOCK:
+            self.unsent = {it for folder in self.folders for it in self.unsent_in(folder)}
+        self.empty = set(filter(is_empty_folder, self.unsent))
         # Snakemake follows every link while it sets up a full shadow.
         self.possible = all(it.rule.shadow_depth != "full" for it in members(step))
 
-    def matters(self, path: Path) -> bool:
-        """Many tools look for hidden settings and write caches, and work just as well without them."""
-        hidden = any(it.startswith(".") or it == "__pycache__" for it in path.parts)
-        return not hidden and self.products.isdisjoint((path, *path.parents))
+    def unsent_in(self, folder: Path) -> Iterator[Path]:
+        for path in children(folder):
+            is_sent = path in self.inputs or path in self.folders
+            if is_sent or path.name in BOOKKEEPING or not self.products.isdisjoint((path, *path.parents)):
+                continue
+            # Later steps must be able to add to a folder that an earlier one has created.
+            if path.is_dir() and undeclared.has_come_back(path) and not is_empty_folder(path):
+                yield from self.unsent_in(path)
+            else:
+                yield path
 
     def write(self, bundle: Path) -> None:
         shutil.copy(Path(__file__).with_suffix(".sh"), bundle)
+        names = "|".join(quote(f"./{it}") for it in self.products) or "''"
+        function = f"is_declared() {{ case $1 in {names}) true ;; *) false ;; esac; }}\n"
+        (bundle / "declared.sh").write_text(function, errors="surrogateescape")
         with tarfile.open(bundle / "stand-ins.tar", "w", format=tarfile.GNU_FORMAT) as archive:
-            for path in (*sorted(self.unsent), PROBE) if self.possible else ():
+            for number, path in enumerate((*sorted(self.unsent), PROBE)) if self.possible else ():
                 entry = tarfile.TarInfo(str(path))
-                if is_empty_folder(path):
+                if path in self.empty:
                     entry.type, entry.mode = tarfile.DIRTYPE, 0o755
                 else:
-                    entry.type, entry.linkname = tarfile.SYMTYPE, NOWHERE
+                    entry.type, entry.linkname = tarfile.SYMTYPE, "../" * len(path.parts) + f"not-sent/{number}"
                 archive.addfile(entry)
 
     def read(self, folder: Path) -> Findings:
         report = folder / REPORT
         first, ended, second = os.fsdecode(report.read_bytes() if report.exists() else b"").partition("\nafter\n")
-        before, after = entries(first if ended else ""), entries(second)
-        kept = {it for it in before.keys() & after.keys() if before[it].version == after[it].version}
-        followed = {it for it in kept if before[it].is_link and before[it].accessed != after[it].accessed}
-        changed = set(filter(self.matters, {*before, *after} - kept))
-        return Findings(PROBE in followed, followed & self.unsent, changed)
+        before, after = access_times(first if ended else ""), access_times(second)
+        followed = {it for it in before.keys() & after.keys() if before[it] != after[it]}
+        return Findings(PROBE in followed, followed & self.unsent)
+
+    def used(self, findings: Findings, changes: undeclared.Changes) -> set[Path]:
+        deleted = {it for it in self.unsent - self.empty if not changes.deleted.isdisjoint((it, *it.parents))}
+        return (findings.followed - changes.written) | deleted
 
 
-def entries(text: str) -> dict[Path, Entry]:
-    lines = re.findall(r"^(\S)\S+ (\S+) (\S+ \d+) \./(.+)", text, re.MULTILINE)
-    return {Path(name): Entry(kind == "l", accessed, version) for kind, accessed, version, name in lines}
+def access_times(text: str) -> dict[Path, str]:
+    return {Path(name): time for time, name in re.findall(r"^(\d+) \./(.+)", text, re.MULTILINE)}
 
 
 def children(folder: Path) -> list[Path]:

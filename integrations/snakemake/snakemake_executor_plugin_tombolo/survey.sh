@@ -1,13 +1,81 @@
 # shellcheck shell=sh
-# Records the files of the working folder `before` or `after` a step. survey.py explains why.
-exec 2>/dev/null
-if [ "$1" = before ]; then
-    tar -xkf ../stand-ins.tar
-    find . -type l -exec touch -h -t 200001010000 {} +
-else
+# Records the working folder `before` and `after` a step for survey.py, and collects its `changes` for undeclared.py.
+set -e
+
+# Calls the function $1 with each entry of the folder $2. Unlike a list from `find`, this is safe for any name.
+each() {
+    for path in "$2"/* "$2"/.[!.]* "$2"/..?*; do
+        case $path in ./.snakemake | */__pycache__) continue ;; esac
+        if exists "$path" && ! is_declared "$path"; then "$1" "$path"; fi
+    done
+}
+
+exists() { [ -L "$1" ] || [ -e "$1" ]; }
+is_folder() { [ ! -L "$1" ] && [ -d "$1" ]; }
+version() { stat -L -c '%i %s %y' "$1"; }
+list_links() { find . -type l -exec stat -c '%X %n' {} + >>../survey 2>/dev/null || true; }
+
+remember() {
+    if is_folder "$1"; then
+        mkdir "../before/$1"
+        each remember "$1"
+    else
+        if [ -f "$1" ]; then version "$1"; else echo; fi >"../before/$1"
+    fi
+}
+
+note() {
+    mkdir -p "../changes/$1/${2%/*}"
+    : >"../changes/$1/$2"
+}
+
+collect_written() {
+    old=absent
+    [ ! -f "../before/$1" ] || read -r old <"../before/$1"
+    if is_folder "$1"; then
+        [ -d "../before/$1" ] || mkdir -p "../changes/written/$1"
+        each collect_written "$1"
+    elif [ -f "$1" ]; then
+        [ "$(version "$1")" != "$old" ] || return 0
+        mkdir -p "../changes/written/${1%/*}"
+        ln -s "$PWD/$1" "../changes/written/$1"
+    elif [ -L "$1" ] && { [ -n "$old" ] || [ -d "$1" ]; }; then
+        note links "$1"
+    fi
+}
+
+collect_deleted() {
+    if [ -d "$1" ] && is_folder "../work/$1"; then
+        each collect_deleted "$1"
+    elif [ -d "$1" ] || [ -d "../work/$1" ] || ! exists "../work/$1"; then
+        note deleted "$1"
+    fi
+}
+
+# shellcheck source=/dev/null
+. ../declared.sh
+case $1 in
+before)
+    tar -xkf ../stand-ins.tar 2>/dev/null || true
+    mkdir ../before ../not-sent
+    each remember .
+    find . -type l -exec touch -h -t 200001010000 {} + 2>/dev/null || true
+    list_links
+    ;;
+after)
     # Following this link shows whether the file system records access times.
-    [ -e .snakemake/probe ]
+    [ -e .snakemake/probe ] || true
     echo after >>../survey
-fi
-find . ! -type d -exec stat -c '%A %X %Y %s %n' {} + >>../survey
-exit 0
+    list_links
+    ;;
+changes)
+    mkdir -p ../changes/written ../changes/deleted ../changes/links
+    if [ -d ../before ]; then
+        each collect_written .
+        cd ../before
+        each collect_deleted .
+    fi
+    cd ../changes
+    tar -chf ../changes.tar written deleted links
+    ;;
+esac

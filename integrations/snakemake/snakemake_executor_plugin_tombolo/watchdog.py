@@ -1,4 +1,4 @@
-"""Notices that the node is gone. `tombolo job run` only limits its wait once it has submitted the job."""
+"""Notices that the node hangs. TOMBOLO_DAEMON_WAIT doesn't apply while `job run` uploads files or submits the job."""
 
 import threading
 import time

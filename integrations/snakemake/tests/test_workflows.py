@@ -26,8 +26,8 @@ def failure(*arguments):
     return result.stdout + result.stderr
 
 
-def success():
-    result = attempt(*SNAKEMAKE)
+def success(*arguments):
+    result = attempt(*SNAKEMAKE, *arguments)
     assert result.returncode == 0, result.stderr
     return result.stderr
 
@@ -139,10 +139,78 @@ def test_unsent_files_do_not_disturb_other_steps(node, data):
 
 def test_other_differences_from_a_local_run_cause_warnings(node, data, monkeypatch):
     monkeypatch.setenv("SEED", "1")
-    command = "find data -type f >out; echo ${{SEED:-0}} >>data/a; touch index"
+    command = "find data -type f >out; echo ${{SEED:-0}} >>out"
     rule("input: 'data/a'", "output: 'out'", f"shell: '{command}'\nos.environ['MODE'] = 'strict'")
     said = success()
-    assert "('data/a', 'index')" in said and "('MODE', 'SEED')" in said and "searches folders" in said
+    assert "('MODE', 'SEED')" in said and "searches folders" in said
+
+
+def kept(name):
+    return [it.read_text() for it in Path(".snakemake/tombolo").glob(f"*.kept/{name}")]
+
+
+@pytest.mark.parametrize("body", ["shell: {!r}", "run: shell({!r})"])
+def test_undeclared_files_come_back_as_in_a_local_run(node, data, folder, body):
+    command = "cp -p data/a data/a.bai; mkdir -p plots/empty; echo 1 >plots/.x; echo 2 >'-a\n*'; touch data/a out"
+    rule("input: 'data/a'", "output: 'out'", body.format(command))
+    run("git", "init")
+    local = shutil.copytree(folder, folder.with_name("local"))
+    run("snakemake", "--cores=1", cwd=local)
+    said = success()
+    assert contents(folder) == contents(local)
+    assert "warning" not in said
+
+
+def test_undeclared_files_of_a_failed_step_come_back(node):
+    rule("output: 'out'", TOOLS, "shell: 'echo why >crash.log; touch out; false'")
+    failure()
+    assert Path("crash.log").read_text() == "why\n" and not Path("out").exists()
+
+
+def test_undeclared_files_replace_those_of_earlier_steps_but_not_the_users(node):
+    rule("output: '{x}'", TOOLS, "shell: 'mkdir -p plots; printf {output} | tee plots/{output} plots/last >{output}'")
+    last = Path("plots/last")
+    success("a")
+    assert "('plots/last')" in success("b")
+    assert sorted(os.listdir("plots")) == ["a", "b", "last"]
+    assert last.read_text() == "b" and kept(last) == ["a"]
+    last.write_text("mine")
+    assert "would overwrite" in failure("c")
+    assert last.read_text() == "mine" and sorted(kept(last)) == ["a", "c"] and not Path("c").exists()
+
+
+def test_undeclared_code_is_kept_aside(node):
+    names = [".profile", "yaml.py", "profiles/default/config.yaml", "clone/.git/config"]
+    command = f"mkdir -p profiles/default clone/.git; ln -s . loop; touch out {' '.join(names)}"
+    rule("output: 'out'", TOOLS, f"shell: '{command}'")
+    said = success()
+    assert all(it in said and kept(it) and not Path(it).exists() for it in names)
+    assert "('loop')" in said
+
+
+@pytest.mark.parametrize("command, copies", [("printf z >data/a", ["z"]), ("rm data/a", []), ("rm -r data", [])])
+def test_a_step_that_changes_its_input_fails(node, data, command, copies):
+    rule("input: 'data/a'", "output: 'out'", TOOLS, f"shell: '{command}; touch out'")
+    assert "changed or deleted its input ('data/a')" in failure()
+    assert Path("data/a").read_text() == "a" and kept("data/a") == copies and not Path("out").exists()
+
+
+@pytest.mark.parametrize("command", ["cat .settings || true", "rm .settings"])
+def test_a_step_that_uses_an_unsent_hidden_file_fails(node, command):
+    Path(".settings").touch()
+    rule("output: 'out'", TOOLS, f"shell: '{command}; touch out'")
+    assert "weren't sent ('.settings')" in failure()
+
+
+@pytest.mark.parametrize("body", ["shell: 'python3 scripts/a.py'", "script: 'scripts/a.py'", "run:\n        CODE"])
+def test_variables_and_searches_in_scripts_cause_warnings(node, data, monkeypatch, body):
+    monkeypatch.setenv("SEED", "1")
+    code = "import os; os.environ.get('SEED'); os.system('find data -type f >out')"
+    Path("scripts").mkdir()
+    Path("scripts/a.py").write_text(code)
+    rule("input: 'data/a'", "output: 'out'", body.replace("CODE", code))
+    said = success()
+    assert "('SEED')" in said and "searches folders" in said
 
 
 def test_paths_of_this_machine_are_translated(node, data):
@@ -177,12 +245,6 @@ def test_a_snakefile_outside_the_working_folder_is_refused_at_once():
     assert "omit --directory" in failure("--directory=elsewhere")
 
 
-def test_a_step_that_is_too_large_gets_advice_while_it_waits(node, capfd):
-    rule("output: 'out'", "resources: gpu=1", "shell: 'true'")
-    with started("--quiet"):
-        eventually(lambda: "lower the rule's" in capfd.readouterr().err)
-
-
 def test_python_code_needs_snakemake_in_the_image(node):
     rule("output: 'out'", TOOLS, "run: pass")
     assert "needs Snakemake in its image" in failure()
@@ -191,7 +253,8 @@ def test_python_code_needs_snakemake_in_the_image(node):
 @pytest.mark.parametrize("resource, reason", [("gpu=9", "GPU"), ("mem='9TB'", "memory"), ("disk_mb=10**8", "storage")])
 def test_a_step_that_fits_nowhere_fails_with_the_reason(node, resource, reason):
     rule("output: 'out'", f"resources: {resource}", TOOLS, "shell: 'touch out'")
-    assert reason in failure("--tombolo-wait=5s")
+    said = failure("--tombolo-wait=5s", "--quiet")
+    assert reason in said and "code 125" in said and "adjust the rule's" in said
 
 
 @pytest.mark.parametrize(
