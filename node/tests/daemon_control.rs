@@ -152,3 +152,16 @@ async fn simultaneous_commands_start_one_daemon_that_keeps_none_of_their_files()
     assert_eq!(said.matches("already running").count(), 2, "{said}");
     user.shell("flock --nonblock mine tombolo node stop", 0).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn job_run_gives_up_on_a_daemon_that_hangs_during_the_submission() {
+    let hung = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let home = tempfile::tempdir().unwrap();
+    let mut command = Command::new(PROGRAM);
+    command.args(["job", "run", "--name", "a", "--image", "example.test/box", "--api"]);
+    command.arg(hung.local_addr().unwrap().to_string()).arg("echo").env_clear().kill_on_drop(true);
+    command.env("HOME", home.path()).env("TOMBOLO_TOKEN", "any").env("TOMBOLO_DAEMON_WAIT", "1s");
+    let output = timeout(DEADLINE, command.output()).await.unwrap().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("did not answer within 10 s"), "{output:?}");
+    assert_eq!(output.status.code(), Some(125));
+}

@@ -1,5 +1,7 @@
 //! HTTP client of the local daemon's API.
 
+mod hanging;
+
 use std::{
     collections::BTreeMap,
     fs,
@@ -21,20 +23,17 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+pub(super) use self::hanging::{OUTAGE_LIMIT, Unresponsive};
+use self::hanging::{stay_awake, until_hung};
 use super::{Global, api_path::ApiPath, exit::NoDaemon, names, response, terminal};
 
 /// Size of the parts in which files are sent.
 const CHUNK: usize = 256 * 1024;
 /// Time for reading a table. The daemon itself waits for at most 30 s, such as for changes.
-pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(45);
+const READ_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Time for each response to `doctor` and `debug`, which must end although the daemon hangs.
 pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The daemon has accepted a request, but not answered it.
-#[derive(Debug, thiserror::Error)]
-#[error("the daemon did not answer within {} s: check its log, then restart it", READ_TIMEOUT.as_secs())]
-pub(super) struct Unresponsive;
 
 /// Holds the daemon's address and API token.
 #[derive(Clone)]
@@ -48,6 +47,7 @@ pub(crate) struct Client {
 
 /// The body of a response, for a thread that may block.
 pub(crate) struct BlockingBody {
+    client: Client,
     response: reqwest::Response,
     piece: Cursor<Vec<u8>>,
 }
@@ -59,7 +59,8 @@ impl Read for BlockingBody {
             if count > 0 || buffer.is_empty() {
                 return Ok(count);
             }
-            match tokio::runtime::Handle::current().block_on(self.response.chunk()).map_err(std::io::Error::other)? {
+            let next = tokio::runtime::Handle::current().block_on(self.client.unless_hung(self.response.chunk()));
+            match next.map_err(std::io::Error::other)?.map_err(std::io::Error::other)? {
                 Some(piece) => self.piece = Cursor::new(piece.into()),
                 None => return Ok(0),
             }
@@ -143,7 +144,7 @@ impl Client {
     pub(crate) async fn get(&self, path: impl Into<ApiPath>) -> anyhow::Result<Value> {
         tokio::select! {
             response = self.send(self.request(Method::GET, path)) => response,
-            () = stay_awake(READ_TIMEOUT) => Err(Unresponsive.into()),
+            () = stay_awake(READ_TIMEOUT) => Err(Unresponsive(READ_TIMEOUT).into()),
         }
     }
 
@@ -211,7 +212,7 @@ impl Client {
 
     /// Sends a GET request whose response is bytes.
     async fn open(&self, path: impl Into<ApiPath>) -> anyhow::Result<reqwest::Response> {
-        Self::accepted(self.request(Method::GET, path)).await
+        self.accepted(self.request(Method::GET, path)).await
     }
 
     /// Sends a GET request with the headers of an upgrade, and returns the connection.
@@ -222,15 +223,15 @@ impl Client {
     ) -> anyhow::Result<reqwest::Upgraded> {
         let request = self.request(Method::GET, path);
         let request = headers.into_iter().fold(request, |request, (name, value)| request.header(name, value));
-        Self::accepted(request)
+        self.accepted(request)
             .await?
             .upgrade()
             .await
             .context("the daemon did not upgrade the HTTP connection to a two-way stream")
     }
 
-    async fn accepted(request: RequestBuilder) -> anyhow::Result<reqwest::Response> {
-        let response = request.send().await.context("the daemon did not answer")?;
+    async fn accepted(&self, request: RequestBuilder) -> anyhow::Result<reqwest::Response> {
+        let response = self.unless_hung(request.send()).await?.context("the daemon did not answer")?;
         if !response.status().is_success() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
             let (status, bytes) = (response.status(), response.bytes().await?);
             return Err(ApiError::read(status, &serde_json::from_slice(&bytes).unwrap_or_default()).into());
@@ -240,12 +241,13 @@ impl Client {
 
     /// Returns the response to a GET request, for a thread that may block.
     pub(crate) async fn reader(&self, path: impl Into<ApiPath>) -> anyhow::Result<BlockingBody> {
-        Ok(BlockingBody { response: self.open(path).await?, piece: Cursor::default() })
+        Ok(BlockingBody { client: self.clone(), response: self.open(path).await?, piece: Cursor::default() })
     }
 
     /// Sends a GET request whose response is text.
     pub(crate) async fn text(&self, path: impl Into<ApiPath>) -> anyhow::Result<String> {
-        let response = self.request(Method::GET, path).send().await.context("the daemon did not answer")?;
+        let request = self.request(Method::GET, path);
+        let response = self.unless_hung(request.send()).await?.context("the daemon did not answer")?;
         Ok(response.error_for_status()?.text().await?)
     }
 
@@ -258,7 +260,9 @@ impl Client {
         let part = tempfile::NamedTempFile::new_in(folder).with_context(cannot)?;
         let mut target = tokio::fs::File::from_std(part.reopen().with_context(cannot)?);
         let bar = terminal::transfer(&file.display().to_string(), response.content_length().unwrap_or_default());
-        while let Some(bytes) = response.chunk().await.context("the daemon's response was cut off")? {
+        while let Some(bytes) =
+            self.unless_hung(response.chunk()).await?.context("the daemon's response was cut off")?
+        {
             target.write_all(&bytes).await.with_context(cannot)?;
             bar.inc(bytes.len() as u64);
         }
@@ -272,7 +276,8 @@ impl Client {
 
     /// Returns whether the daemon has something at a path.
     pub(crate) async fn has(&self, path: impl Into<ApiPath>) -> anyhow::Result<bool> {
-        let response = self.request(Method::HEAD, path).send().await.context("the daemon did not answer")?;
+        let request = self.request(Method::HEAD, path);
+        let response = self.unless_hung(request.send()).await?.context("the daemon did not answer")?;
         Ok(response.status().is_success())
     }
 
@@ -306,9 +311,16 @@ impl Client {
         self.http.request(method, path.into().to_url(&self.base)).bearer_auth(&self.token)
     }
 
+    async fn unless_hung<T>(&self, step: impl Future<Output = T>) -> Result<T, Unresponsive> {
+        tokio::select! {
+            result = step => Ok(result),
+            hung = Box::pin(until_hung(|| self.request(Method::GET, "/v1/daemon"))) => Err(hung),
+        }
+    }
+
     async fn send(&self, request: RequestBuilder) -> anyhow::Result<Value> {
         let at = self.base.as_str().trim_end_matches('/');
-        let response = request.send().await.map_err(|error| {
+        let response = self.unless_hung(request.send()).await?.map_err(|error| {
             if error.is_connect() {
                 anyhow::Error::from(NoDaemon(format!("no daemon is responding at {at}")))
             } else {
@@ -316,7 +328,7 @@ impl Client {
             }
         })?;
         let status = response.status();
-        let bytes = response.bytes().await.context("cannot read the daemon's response")?;
+        let bytes = self.unless_hung(response.bytes()).await?.context("cannot read the daemon's response")?;
         if status == StatusCode::NO_CONTENT || bytes.is_empty() {
             return if status.is_success() {
                 Ok(Value::Null)
@@ -334,28 +346,5 @@ impl Client {
             anyhow::bail!("only the owner of the system's node may do this: run `sudo tombolo {}`", words.join(" "));
         }
         Err(ApiError::read(status, &value).into())
-    }
-}
-
-/// Waits until this process has been awake for some time. On some systems, the clock of timers keeps running during sleep.
-async fn stay_awake(time: Duration) {
-    for _ in 0..time.as_secs() {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use futures::FutureExt as _;
-
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn sleep_of_the_machine_does_not_use_up_a_timeout() {
-        let mut timeout = Box::pin(stay_awake(READ_TIMEOUT));
-        assert!((&mut timeout).now_or_never().is_none());
-        tokio::time::advance(READ_TIMEOUT * 100).await;
-        assert!(tokio::time::timeout(READ_TIMEOUT / 2, &mut timeout).await.is_err());
-        assert!(tokio::time::timeout(READ_TIMEOUT, timeout).await.is_ok());
     }
 }

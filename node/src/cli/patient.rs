@@ -9,17 +9,13 @@ use serde_json::Value;
 use super::{
     Global,
     api_path::ApiPath,
-    client::{Client, READ_TIMEOUT, Unresponsive},
+    client::{Client, OUTAGE_LIMIT, Unresponsive},
     exit::NoDaemon,
     system, terminal,
 };
 
 /// Pause between two attempts to reach the daemon.
 const PAUSE: Duration = Duration::from_millis(500);
-/// The default limit of a wait: enough for an upgrade, or for a start with a large ledger.
-const OUTAGE_TIMEOUT: Span = Span::secs(600);
-/// The environment variable with another limit.
-const LIMIT_VARIABLE: &str = "TOMBOLO_DAEMON_WAIT";
 
 /// A client that waits for a daemon which has answered before.
 pub(crate) struct PatientClient<'a> {
@@ -39,14 +35,7 @@ impl<'a> PatientClient<'a> {
 
     /// Limits the wait for the daemon. The error ends with `next_step`.
     pub(crate) fn limit_wait(&mut self, next_step: String) {
-        let chosen = std::env::var(LIMIT_VARIABLE).ok().filter(|text| !text.is_empty());
-        let limit = chosen.map_or(Ok(OUTAGE_TIMEOUT), |text| text.parse()).unwrap_or_else(|_| {
-            terminal::eprint_line(&format!(
-                "note: {LIMIT_VARIABLE} is ignored: set it to a duration such as 30s or 8h"
-            ));
-            OUTAGE_TIMEOUT
-        });
-        self.limit = Some((limit, next_step));
+        self.limit = Some((*OUTAGE_LIMIT, next_step));
     }
 
     /// Returns the client for single requests.
@@ -89,12 +78,12 @@ impl<'a> PatientClient<'a> {
     }
 
     async fn pause(&mut self, error: &anyhow::Error) -> Result<(), NoDaemon> {
-        let is_hung = error.is::<Unresponsive>();
-        self.waited += if is_hung { READ_TIMEOUT } else { PAUSE };
+        let hung = error.downcast_ref::<Unresponsive>();
+        self.waited += hung.map_or(PAUSE, |hung| hung.0);
         if let Some((limit, next_step)) = self.limit.as_ref().filter(|(limit, _)| self.waited > limit.to_std()) {
             let remedy = if self.global.api().is_some() || self.global.fallback_api().is_some() {
                 "check that it is running".to_owned()
-            } else if is_hung {
+            } else if hung.is_some() {
                 format!("restart it with `{}`", system::restart_command(self.global))
             } else {
                 format!("start it with `{}`", system::start_command(self.global))
