@@ -42,13 +42,17 @@ exit $status
 """
 
 
-def write(folder: Path, step: Step, workflow: Workflow, inputs: list[Path]) -> None:
+def write(folder: Path, step: Step, workflow: Workflow, inputs: list[Path], leftovers: set[Path]) -> None:
     (folder / "files").mkdir(parents=True)
     folders = {Path(it).parent for it in (*inputs, *outputs(step), *step.log)} | set(filter(Path.is_dir, inputs))
     unpack = [f"mkdir -p {literal(it)}" for it in sorted(folders)]
     for number, file in enumerate(filter(Path.is_file, inputs)):
         (folder / f"files/{number}").symlink_to(file.resolve())
-        unpack.append(f"ln ../files/{number} {literal(file)}")
+        if file in leftovers:
+            # The original must survive an interruption, and an old index must not look newer than its data.
+            unpack.append(f"cp ../files/{number} {literal(file)}; touch -t 200001010000 {literal(file)}")
+        else:
+            unpack.append(f"ln ../files/{number} {literal(file)}")
     script = TEMPLATE.format(
         archive=ARCHIVE,
         changes=CHANGES,

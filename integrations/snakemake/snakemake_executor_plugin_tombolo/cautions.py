@@ -52,12 +52,5 @@ def after(findings: Findings) -> Iterator[str]:
 
 
 def about(changes: Changes, kept: Path) -> Iterator[str]:
-    if changes.replaced:
-        yield (
-            f"the step has rewritten undeclared files without seeing their contents ({some(changes.replaced)}): "
-            f"declare them in `output:` or `log:`; earlier versions that differ are in {kept}"
-        )
     if changes.unsafe:
         yield f"undeclared files that could run as code ({some(changes.unsafe)}) are in {kept}: check and move them"
-    if changes.links:
-        yield f"undeclared links that don't lead to a file aren't copied ({some(changes.links)}): create them locally"

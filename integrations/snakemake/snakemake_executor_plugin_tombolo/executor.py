@@ -74,10 +74,13 @@ class Executor(AbstractExecutor):
         for member in steps.members(step):
             self.workflow.async_run(member.check_protected_output())
         files = inputs.select(step, self.workflow)
-        bundle.write(job.bundle, step, self.workflow, files)
+        leftovers = undeclared.Leftovers(step, files)
+        own = leftovers.read()
+        files += sorted(own)
+        bundle.write(job.bundle, step, self.workflow, files, own)
         arguments = options.for_step(step, self.workflow, sum(it.stat().st_size for it in files))
         self.workflow.async_run(step.remove_existing_output())
-        survey = Survey(step, files)
+        survey = Survey(step, files, leftovers)
         survey.write(job.bundle)
         for caution in cautions.before(step, self.workflow, survey):
             self.warn(step, caution)
@@ -102,25 +105,31 @@ class Executor(AbstractExecutor):
         if code:
             problems.append(f"exited with code {code}: {REMEDIES.get(code, 'see its output above, and its logs')}")
         findings = survey.read(job.folder)
-        changes = undeclared.receive(job.folder, survey.inputs, survey.folders, job.kept)
+        changes = undeclared.receive(job.folder, survey.inputs, survey.folders, survey.leftovers, job.kept)
         for caution in cautions.about(changes, job.kept):
             self.warn(step, caution)
         if changes.edited:
             copies = f"; the changed files are in {job.kept}" if changes.edited & changes.written else ""
             problems.append(
                 f"the step has changed or deleted its input ({some(changes.edited)}), but your files are untouched: "
-                f"let it work on a copy, use temp() to delete files, or {steps.RUN_LOCALLY}{copies}"
+                f"let it work on a copy, run chmod yourself, use temp() to delete files, or {steps.RUN_LOCALLY}{copies}"
             )
         if changes.conflicting:
             problems.append(
                 "the step would overwrite files that it didn't get, or write to a read-only folder "
-                f"({some(changes.conflicting)}): move yours away, or declare them in `output:` or `log:`; "
-                f"its versions are in {job.kept}"
+                f"({some(changes.conflicting)}): move them away if they are old, give each step its own file in "
+                f"`output:` or `log:`, or {steps.RUN_LOCALLY}; its versions are in {job.kept}"
+            )
+        if changes.links:
+            problems.append(
+                f"links to folders or to files that weren't sent can't come back ({some(changes.links)}): "
+                f"delete them at the end of the step, or {steps.RUN_LOCALLY}"
             )
         if used := survey.used(findings, changes):
             problems.append(
                 f"the step has tried to use files that weren't sent ({some(used)}): "
-                "add them to `input:` or --tombolo-send, or move them away if they are left over from an earlier run"
+                "add them to `input:` and to the `output:` of any rule that creates them, use --tombolo-send, "
+                "or move them away if they are left over from an earlier run"
             )
         results.receive(job.folder, step, not problems, self.workflow.execution_settings.keep_incomplete)
         if problems:

@@ -23,6 +23,10 @@ def members(step: Step) -> list[Step]:
     return [member for level in step.toposorted for member in level] if step.is_group() else [step]
 
 
+def products(step: Step) -> set[Path]:
+    return {Path(it) for one in members(step) for it in (*one.output, *one.log, one.benchmark) if it}
+
+
 def outputs(step: Step) -> list[Any]:
     files = [file for member in members(step) for file in (*member.output, member.benchmark) if file]
     return [file for file in files if not any(is_flagged(file, it) for it in ("pipe", "service", "nodelocal"))]

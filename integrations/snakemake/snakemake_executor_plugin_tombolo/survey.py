@@ -15,7 +15,7 @@ from pathlib import Path
 from shlex import quote
 
 from . import undeclared
-from .steps import Step, members
+from .steps import Step, members, products
 
 REPORT = "survey"
 PROBE = Path(".snakemake/probe")
@@ -30,8 +30,9 @@ class Findings:
 
 
 class Survey:
-    def __init__(self, step: Step, inputs: list[Path]) -> None:
-        self.products = {Path(it) for one in members(step) for it in (*one.output, *one.log, one.benchmark) if it}
+    def __init__(self, step: Step, inputs: list[Path], leftovers: undeclared.Leftovers) -> None:
+        self.leftovers = leftovers
+        self.products = products(step)
         self.inputs = set(inputs)
         self.folders = {Path(), *(folder for path in (*inputs, *self.products) for folder in path.parents)}
         self.folders.update(filter(Path.is_dir, inputs))

@@ -12,7 +12,7 @@ each() {
 
 exists() { [ -L "$1" ] || [ -e "$1" ]; }
 is_folder() { [ ! -L "$1" ] && [ -d "$1" ]; }
-version() { stat -L -c '%i %s %y' "$1"; }
+version() { stat -L -c '%i %a %s %y' "$1"; }
 list_links() { find . -type l -exec stat -c '%X %n' {} + >>../survey 2>/dev/null || true; }
 
 remember() {

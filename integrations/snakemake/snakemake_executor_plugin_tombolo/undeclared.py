@@ -2,17 +2,20 @@
 
 import filecmp
 import hashlib
+import json
 import os
 import shutil
+import stat
 import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from . import results
+from .steps import Step, members, products
 
 CHANGES = "changes.tar"
 KINDS = ("written", "deleted", "links")
-# Has a file for each path that has come back, which tells those paths from the user's own.
+# Records the folders that have come back, and each step's files, to tell them from the user's own.
 RECEIPTS = Path(".snakemake/tombolo/receipts")
 # Snakemake or Python could run new files with these names on this machine.
 CODE_ROOTS = {"snakefile", "profiles", "workflow", "config", "scripts"}
@@ -29,20 +32,49 @@ class Changes:
     edited: set[Path] = field(default_factory=set)
     unsafe: set[Path] = field(default_factory=set)
     conflicting: set[Path] = field(default_factory=set)
-    replaced: set[Path] = field(default_factory=set)
 
 
-def receive(folder: Path, inputs: set[Path], folders: set[Path], kept: Path) -> Changes:
+class Leftovers:
+    """The undeclared files from earlier runs of a step, which it may read, change and delete."""
+
+    def __init__(self, step: Step, inputs: list[Path]) -> None:
+        self.receipt = receipt(repr(sorted((it.name, sorted(it.wildcards.items())) for it in members(step))))
+        self.declared = {*inputs, *products(step)}
+
+    def read(self) -> set[Path]:
+        """Omits files that have been changed or declared since."""
+        try:
+            versions = {Path(name): it for name, it in json.loads(self.receipt.read_text()).items()}
+        except (OSError, ValueError):
+            return set()
+        unchanged = (it for it in versions if it.is_file() and version(it) == versions[it])
+        return {it for it in unchanged if self.declared.isdisjoint((it, *it.parents))}
+
+    def write(self, paths: set[Path]) -> None:
+        if paths:
+            self.receipt.write_text(json.dumps({str(it): version(it) for it in paths if it.is_file()}))
+
+
+def receive(folder: Path, inputs: set[Path], folders: set[Path], leftovers: Leftovers, kept: Path) -> Changes:
     """The step has had `inputs` and `folders`. A file that can't have its usual place goes to `kept`."""
     unpacked = folder / "changes"
     if (folder / CHANGES).exists():
         results.unpack(folder / CHANGES, unpacked, set(map(Path, KINDS)), refused=set())
     changes = Changes(*(leaves(unpacked / it) for it in KINDS))
-    changes.edited = {it for it in inputs if it in changes.links or not changes.deleted.isdisjoint((it, *it.parents))}
+    gone = {it for it in inputs | folders if not changes.deleted.isdisjoint((it, *it.parents))}
     with LOCK:
+        own = leftovers.read()
+        changes.edited = (gone | changes.links) & (inputs - own)
+        for path in sorted(gone, reverse=True):
+            if path in own:
+                move(path, kept / path)
+            elif path not in inputs and path.is_dir() and has_come_back(path) and not any(path.iterdir()):
+                path.rmdir()
         for path in sorted(changes.written):
             new, target = unpacked / "written" / path, kept / path
-            if path in inputs:
+            if path in own:
+                target = path
+            elif path in inputs:
                 if is_same(path, new):
                     continue
                 changes.edited.add(path)
@@ -52,18 +84,8 @@ def receive(folder: Path, inputs: set[Path], folders: set[Path], kept: Path) -> 
                 changes.conflicting.add(path)
             elif not os.path.lexists(path) or (path.is_dir() and new.is_dir()):
                 target = path
-            elif is_same(path, new):
-                changes.replaced.add(path)
-                # An index must not look older than its data.
-                if has_come_back(path):
-                    target = path
-                else:
-                    continue
-            elif path.is_file() and has_come_back(path):
-                changes.replaced.add(path)
-                move(path, kept / path)
-                target = path
             else:
+                # Even if the contents are the same, the step may have meant to append them.
                 changes.conflicting.add(path)
             try:
                 move(new, target)
@@ -74,21 +96,22 @@ def receive(folder: Path, inputs: set[Path], folders: set[Path], kept: Path) -> 
                 continue
             if target == path:
                 RECEIPTS.mkdir(parents=True, exist_ok=True)
-                for it in {path, *path.parents} - folders:
+                own.add(path)
+                for it in filter(Path.is_dir, {path, *path.parents} - folders):
                     receipt(it).write_text(version(it))
+        leftovers.write(own)
     return changes
 
 
 def has_come_back(path: Path) -> bool:
-    """Is false for a file that has changed since."""
     try:
         return receipt(path).read_text() == version(path)
     except OSError:
         return False
 
 
-def receipt(path: Path) -> Path:
-    return RECEIPTS / hashlib.sha256(bytes(path)).hexdigest()
+def receipt(name: Path | str) -> Path:
+    return RECEIPTS / hashlib.sha256(os.fsencode(name)).hexdigest()
 
 
 def version(path: Path) -> str:
@@ -101,7 +124,11 @@ def leaves(root: Path) -> set[Path]:
 
 
 def is_same(path: Path, new: Path) -> bool:
-    return path.is_file() and filecmp.cmp(path, new, shallow=False)
+    return path.is_file() and is_executable(path) == is_executable(new) and filecmp.cmp(path, new, shallow=False)
+
+
+def is_executable(path: Path) -> bool:
+    return bool(path.stat().st_mode & stat.S_IXUSR)
 
 
 def is_unsafe(path: Path) -> bool:

@@ -167,25 +167,50 @@ def test_undeclared_files_of_a_failed_step_come_back(node):
     assert Path("crash.log").read_text() == "why\n" and not Path("out").exists()
 
 
-def test_undeclared_files_replace_those_of_earlier_steps_but_not_the_users(node):
-    rule("output: '{x}'", TOOLS, "shell: 'mkdir -p plots; printf {output} | tee plots/{output} plots/last >{output}'")
-    last = Path("plots/last")
+def test_a_repeated_step_gets_its_undeclared_files_unless_the_user_has_changed_them(node, data):
+    command = "/usr/bin/cp data/a copy; echo 1 >>runs; rm -r old || (mkdir old; touch old/x); touch out"
+    rule("input: 'data/a'", "output: 'out'", TOOLS, f"shell: '{command}'")
+    success()
+    assert "warning" not in success("--force")
+    assert Path("runs").read_text() == "1\n1\n" and not Path("old").exists()
+    Path("runs").write_text("mine")
+    assert "would overwrite" in failure("--force")
+    assert Path("runs").read_text() == "mine" and kept("runs") == ["1\n"]
+
+
+def test_a_repeated_step_sees_that_its_index_is_stale(node, data):
+    command = "if [ ! -e index -o data/a -nt index ]; then cat data/a >index; fi; cat index >out"
+    rule("input: 'data/a'", "output: 'out'", TOOLS, f"shell: '{command}'")
+    success()
+    Path("data/a").write_text("new")
+    success()
+    assert Path("out").read_text() == "new"
+
+
+@pytest.mark.parametrize("line", ["{output}", "a"])
+def test_steps_can_share_an_undeclared_folder_but_not_a_file(node, line):
+    rule("output: '{x}'", TOOLS, f"shell: 'mkdir -p plots; touch {{output}} plots/{{output}}; echo {line} >>plots/log'")
     success("a")
-    assert "('plots/last')" in success("b")
-    assert sorted(os.listdir("plots")) == ["a", "b", "last"]
-    assert last.read_text() == "b" and kept(last) == ["a"]
-    last.write_text("mine")
-    assert "would overwrite" in failure("c")
-    assert last.read_text() == "mine" and sorted(kept(last)) == ["a", "c"] and not Path("c").exists()
+    assert "('plots/log')" in failure("b")
+    assert sorted(os.listdir("plots")) == ["a", "b", "log"]
+    assert Path("plots/log").read_text() == "a\n" and kept("plots/log") and not Path("b").exists()
+
+
+@pytest.mark.parametrize(
+    "command, advice",
+    [("chmod +x data/a", "chmod yourself"), ("ln -s . loop", "('loop')"), ("cat data/b", "`output:` of any rule")],
+)
+def test_a_step_that_would_differ_fails_with_advice(node, data, command, advice):
+    rule("input: 'data/a'", "output: 'out'", TOOLS, f"shell: '{command}; touch out'")
+    assert advice in failure()
 
 
 def test_undeclared_code_is_kept_aside(node):
     names = [".profile", "yaml.py", "profiles/default/config.yaml", "clone/.git/config"]
-    command = f"mkdir -p profiles/default clone/.git; ln -s . loop; touch out {' '.join(names)}"
+    command = f"mkdir -p profiles/default clone/.git; touch out {' '.join(names)}"
     rule("output: 'out'", TOOLS, f"shell: '{command}'")
     said = success()
     assert all(it in said and kept(it) and not Path(it).exists() for it in names)
-    assert "('loop')" in said
 
 
 @pytest.mark.parametrize("command, copies", [("printf z >data/a", ["z"]), ("rm data/a", []), ("rm -r data", [])])
