@@ -2,14 +2,13 @@
 
 import os
 import shutil
-import signal
 import threading
 from typing import Any
 
 from snakemake_interface_common.exceptions import WorkflowError
 from snakemake_interface_executor_plugins.executors.base import AbstractExecutor, SubmittedJobInfo
 
-from . import bundle, cautions, inputs, options, results, steps, undeclared, watchdog
+from . import bundle, cautions, inputs, options, results, steps, undeclared
 from .job import Job, ask_node
 from .steps import Step, Workflow
 from .survey import Survey, some
@@ -17,7 +16,6 @@ from .survey import Survey, some
 # Tombolo couldn't complete the job, and its last line says why.
 INCOMPLETE = 125
 REMEDIES = {
-    -signal.SIGKILL: "check that your node is running",
     124: "raise the rule's `runtime`",
     INCOMPLETE: "adjust the rule's threads or resources if the step didn't fit",
     137: "raise the rule's `mem_mb` if it ran out of memory",
@@ -47,14 +45,7 @@ class Executor(AbstractExecutor):
             os.environ["TOMBOLO_DATA_DIR"] = os.path.join(workflow.workdir_init, directory)
         if remote:
             ask_node("job", "list")
-        self.finished = threading.Event()
-        patience = workflow.executor_settings.wait_seconds()
-        os.environ["TOMBOLO_DAEMON_WAIT"] = f"{patience}s"
-        threading.Thread(target=watchdog.watch, args=(patience, self.finished, self.give_up), daemon=True).start()
-
-    def give_up(self) -> None:
-        for job in list(self.running):
-            job.stop_waiting()
+        os.environ["TOMBOLO_DAEMON_WAIT"] = f"{workflow.executor_settings.wait_seconds()}s"
 
     def run_job(self, step: Step) -> None:
         job = Job(step.name)
@@ -180,4 +171,3 @@ class Executor(AbstractExecutor):
         for thread in list(self.running.values()):
             if thread.is_alive():
                 thread.join()
-        self.finished.set()

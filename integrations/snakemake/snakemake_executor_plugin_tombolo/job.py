@@ -62,9 +62,6 @@ class Job:
 
     def cancel(self) -> None:
         self.cancelled = True
-        self.stop_waiting()
-
-    def stop_waiting(self) -> None:
         with self._lock:
             if self._process:
                 self._process.kill()

@@ -311,11 +311,13 @@ impl Client {
         self.http.request(method, path.into().to_url(&self.base)).bearer_auth(&self.token)
     }
 
-    async fn unless_hung<T>(&self, step: impl Future<Output = T>) -> Result<T, Unresponsive> {
-        tokio::select! {
-            result = step => Ok(result),
-            hung = Box::pin(until_hung(|| self.request(Method::GET, "/v1/daemon"))) => Err(hung),
-        }
+    fn unless_hung<T>(&self, step: impl Future<Output = T>) -> impl Future<Output = Result<T, Unresponsive>> {
+        Box::pin(async move {
+            tokio::select! {
+                result = step => Ok(result),
+                hung = until_hung(|| self.request(Method::GET, "/v1/daemon")) => Err(hung),
+            }
+        })
     }
 
     async fn send(&self, request: RequestBuilder) -> anyhow::Result<Value> {
