@@ -36,6 +36,19 @@ pub fn sync_file_system(file: &File) -> io::Result<()> {
     }
 }
 
+/// Returns whether every change to a file whose pages are on the disk updates its `ctime`, even one through `mmap`.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
+pub fn has_reliable_times(file: &File) -> bool {
+    cfg_select! {
+        target_os = "linux" => {
+            // ext4, XFS and Btrfs.
+            const RELIABLE: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
+            rustix::fs::fstatfs(file).is_ok_and(|it| RELIABLE.contains(&(it.f_type as u32)))
+        }
+        _ => false,
+    }
+}
+
 /// Replaces part of a file with a hole. Returns `false` if the system or the file system can't.
 #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
 pub fn punch_hole(file: &File, start: u64, length: u64) -> bool {

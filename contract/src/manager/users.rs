@@ -1,12 +1,12 @@
 //! The users behind orders: who they are, what the next hop learns about them, and whether they stay within their limits.
 
-use kernel::{Key, Resource, Resources};
+use kernel::{ContractId, Key, Resource, Resources};
 use manager_messages::Holder;
 use rear_proto::{
     Code, Order, Refusal,
     extensions::{
         Extended as _,
-        order::{HOLDER, USER},
+        order::{HOLDER, OWN, SHARE, USER},
     },
     local::Caller,
     user::UserName,
@@ -30,6 +30,15 @@ impl Manager {
         let stated = order.get(HOLDER).filter(|_| orders_for_others(&pending.caller));
         let member = || (!pending.abroad).then(|| Holder::new(order.buyer, self.user_of(order)));
         stated.map(|(user, node)| Holder { user, node }).or_else(member)
+    }
+
+    /// Returns an id of the node that uses a sold contract, which is the same for its later ones. `None` if a relay hasn't named it.
+    pub fn end_customer(&self, contract: &ContractId) -> Option<Key> {
+        let order = &self.contracts.get(contract)?.order;
+        let node = order.get(HOLDER).map(|(_, node)| node.0).or_else(|| order.has(OWN).then(Default::default))?;
+        // Neither a buyer nor a partner can speak for another one.
+        let partner = order.get(SHARE).map(|(partner, ..)| partner.0).unwrap_or_default();
+        Some(Key::derive("end customer", &[order.buyer.as_bytes(), &partner, &node]))
     }
 
     /// Tells a seller who is behind an order. Another domain gets ids that it can't trace to a name, or compare with other sellers'.

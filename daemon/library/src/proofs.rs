@@ -4,11 +4,12 @@
 //! when nobody waits for it any more.
 
 use std::{
+    collections::BTreeSet,
     io::{self, Read},
     sync::Arc,
 };
 
-use kernel::Digest;
+use kernel::{Digest, Key};
 use rear_proto::library::proof_start;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Semaphore;
@@ -17,6 +18,29 @@ use tokio::sync::Semaphore;
 const BLOCK: usize = 1 << 20;
 /// Blocks that a proof hashes in one turn: some hundredths of a second.
 const BLOCKS_PER_TURN: usize = 8;
+
+/// Entries in each half of [`Holders`]: enough for dozens of the largest inputs.
+const MAX_HOLDERS: usize = 16_384;
+
+/// The customers that have lately sent a blob, or proved that they have it. They needn't do so again.
+#[derive(Default)]
+pub(super) struct Holders {
+    recent: BTreeSet<(Key, Digest)>,
+    older: BTreeSet<(Key, Digest)>,
+}
+
+impl Holders {
+    pub(super) fn contains(&self, entry: &(Key, Digest)) -> bool {
+        self.recent.contains(entry) || self.older.contains(entry)
+    }
+
+    pub(super) fn insert(&mut self, entry: (Key, Digest)) {
+        if self.recent.len() >= MAX_HOLDERS {
+            self.older = std::mem::take(&mut self.recent);
+        }
+        self.recent.insert(entry);
+    }
+}
 
 /// The threads for proofs.
 pub(super) struct Prover(Arc<Semaphore>);

@@ -13,7 +13,7 @@ use blob_store::{
     Store,
     manifest::{FileName, Kind, Manifest},
 };
-use kernel::{ContractId, Digest};
+use kernel::{ContractId, Digest, Key};
 use parking_lot::Mutex;
 use rear_proto::{
     Code, Refusal,
@@ -29,6 +29,7 @@ use super::{
     allowances::{Blobs, Claimant, Claims, FileLimits},
     copy::{Source, fetch_manifest, parse},
     logins, on_disk, platforms,
+    proofs::Holders,
 };
 
 /// The libraries of the customers whose workloads run here.
@@ -49,6 +50,7 @@ struct Parts {
     library: Library,
     customers: Box<dyn Customers>,
     copies: Mutex<Copies>,
+    holders: Mutex<Holders>,
     limits: FileLimits,
     claims: tokio::sync::Mutex<Claims>,
 }
@@ -61,6 +63,8 @@ struct Customer<'a> {
     customers: &'a dyn Customers,
     contract: ContractId,
     claimant: Claimant,
+    /// The same for all its contracts; `None` if it can't be told from the other customers of a relay.
+    id: Option<Key>,
 }
 
 #[async_trait::async_trait]
@@ -74,7 +78,14 @@ impl WorkloadLibrary {
     /// Provides the parts of the started node.
     pub fn connect(&self, library: Library, customers: impl Customers + 'static, limits: FileLimits) {
         let (customers, claims) = (Box::new(customers), tokio::sync::Mutex::default());
-        let _ = self.0.set(Parts { library, customers, copies: Mutex::default(), limits, claims });
+        let _ = self.0.set(Parts {
+            library,
+            customers,
+            copies: Mutex::default(),
+            holders: Mutex::default(),
+            limits,
+            claims,
+        });
     }
 }
 
@@ -147,10 +158,11 @@ impl Parts {
                 managers.vfabric.contract_of(&instance).zip(managers.vfabric.customer_of(&instance))?;
             let program = Digest::of(&serde_json::to_vec(&managers.vfabric.image_of(&instance)).unwrap_or_default());
             let budget = managers.vfabric.budget_of(&instance);
-            Some((contract, Claimant { instance, customer, program, budget, storage: partition.storage.to_units() }))
+            let claimant = Claimant { instance, customer, program, budget, storage: partition.storage.to_units() };
+            Some((contract, claimant, managers.contract.end_customer(&contract)))
         });
         let sold = sold.await.map_err(|_| Refusal::from(Code::Unavailable))?;
-        Ok(sold.map(|(contract, claimant)| Customer { customers: &*self.customers, contract, claimant }))
+        Ok(sold.map(|(contract, claimant, id)| Customer { customers: &*self.customers, contract, claimant, id }))
     }
 
     /// Makes sure that all blobs of a revision are here, and that the workload's customer has them. Returns the manifest for
@@ -189,11 +201,7 @@ impl Parts {
             self.library.check_blob(blob.digest).await;
             match &customer {
                 None => self.library.bring(item, blob).await?,
-                Some(customer) => {
-                    if self.library.copy_blob(customer, item, blob).await? {
-                        self.check(customer, item, blob).await?;
-                    }
-                }
+                Some(customer) => self.receive(customer, item, blob).await?,
             }
         }
         Ok((digest, manifest))
@@ -263,13 +271,16 @@ impl Parts {
         claims.add(by, &wanted, store.room_with(&digests), self.limits)
     }
 
-    /// Checks that a customer has a blob that was here before.
-    async fn check(&self, customer: &Customer<'_>, item: &ItemName, blob: Blob) -> Result<(), Refusal> {
-        if self.library.has_blob(customer, item, blob).await? {
-            Ok(())
-        } else {
-            Err(Refusal::new(Code::NotFound, "the customer's library doesn't have it"))
+    /// Copies a blob from a customer. If it was here before, checks that the customer has it.
+    async fn receive(&self, customer: &Customer<'_>, item: &ItemName, blob: Blob) -> Result<(), Refusal> {
+        let holder = customer.id.map(|id| (id, blob.digest));
+        let was_here = self.library.copy_blob(customer, item, blob).await?;
+        let needs_proof = was_here && !holder.is_some_and(|it| self.holders.lock().contains(&it));
+        if needs_proof && !self.library.has_blob(customer, item, blob).await? {
+            return Err(Refusal::new(Code::NotFound, "the customer's library doesn't have it"));
         }
+        holder.into_iter().for_each(|it| self.holders.lock().insert(it));
+        Ok(())
     }
 
     fn file(&self, digest: Digest) -> Result<PathBuf, Refusal> {

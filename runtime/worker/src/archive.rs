@@ -100,6 +100,18 @@ pub fn pack<P: AsRef<Path>, N: AsRef<Path>>(
     pack_with(files, to, Fidelity::Input, |_, contents, to| io::copy(contents, to).map(drop))
 }
 
+/// Writes the same archive as [`pack`], for a receiver that computes the digest itself.
+///
+/// # Errors
+/// As for `pack`.
+pub fn write<P: AsRef<Path>, N: AsRef<Path>>(
+    files: impl IntoIterator<Item = (P, N)>,
+    to: impl Write,
+) -> io::Result<()> {
+    pack_with(files, to, Fidelity::Input, |_, contents, hashing| io::copy(contents, &mut hashing.to).map(drop))
+        .map(drop)
+}
+
 /// Writes an archive, and leaves the contents of each file to `write`.
 pub(crate) fn pack_with<P: AsRef<Path>, N: AsRef<Path>, W: Write>(
     files: impl IntoIterator<Item = (P, N)>,

@@ -5,7 +5,7 @@
 
 use std::{
     io::{self, Write},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use daemon::api::schema::{InputBody, JobInput, LibraryFile, Uploaded};
@@ -13,11 +13,12 @@ use kernel::{Digest, Quantity};
 use orchestrator::{intent::Intent, parse::JobFiles};
 use tokio::task::spawn_blocking;
 use worker::{
-    archive::pack,
+    archive,
     values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values},
 };
 
 use super::{
+    digest_cache::{self, Entry, Recall},
     input::{File, Listing, Sources},
     preview, stdin, values,
 };
@@ -25,7 +26,7 @@ use crate::cli::{
     api_path::ApiPath,
     blob_writer,
     cells::{count, size},
-    client::Client,
+    client::{Client, Unresponsive},
     response::read,
     terminal,
 };
@@ -132,9 +133,10 @@ impl Input {
             files.push(LibraryFile { name: STDIN_FILE.to_owned(), digest });
         }
         if let Some(listing) = &listing {
+            let cache = digest_cache::open();
             let bar = terminal::transfer("packing", listing.bytes());
             for (number, part) in parts(&listing.files).into_iter().enumerate() {
-                let digest = upload_archive(client, part).await?;
+                let digest = upload_archive(client, part, cache.clone()).await?;
                 files.push(LibraryFile { name: format!("{number:03}{ARCHIVE_ENDING}"), digest });
                 bar.inc(part.iter().map(|file| file.size).sum());
             }
@@ -180,15 +182,46 @@ fn parts(files: &[File]) -> Vec<&[File]> {
 }
 
 /// Uploads an archive of these files, unless the node has it.
-async fn upload_archive(client: &Client, files: &[File]) -> anyhow::Result<Digest> {
-    let paths: Vec<_> = files.iter().map(|file| (file.path.clone(), file.name.clone())).collect();
-    let again = paths.clone();
-    let digest = spawn_blocking(move || pack(paths, io::sink())).await??.digest;
-    if client.has(ApiPath::from("/v1/library/blobs").push_name("digest", &digest.to_string())?).await? {
-        return Ok(digest);
-    }
-    // A file may have changed since the first pass.
-    upload_written(client, move |to| pack(again, to).map(drop)).await
+async fn upload_archive(client: &Client, files: &[File], cache: Option<PathBuf>) -> anyhow::Result<Digest> {
+    let listed = files.to_vec();
+    let entry = spawn_blocking(move || Entry::of(&cache?, &listed)).await?;
+    let digest = match entry.as_ref().map_or(Recall::Unsure, Entry::recall) {
+        Recall::Unchanged(digest) => send_if_missing(client, files, digest).await?,
+        Recall::Unsure => send_if_missing(client, files, digest_of(files).await?).await?,
+        Recall::New => match send(client, files).await {
+            // The node may have it already, and no room for a second copy.
+            Err(error) if !error.is::<Unresponsive>() => {
+                let digest = digest_of(files).await?;
+                has(client, digest).await.unwrap_or_default().then_some(digest).ok_or(error)?
+            }
+            sent => sent?,
+        },
+    };
+    entry.inspect(|entry| entry.store(digest));
+    Ok(digest)
+}
+
+/// Returns the digest of what the node has, which differs if a file has changed since.
+async fn send_if_missing(client: &Client, files: &[File], digest: Digest) -> anyhow::Result<Digest> {
+    if has(client, digest).await? { Ok(digest) } else { send(client, files).await }
+}
+
+async fn has(client: &Client, digest: Digest) -> anyhow::Result<bool> {
+    client.has(ApiPath::from("/v1/library/blobs").push_name("digest", &digest.to_string())?).await
+}
+
+async fn digest_of(files: &[File]) -> anyhow::Result<Digest> {
+    let paths = paths(files);
+    Ok(spawn_blocking(move || archive::pack(paths, io::sink())).await??.digest)
+}
+
+async fn send(client: &Client, files: &[File]) -> anyhow::Result<Digest> {
+    let paths = paths(files);
+    upload_written(client, move |to| archive::write(paths, to)).await
+}
+
+fn paths(files: &[File]) -> Vec<(PathBuf, PathBuf)> {
+    files.iter().map(|file| (file.path.clone(), file.name.clone())).collect()
 }
 
 /// Uploads the bytes that a blocking function writes.
