@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     fs::{self, File, OpenOptions},
-    io::{self, Read as _, Write as _},
+    io::{self, Write as _},
     os::{
         fd::OwnedFd,
         unix::{fs::MetadataExt as _, process::CommandExt as _},
@@ -25,8 +25,9 @@ use rear_proto::{
     workload::Cause,
 };
 use rustix::{
+    buffer::spare_capacity,
     event::{PollFd, PollFlags, Timespec, poll},
-    io::Errno,
+    io::{Errno, read},
     process::{Pid, Signal, WaitOptions, WaitStatus, getpid, wait, waitpid},
 };
 
@@ -312,7 +313,7 @@ impl Process<'_> {
     fn watch(&self, watched: &mut Watched<'_>, mut pipes: [Option<File>; 2]) {
         let Watched { began, has_ended, .. } = *watched;
         let mut files = [None, None];
-        let mut buffer = vec![0; MAX_PIPE];
+        let mut buffer = Vec::with_capacity(MAX_PIPE);
         let (mut ended_at, mut next_measurement) = (None, began);
         loop {
             self.pause.count_read();
@@ -343,10 +344,12 @@ impl Process<'_> {
                 continue;
             }
             for stream in readable(&pipes) {
-                let count = pipes[stream].as_mut().and_then(|pipe| pipe.read(&mut buffer).ok()).unwrap_or(0);
+                buffer.clear();
+                let count =
+                    pipes[stream].as_ref().and_then(|pipe| read(pipe, spare_capacity(&mut buffer)).ok()).unwrap_or(0);
                 if count == 0 {
                     pipes[stream] = None;
-                } else if self.write(&mut files[stream], stream, &buffer[..count]).is_err() {
+                } else if self.write(&mut files[stream], stream, &buffer).is_err() {
                     watched.stop(Cause::DiskLimit, Duration::ZERO);
                 }
             }

@@ -26,8 +26,10 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const OUTPUT_INTERVAL: Duration = Duration::from_millis(20);
 /// The pause between two checks of whether a held worker is idle. The owner of the machine may be waiting for it.
 const HOLD_INTERVAL: Duration = Duration::from_millis(50);
-/// The pause after a batch of reports, in which those of very short tasks gather.
+/// The pause after a batch of reports, for each report in it and at most. The results of very short tasks gather meanwhile, so that
+/// the customer stores them with one sync.
 const REPORT_INTERVAL: Duration = Duration::from_millis(5);
+const MAX_REPORT_INTERVAL: Duration = Duration::from_millis(40);
 
 /// Serves each connection in a thread of its own.
 pub(crate) fn accept(shared: &Arc<Shared>, listener: &TcpListener) {
@@ -151,6 +153,7 @@ fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Durati
     let mut reports = vec![Report::Progress(progress.clone())];
     let mut reports_leaving = false;
     loop {
+        let pause = (REPORT_INTERVAL * reports.len() as u32).min(MAX_REPORT_INTERVAL);
         for report in reports.drain(..) {
             messages::write(&mut stream, &report)?;
             if let Report::Ended(outcome) = &report
@@ -164,7 +167,7 @@ fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Durati
         }
         stream.flush()?;
         let sent = clock::now();
-        thread::sleep(REPORT_INTERVAL);
+        thread::sleep(pause);
         if reports_leaving {
             shared.change(|state| state.must_report_leaving = false);
         }
