@@ -23,7 +23,7 @@ use rear_proto::{
     Code, Endorsement, Order, Purchase, Refusal, RenewalRequest, Signed, Signer, Trace, away,
     extensions::{
         Extended as _,
-        order::{PROBE, RETURNS, SHARE, WORKLOAD},
+        order::{CPU_LIMIT, PROBE, RETURNS, SHARE, WORKLOAD},
     },
     local::Caller,
     membership::{Credentials, Role},
@@ -126,14 +126,16 @@ pub(crate) fn order(front: &Order, me: NodeId, next_hop: &NextHop) -> Order {
 }
 
 /// Tells a provider of this domain the terms of the partner behind an order.
-pub(crate) fn add_share(order: &mut Order, Share { partner, zone, storage, is_loan }: Share) {
+pub(crate) fn add_share(order: &mut Order, Share { partner, zone, storage, is_loan, cpu }: Share) {
     order.set(SHARE, &(partner, zone, storage, is_loan));
+    order.set(CPU_LIMIT, &cpu);
 }
 
 /// Returns these terms. Only the domain's own supernodes may state them.
 pub(crate) fn share_of(order: &Order, caller: &Caller) -> Option<Share> {
     let (partner, zone, storage, is_loan) = order.get(SHARE)?;
-    matches!(caller, Caller::Member(Role::Supernode)).then_some(Share { partner, zone, storage, is_loan })
+    let cpu = order.get(CPU_LIMIT).unwrap_or_default();
+    matches!(caller, Caller::Member(Role::Supernode)).then_some(Share { partner, zone, storage, is_loan, cpu })
 }
 
 /// Returns the endorsement that a relay passes on with a tunnel key. Within a domain, a supernode's endorsement is

@@ -21,6 +21,7 @@
 //! The crates `compose` and `manifests`, in this folder, translate other formats into intents.
 
 mod aliases;
+mod burst;
 mod calendar;
 mod check;
 mod data;
@@ -193,6 +194,9 @@ pub struct Component {
     /// Further names under which the workloads of the intent reach all its ports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<String>,
+    /// The containers that may use more CPU than they reserve, by name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub burstable: Vec<String>,
     /// How a compose file publishes its ports, by the name of the port.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub port_sources: BTreeMap<String, PortSource>,
@@ -406,7 +410,7 @@ impl Workload {
         if let Image::Oci(image) = &mut self.image {
             let variable = |(name, value)| Variable { name, value: Value::Text(value) };
             let container = Container {
-                name: "main".to_owned(),
+                name: burst::SINGLE_CONTAINER.to_owned(),
                 image: std::mem::take(image),
                 args: std::mem::take(&mut self.args),
                 env: std::mem::take(&mut self.env).into_iter().map(variable).collect(),
@@ -435,6 +439,7 @@ impl Component {
             aliases: Vec::new(),
             depends_on: BTreeMap::new(),
             port_sources: BTreeMap::new(),
+            burstable: Vec::new(),
             volume_names: BTreeMap::new(),
             resized_from: BTreeMap::new(),
         }

@@ -229,7 +229,7 @@ fn check_kind(root: &ValueReader<'_>) -> Result<(), ParseError> {
 }
 
 fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(Component, Option<String>), ParseError> {
-    const KEYS: [&str; 25] = [
+    const KEYS: [&str; 26] = [
         "name",
         "wasm",
         "image",
@@ -255,6 +255,7 @@ fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(C
         "setup",
         "lifetimes",
         "disk",
+        "burstable",
     ];
     let fields = item.map(&KEYS)?;
     let name = fields.required("name")?.text()?.to_owned();
@@ -307,6 +308,9 @@ fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(C
     let after = fields.optional("after").map_or_else(|| Ok(BTreeMap::new()), |at| read_after(&at))?;
     let aliases = fields.each("aliases", |at| at.text().map(str::to_owned))?;
     let mut component = Component { local, networks, shared, after, aliases, ..Component::new(workload, replicas) };
+    if fields.optional("burstable").map_or(Ok(false), |at| at.boolean())? {
+        component.burstable.push(crate::burst::SINGLE_CONTAINER.to_owned());
+    }
     read_tasks(&fields, &mut component, job_files)?;
     Ok((component, file))
 }

@@ -47,7 +47,12 @@ impl Intent {
     pub fn without_new_defaults(mut self, stored: &Self) -> Self {
         for schedule in &mut self.schedules {
             let Some(known) = stored.schedules.iter().find(|known| known.name == schedule.name) else { continue };
-            schedule.workloads.iter_mut().for_each(|component| component.keep_stored_reach(&known.workloads));
+            for component in &mut schedule.workloads {
+                component.keep_stored_reach(&known.workloads);
+                if known.workloads.contains(&Component { burstable: Vec::new(), ..component.clone() }) {
+                    component.burstable.clear();
+                }
+            }
         }
         self.workloads.iter_mut().for_each(|component| component.keep_stored_reach(&stored.workloads));
         self.with_stored_ports(stored)

@@ -48,6 +48,7 @@ mod maintenance;
 mod manual;
 mod metrics;
 mod mounts;
+mod neighbours;
 mod networks;
 mod node_loss;
 mod overload;

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     application::ApplicationName,
-    extensions::fabric_request::{ALLOWANCE, APPLICATION, DATA_FLAGS, STOP_ORDER},
+    burst::{ContainerSet, SpareCpu},
+    extensions::fabric_request::{ALLOWANCE, APPLICATION, BURSTABLE, DATA_FLAGS, STOP_ORDER},
     pod::MAX_CONTAINERS,
     wire::extensions::Extensions,
     workload::LogLine,
@@ -59,6 +60,10 @@ pub struct DataOptions {
     pub budget: Option<StorageBudget>,
     /// The name of its application. Version 0.3 doesn't send one.
     pub application: Option<ApplicationName>,
+    /// The containers for which the reserved CPU is no limit.
+    pub burstable: ContainerSet,
+    /// Set by the provider: the CPU that these containers may use in addition. It is never sent to other nodes.
+    pub spare_cpu: Option<SpareCpu>,
 }
 
 /// A storage limit that all workloads of a partner on one machine share, together with their images and library files.
@@ -184,6 +189,8 @@ impl DataOptions {
             lifetimes,
             allowance,
             budget: None,
+            burstable: BURSTABLE.read(extensions).unwrap_or_default(),
+            spare_cpu: None,
             resumes,
             expects_data,
             renews_images,
@@ -199,6 +206,8 @@ impl DataOptions {
             lifetimes,
             allowance,
             budget: _,
+            burstable,
+            spare_cpu: _,
             resumes,
             expects_data,
             renews_images,
@@ -222,6 +231,9 @@ impl DataOptions {
         }
         if let Some(order) = &stop_order {
             STOP_ORDER.write(extensions, order);
+        }
+        if !burstable.is_empty() {
+            BURSTABLE.write(extensions, &burstable);
         }
         if let Some(name) = application {
             APPLICATION.write(extensions, &String::from(name));
@@ -251,6 +263,7 @@ mod tests {
         let none = DataOptions::default();
         for (options, expected) in [
             (none, None),
+            (DataOptions { burstable: [true, false, true].into_iter().collect(), ..none }, Some((42, vec![5]))),
             (DataOptions { application: "ab".parse().ok(), ..none }, Some((40, b"ab".to_vec()))),
             (DataOptions { lifetimes: Lifetimes::Docker, ..none }, Some((29, vec![1]))),
             (DataOptions { resumes: true, ..none }, Some((29, vec![2]))),

@@ -24,6 +24,7 @@
 pub mod account;
 pub mod application;
 pub mod away;
+pub mod burst;
 pub mod capacity;
 mod cause;
 pub mod contract;

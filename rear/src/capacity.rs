@@ -19,6 +19,7 @@ mod guests;
 mod offers;
 mod own_flavour;
 mod shortfalls;
+mod spare_cpu;
 mod standby;
 mod storage;
 mod unused;
@@ -30,7 +31,7 @@ use kernel::{
     planted::{self, Bug},
 };
 use manager_messages::{Customer, Holder};
-use rear_proto::{Epoch, flavour::Domain, gpu::Device, price::Rate, unused::UnusedSales};
+use rear_proto::{Epoch, burst::SpareCpu, flavour::Domain, gpu::Device, price::Rate, unused::UnusedSales};
 
 pub(crate) use self::{allocations::report_step, own_flavour::OwnFlavour, shortfalls::no_room};
 pub use self::{own_flavour::configured_offers, standby::StandbyOrder, storage::Excess};
@@ -58,7 +59,9 @@ pub(crate) struct Capacity {
     writers: BTreeMap<AllocationId, storage::Writer>,
     /// The allocations in use whose partners have a storage limit.
     occupants: BTreeMap<AllocationId, budgets::Occupant>,
-    /// Whether the room of writers or the budgets of occupants may have changed since they were told.
+    /// The allocations with burstable containers, and what they were last told; the Virtual Fabric names them again after a restart.
+    burstable: BTreeMap<AllocationId, Option<SpareCpu>>,
+    /// Whether the room of writers, the budgets of occupants or the spare CPU may have changed since they were told.
     is_room_stale: bool,
     /// The part of an offer's storage that kept data may take, in per cent.
     kept_storage: u64,
@@ -148,6 +151,7 @@ impl Capacity {
             unused: UnusedSales::default(),
             writers: BTreeMap::new(),
             occupants: BTreeMap::new(),
+            burstable: BTreeMap::new(),
             is_room_stale: false,
             promise: Promise::of(config),
             kept_storage: config.kept_storage.min(100),

@@ -400,6 +400,7 @@ impl Manager {
             ToRear::Heard { allocation } => self.heard(cx, allocation),
             ToRear::Cleared { allocation, left } => self.cleared(cx, allocation, left),
             ToRear::DataFound { allocation } => self.data_found(cx, allocation),
+            ToRear::Burstable { allocation } => self.capacity.note_burstable(allocation),
             ToRear::Written { allocation, bytes } => self.capacity.written(cx, allocation, bytes),
             ToRear::Slot { allocation } => self.capacity.note_slot(cx, allocation),
             ToRear::Stateless { allocation, on } => self.capacity.note_stateless(cx, allocation, on),

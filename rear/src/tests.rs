@@ -16,6 +16,7 @@ mod relay;
 mod restart;
 mod returning;
 mod rows;
+mod spare_cpu;
 mod standing_by;
 mod storage;
 
@@ -288,6 +289,7 @@ pub(super) fn describe(out: &[Effect]) -> String {
             Effect::Contract(ToContract::Evict { .. }) => "Evict".to_owned(),
             Effect::Contract(ToContract::Freed { .. }) => "Freed".to_owned(),
             Effect::Vfabric(ToVfabric::Peer { .. } | ToVfabric::PeerAgain { .. }) => "Peer".to_owned(),
+            Effect::Vfabric(ToVfabric::SpareCpu { .. }) => "SpareCpu".to_owned(),
             Effect::Vfabric(ToVfabric::Budget { .. }) => "Budget".to_owned(),
             Effect::Vfabric(ToVfabric::Activated { .. }) => "Activated".to_owned(),
             Effect::Vacate { allocation, notice: Some(notice) } => {

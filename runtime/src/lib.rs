@@ -26,7 +26,7 @@ pub use driver::datagrams::Senders;
 pub use driver::image::registry_of;
 pub use driver::library::{Library, NoLibrary, RegistryAccess, StoredImage};
 pub use driver::logs::{Clock, LogChunk, LogLine, LogStream};
-pub use driver::network::{Isolated, MorePorts, Name, NamedPort, Names, Network, Replicas};
+pub use driver::network::{Isolated, MorePorts, Name, NamedPort, Names, Neighbours, Network, Replicas, Route};
 pub use driver::pod::{GpuKind, Place, PodSpec, Pull};
 pub use driver::spec::{Allow, Digest, Limits, Restart, Spec};
 pub use driver::{CallError, Cause, ConnectError, Driver, Event, Reason, StartError, Status, Stream, Usage};

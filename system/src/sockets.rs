@@ -64,6 +64,14 @@ pub fn netfilter() -> io::Result<OwnedFd> {
     }
 }
 
+/// Opens a netlink socket for network interfaces and routes.
+pub fn routing() -> io::Result<OwnedFd> {
+    cfg_select! {
+        target_os = "linux" => { Ok(rustix::net::socket(AddressFamily::NETLINK, SocketType::RAW, None)?) }
+        _ => Err(io::ErrorKind::Unsupported.into()),
+    }
+}
+
 /// Returns the ports that the system gives to sockets which ask for any.
 pub fn ephemeral_ports() -> RangeInclusive<u16> {
     let text = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();

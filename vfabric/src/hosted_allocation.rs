@@ -6,6 +6,7 @@ use kernel::{ContractId, NodeId, Resources, Span, Ticket};
 use manager_messages::{DataTerms, DiskUse, Keep};
 use rear_proto::{
     Epoch, Trace,
+    burst::SpareCpu,
     data::{Lifetimes, StorageBudget},
     workload::{Restart, Status, Workload},
 };
@@ -39,6 +40,7 @@ pub(crate) struct HostedAllocation {
     pub(crate) written: Option<u64>,
     /// The most bytes that they may have beyond its storage.
     pub(crate) room: u64,
+    pub(crate) spare_cpu: Option<SpareCpu>,
     pub(crate) budget: Option<StorageBudget>,
     /// The use of that budget that REAR was last told.
     pub(crate) occupied: Option<DiskUse>,
@@ -141,6 +143,7 @@ impl HostedAllocation {
             written: None,
             room: u64::MAX,
             budget: None,
+            spare_cpu: None,
             occupied: None,
             undeploy_versions: BTreeMap::new(),
         }

@@ -191,6 +191,7 @@ impl Manager {
                 self.activated(cx, allocation, DataTerms { kept_for, becomes_overdue, is_there: false });
             }
             ToVfabric::Room { allocation, bytes } => self.room_changed(cx, allocation, bytes),
+            ToVfabric::SpareCpu { allocation, spare } => self.spare_cpu_changed(cx, allocation, spare),
             ToVfabric::Budget { allocation, budget } => self.budget_changed(cx, allocation, budget),
             ToVfabric::Yield { allocation, on } => self.yield_turn(cx, allocation, on),
             ToVfabric::Evicted { allocation, refusal } => self.announce_eviction(cx, allocation, refusal),

@@ -36,3 +36,27 @@ def test_a_job_that_exceeds_its_disk_limit_fails(mira):
 def test_a_job_that_exceeds_its_memory_fails(mira):
     result = mira.job("--out", "results", "--", "python3", "-c", "b'!' * 2**30")
     assert result.returncode == 137 and "memory" in result.stderr, result.stderr
+
+
+def quota(borrower, service):
+    """Returns the cores that the kernel grants a service."""
+    files = "cpu.max cpu/cpu.cfs_quota_us cpu/cpu.cfs_period_us"
+    time, period = borrower.sh(service, f"cd /sys/fs/cgroup; cat {files} 2>/dev/null; true").split()
+    return int(time) / int(period)
+
+
+@pytest.mark.differs(
+    "kubernetes",
+    "It is limited to the CPU that it has reserved.",
+    "A ResourceQuota only caps a borrower if each container has a fixed limit.",
+)
+def test_a_busy_service_gets_the_rest_of_the_loan(borrow, lender):
+    """A service without a CPU limit can use the spare cores of its loan."""
+    mira = borrow(lender, terms=("--cpu", "1500m"))
+    mira.submit("services: {one: {image: @tools}, two: {image: @tools}, fixed: {image: @tools, cpus: 0.5}}")
+    eventually(lambda: quota(mira, "one") == quota(mira, "two") == 0.5)
+    mira.sh("one", "yes >/dev/null 2>&1 &")
+    eventually(lambda: quota(mira, "one") == 0.7)
+    assert quota(mira, "two") == 0.3 and quota(mira, "fixed") == 0.5
+    lender("lend", "--to", mira.name, "--cpu", "1200m")
+    eventually(lambda: quota(mira, "one") == 0.4)

@@ -1,11 +1,15 @@
-//! Tells members the current storage limits of the partners that they host. Every KEEPALIVE repeats them, so one may get lost.
+//! Tells members the current storage and CPU limits of the partners that they host. Every KEEPALIVE repeats them, so one may get lost.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::ContractId;
 use manager_messages::{Share, ToRear};
 use rear_proto::{
-    extensions::{Extended as _, keepalive::SHARES, order::SHARE},
+    extensions::{
+        Extended as _,
+        keepalive::{CPU_LIMITS, SHARES},
+        order::SHARE,
+    },
     local::{Caller, Side},
     membership::Role,
     message::Keepalive,
@@ -31,9 +35,12 @@ impl Manager {
 
     pub(super) fn add_shares(&self, keepalive: &mut Keepalive) {
         let shares = keepalive.contracts.iter().filter_map(|id| self.share_behind(id));
-        let terms: BTreeSet<_> = shares.map(|it| (it.partner, it.zone.clone(), it.storage, it.is_loan)).collect();
+        let terms: BTreeMap<_, _> =
+            shares.map(|it| ((it.partner, it.zone.clone(), it.storage, it.is_loan), it.cpu)).collect();
         if !terms.is_empty() {
-            keepalive.set(SHARES, &terms.into_iter().take(MAX_SHARES).collect());
+            let (terms, cpu_limits) = terms.into_iter().take(MAX_SHARES).unzip();
+            keepalive.set(SHARES, &terms);
+            keepalive.set(CPU_LIMITS, &cpu_limits);
         }
     }
 
@@ -48,8 +55,14 @@ impl Manager {
 /// Gives REAR the terms in a KEEPALIVE. Only the domain's own supernodes may state them.
 pub(super) fn pass_on(cx: &mut Context<'_>, caller: &Caller, keepalive: &Keepalive) {
     if let (Caller::Member(Role::Supernode), Some(terms)) = (caller, keepalive.get(SHARES)) {
-        let shares =
-            terms.into_iter().map(|(partner, zone, storage, is_loan)| Share { partner, zone, storage, is_loan });
+        let cpu_limits = keepalive.get(CPU_LIMITS).into_iter().flatten().chain(std::iter::repeat(0));
+        let shares = terms.into_iter().zip(cpu_limits).map(|((partner, zone, storage, is_loan), cpu)| Share {
+            partner,
+            zone,
+            storage,
+            is_loan,
+            cpu,
+        });
         cx.emit(Effect::Rear(ToRear::SharesUpdated(shares.collect())));
     }
 }

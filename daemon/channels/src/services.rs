@@ -1,5 +1,6 @@
 //! The network of workloads: connects each one to the services of its intent.
 
+mod opening;
 mod saved;
 
 use std::{
@@ -12,18 +13,16 @@ use std::{
 use daemon_host::{host::AgentHandle, stored::StoredMap};
 use futures::{FutureExt as _, future::BoxFuture};
 use kernel::{ContractId, Key};
-use network::networks::Replica;
 use orchestrator::{intent::Protocol, services::Backend};
 use parking_lot::Mutex;
-use rear_proto::{Refusal, local::Placement};
-use runtime::{Driver, MorePorts, Name, NamedPort, Names, Network, Replicas, Stream};
+use rear_proto::local::Placement;
+use runtime::{Driver, MorePorts, Name, NamedPort, Names, Neighbours, Network, Replicas, Route, Stream};
 use tokio::sync::watch;
 use vfabric::messages::Instance;
 
 pub use self::saved::SavedServices;
 use crate::tunnel::{
     Tunnels,
-    messages::ServicePort,
     more_ports::{ListedMore, MoreList},
     service_list::{ListedBackend, ListedPort, ServiceList},
     services::Rotation,
@@ -287,6 +286,16 @@ impl Network for WorkloadNetwork {
         self.open_with(Protocol::Tcp, id, name, port).await
     }
 
+    async fn route(&self, id: &str, name: &str, port: u16, neighbours: &dyn Neighbours) -> io::Result<Route> {
+        let destination = self.choose(Protocol::Tcp, id, name, port).await?;
+        if let Some((instance, port)) = destination.here()
+            && let Some(address) = neighbours.address_of(&instance, port).await
+        {
+            return Ok(Route::Direct(address));
+        }
+        self.open_to(Protocol::Tcp, destination).await.map(Route::Stream)
+    }
+
     async fn open_udp(&self, id: &str, name: &str, port: u16) -> io::Result<Box<dyn Stream>> {
         self.open_with(Protocol::Udp, id, name, port).await
     }
@@ -335,48 +344,6 @@ impl WorkloadNetwork {
             here.extend(parts.find_here(contract, &known.list, &known.more).await);
         }
         Some(backends.iter().map(|it| here.remove(&it.token)).collect())
-    }
-
-    async fn open_with(&self, protocol: Protocol, id: &str, name: &str, port: u16) -> io::Result<Box<dyn Stream>> {
-        let refused = |refusal: Refusal| io::Error::new(io::ErrorKind::ConnectionRefused, refusal.to_string());
-        let parts = self.0.parts.get().ok_or(io::ErrorKind::NotConnected)?;
-        let mut to = ServicePort { service: name.to_owned(), port, backend: None };
-        match parts.user_of(id).await.ok_or(io::ErrorKind::NotConnected)? {
-            User::Own(Instance { allocation, workload }) => {
-                // A guest from before a restart has no contract here, but may have saved siblings.
-                if let Some(known) = self.0.known(id)
-                    && let Some(backends) = known.backends(name, protocol, port)
-                    && let Some((instance, port)) =
-                        backends.iter().find_map(|it| Some((known.here.get(&it.token)?, it.port)))
-                {
-                    return Ok(parts
-                        .connect(protocol, instance, port)
-                        .await
-                        .ok_or(io::ErrorKind::ConnectionRefused)?);
-                }
-                let from = Replica { on: Placement::Local(allocation), workload };
-                parts.tunnels.open_own_service(from, protocol, &to).await.map_err(refused)
-            }
-            User::Customer(contract, Instance { workload, .. }) => {
-                let known = self.0.known(id).ok_or(io::ErrorKind::NotConnected)?;
-                let backends = known.backends(name, protocol, port).unwrap_or_default();
-                let backend = self.0.rotation.next(&backends).ok_or(io::ErrorKind::ConnectionRefused)?;
-                let ListedBackend { token, port } = *backend;
-                let saved = || parts.saved.get(&id.to_owned())?.instance_of(token);
-                let instance = match known.here.get(&token).cloned().or_else(saved) {
-                    Some(instance) => Some(instance),
-                    // The list may have arrived before the replica itself.
-                    None => parts.find_here(contract, &known.list, &known.more).await.remove(&token),
-                };
-                if let Some(instance) = &instance
-                    && let Some(stream) = parts.connect(protocol, instance, port).await
-                {
-                    return Ok(stream);
-                }
-                to.backend = Some(token);
-                parts.tunnels.open_service(contract, &workload, protocol, to).await.map_err(refused)
-            }
-        }
     }
 }
 

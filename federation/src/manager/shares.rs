@@ -1,8 +1,8 @@
-//! The terms of partners that a provider needs for their data: the limit of storage, and whether a zone is a loan.
+//! The terms of partners that a provider enforces: the limits of storage and CPU, and whether a zone is a loan.
 
-use kernel::{ContractId, Digest, DomainKey, NodeId};
+use kernel::{ContractId, Digest, DomainKey, NodeId, Resources};
 use manager_messages::{Customer, LoanPhase, Share, ToContract, ToRear};
-use rear_proto::operator::{Nodes, Zone, ZoneId};
+use rear_proto::operator::{Nodes, Quota, Zone, ZoneId};
 
 use super::Manager;
 use crate::messages::{Context, Effect};
@@ -14,6 +14,12 @@ pub fn loan_zone(node: &NodeId) -> String {
 
 fn is_machine(zone: &Zone) -> bool {
     matches!(&zone.nodes, Nodes::Listed(nodes) if nodes.first().is_some_and(|node| loan_zone(node) == zone.info.id.as_str()))
+}
+
+/// A provider doesn't know what the other machines of a zone use, so it can't enforce a limit that they share.
+fn burst_limit(zone: &Zone, limit: &Resources) -> u64 {
+    let is_single = matches!(&zone.nodes, Nodes::Listed(nodes) if nodes.len() == 1);
+    if is_single || limit.cpu >= Quota::UNLIMITED { limit.cpu.to_millis() } else { 0 }
 }
 
 impl Manager {
@@ -53,15 +59,26 @@ impl Manager {
         let (_, known) = self.interconnect().zones().find(|(id, _)| *id == zone)?;
         let is_loan =
             is_machine(known) && (!link.has_only_as_member(zone) || self.pool_behind(&partner, zone).is_some());
-        Some(Share { partner, zone: zone.clone(), storage: link.quota(zone).limit.storage.to_units(), is_loan })
+        let quota = link.quota(zone);
+        Some(Share {
+            partner,
+            zone: zone.clone(),
+            storage: quota.limit.storage.to_units(),
+            is_loan,
+            cpu: burst_limit(known, &quota.limit),
+        })
     }
 
     /// Sends REAR and Contract the terms of all partners, if a share or its limit has changed.
     pub(super) fn update_shares(&mut self, cx: &mut Context<'_>) {
         let shared =
             || self.interconnect().links().flat_map(|(key, link)| link.shared().map(move |zone| (*key, zone, link)));
-        let limits = shared().map(|(partner, zone, link)| (partner, zone, link.quota(zone).limit.storage.to_units()));
-        if limits.eq(self.links.shares.iter().map(|sent| (sent.partner, &sent.zone, sent.storage))) {
+        let limits = shared().filter_map(|(partner, id, link)| {
+            let ((_, zone), limit) =
+                (self.interconnect().zones().find(|(known, _)| *known == id)?, link.quota(id).limit);
+            Some((partner, id, limit.storage.to_units(), burst_limit(zone, &limit)))
+        });
+        if limits.eq(self.links.shares.iter().map(|sent| (sent.partner, &sent.zone, sent.storage, sent.cpu))) {
             return;
         }
         self.links.shares = shared().filter_map(|(partner, zone, _)| self.share_of(partner, zone)).collect();

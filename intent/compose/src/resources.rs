@@ -9,7 +9,13 @@ use crate::{amounts, field::Field};
 /// The least limit that Docker accepts; a smaller one lacks its unit.
 const LEAST_MEMORY: u64 = 6 << 20;
 
-pub(crate) fn read(service: &Field<'_>, gpus: u64) -> Resources {
+pub(crate) struct Demand {
+    pub(crate) reserved: Resources,
+    /// Whether it has no CPU limit.
+    pub(crate) is_burstable: bool,
+}
+
+pub(crate) fn read(service: &Field<'_>, gpus: u64) -> Demand {
     let deployed = |kind, key| service.at(&["deploy", "resources", kind, key]);
     service.at(&["deploy", "resources"]).inspect(|it| it.check_keys("limits reservations"));
     service.at(&["deploy", "resources", "limits"]).inspect(|it| it.check_keys("cpus memory pids"));
@@ -23,18 +29,16 @@ pub(crate) fn read(service: &Field<'_>, gpus: u64) -> Resources {
         gpu: Quantity::units(gpus),
         ..Resources::default()
     };
+    let (least, most) = (resources.cpu, resources.memory);
     match (cpu, memory) {
         (None, None) => service.note(format!(
-            "a service gets {} cpu and {} memory: set 'cpus' and 'mem_limit' to change this",
-            resources.cpu, resources.memory
+            "a service gets at least {least} cpu, and at most {most} memory: set 'cpus' and 'mem_limit' to change this"
         )),
-        (None, Some(_)) => service.note(format!("a service gets {} cpu: set 'cpus' to change this", resources.cpu)),
-        (Some(_), None) => {
-            service.note(format!("a service gets {} memory: set 'mem_limit' to change this", resources.memory));
-        }
+        (None, Some(_)) => service.note(format!("a service gets at least {least} cpu: set 'cpus' for a fixed amount")),
+        (Some(_), None) => service.note(format!("a service gets {most} memory: set 'mem_limit' to change this")),
         (Some(_), Some(_)) => {}
     }
-    resources
+    Demand { reserved: resources, is_burstable: cpu.is_none() }
 }
 
 /// Reads an amount that has two keys; zero stands for none.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use intent::{Condition, DataRules, MAX_REPLICAS};
-use kernel::Resources;
+
 use rear_proto::{pod::Container, workload::Restart};
 
 use crate::{
@@ -25,7 +25,7 @@ pub(crate) struct Service<'a> {
     pub(crate) environment: BTreeMap<String, Filled>,
     pub(crate) mounts: Vec<Mounted<'a>>,
     pub(crate) ports: Vec<Published<'a>>,
-    pub(crate) resources: Resources,
+    pub(crate) resources: resources::Demand,
     pub(crate) gpus: gpus::Request,
     pub(crate) replicas: u16,
     pub(crate) restart: Restart,

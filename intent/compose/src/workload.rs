@@ -34,11 +34,11 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
     for (service, role) in order::roles(group, services) {
         let mut container = container(service, &mut volumes, &mut contents);
         if group.members.len() > 1 {
-            let Resources { cpu, memory, gpu, .. } = service.resources;
+            let Resources { cpu, memory, gpu, .. } = service.resources.reserved;
             (container.cpu, container.memory) = (cpu, memory);
             container.gpus = u32::try_from(gpu.to_units()).unwrap_or(u32::MAX);
         }
-        total = total.saturating_add(&service.resources);
+        total = total.saturating_add(&service.resources.reserved);
         // A provider with this field also answers at Docker's name server.
         pod.open_unready |=
             container.readiness_probe.is_some() || container.image_check || volumes::names_resolver(service);
@@ -65,6 +65,8 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
     let workload = Workload::new(&group.first.container.name, Image::Pod(Box::new(pod)), resources);
     let mut component = Component::new(workload, group.first.replicas);
     component.volume_names = volume_names;
+    component.burstable =
+        members().filter(|it| it.resources.is_burstable).map(|it| it.container.name.clone()).collect();
     let restarts = [Restart::Always, Restart::OnFailure].into_iter();
     let mut wanted = restarts.filter(|restart| members().any(|service| service.restart == *restart));
     component.workload.restart = wanted.next().unwrap_or(Restart::Never);

@@ -190,7 +190,8 @@ fn convert_objects(
             let mut scope = Scope { template, instance, ports, values, claims, shares, links, dispensable, contents };
             let pod = pod::convert(&mut scope);
             let resources = resources::larger(resources::with_volumes(shares.total, &pod), &need);
-            components.push(component(template, instance, Image::Pod(Box::new(pod)), resources, ports, &reach));
+            let made = component(template, instance, Image::Pod(Box::new(pod)), resources, ports, &reach);
+            components.push(Component { burstable: shares.burstable.clone(), ..made });
         }
         if let Some(bundle) = contents.encode(&mut random) {
             let digest = Digest::of(&bundle);

@@ -33,6 +33,8 @@ pub(crate) struct Shares {
     /// The container that gets the GPUs if none states a number.
     first: Option<String>,
     pub(crate) total: Resources,
+    /// The containers without a CPU limit, unless the whole pod has one.
+    pub(crate) burstable: Vec<String>,
     /// The names by which containers ask for GPUs, with their fields.
     pub(crate) gpu_resources: Vec<(String, At)>,
 }
@@ -105,6 +107,9 @@ impl Shares {
             let amount =
                 [whole.limits.of(resource), whole.requests.of(resource)].into_iter().find(|amount| !amount.is_zero());
             *shares.total.of_mut(resource) = amount.unwrap_or(shares.total.of(resource));
+        }
+        if whole.limits.cpu.is_zero() {
+            shares.burstable = unlimited.iter().filter(|name| shares.of(name).limits.cpu.is_zero()).cloned().collect();
         }
         if !unlimited.is_empty() && !whole.is_limited() {
             at.note(format!(

@@ -118,12 +118,19 @@ impl Replica {
         self.lacks_data() || data.is_some_and(|data| waits(data) || self.silence.is_some())
     }
 
+    /// Takes the burstable containers from its intent, and returns whether they have changed.
+    pub(super) fn update_burstable(&mut self, intent: &Intent) -> bool {
+        let wanted = intent.component(&self.component).map(|it| it.burstable_containers()).unwrap_or_default();
+        std::mem::replace(&mut self.course.burstable, wanted) != wanted
+    }
+
     /// Returns the options of its Deploy.
     pub(super) fn options(&self, intent: &Intent) -> DataOptions {
         let mut options = self.policy.data.options();
         options.expects_data = self.own_data().is_some_and(|data| data.volumes == Volumes::Certain);
         options.allowance = options.allowance.saturating_add(self.course.unmounted_bytes);
         options.stop_order = self.course.stop_order;
+        options.burstable = self.course.burstable;
         options.application = intent.name.parse().ok();
         options.renews_images = self.renews_images;
         options.wants_sudo = intent.component(&self.component).is_some_and(|it| it.workload.is_plain_image());

@@ -177,6 +177,7 @@ impl ReplicaSet {
             replica.failures.pause = None;
         }
         replica.course.stop_order = stop_order(self.id, &self.intent, &replica.component);
+        replica.update_burstable(&self.intent);
         let workload = Box::new(replica.workload.clone());
         cx.emit(Effect::Vfabric(ToVfabric::Deploy {
             request,

@@ -6,6 +6,7 @@ use kernel::{ClockCorrection, ContractId, FlavourId, Key, NodeId, Rebase, Reques
 use manager_messages::{ClusterId, DataPlace, Outlook, RemoteData};
 use rear_proto::{
     Action, Refusal,
+    burst::ContainerSet,
     data::StopOrder,
     lending::NoticeCause,
     local::Placement,
@@ -265,6 +266,8 @@ pub(crate) struct Course {
     pub(super) unmounted_bytes: u64,
     /// The position that its provider was last told.
     pub(super) stop_order: Option<StopOrder>,
+    /// The burstable containers that its provider was last told.
+    pub(super) burstable: ContainerSet,
 }
 
 /// A cause that keeps a replica from running.

@@ -52,7 +52,8 @@ impl ReplicaSet {
             let order = stop_order(self.id, &self.intent, &replica.component);
             let has_new_order = std::mem::replace(&mut replica.course.stop_order, order) != order;
             let has_new_rules = std::mem::replace(&mut replica.policy, policy).data != policy.data;
-            if (has_new_rules || has_new_order)
+            let has_new_limits = replica.update_burstable(&self.intent);
+            if (has_new_rules || has_new_order || has_new_limits)
                 && let State::Deployed { request, place, .. } = &replica.state
             {
                 let workload = Box::new(replica.workload.clone());

@@ -111,6 +111,7 @@ pub(crate) fn learn_rules(cx: &mut Context<'_>, set: &mut ReplicaSet, same: &Int
         cx.is_dirty |= std::mem::replace(&mut stored.depends_on, same.depends_on.clone()) != same.depends_on;
         cx.is_dirty |= std::mem::replace(&mut stored.port_sources, same.port_sources.clone()) != same.port_sources;
         cx.is_dirty |= std::mem::replace(&mut stored.volume_names, same.volume_names.clone()) != same.volume_names;
+        cx.is_dirty |= std::mem::replace(&mut stored.burstable, same.burstable.clone()) != same.burstable;
     }
     set.apply_rules(cx);
 }

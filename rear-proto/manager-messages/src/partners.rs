@@ -87,7 +87,7 @@ pub enum Customer {
     Foreign,
 }
 
-/// A partner's terms in a zone, as far as they concern data.
+/// A partner's terms in a zone, as far as a provider enforces them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Share {
     /// The partner.
@@ -98,6 +98,9 @@ pub struct Share {
     pub storage: u64,
     /// Whether the zone is a machine that was lent to this partner.
     pub is_loan: bool,
+    /// The thousandths of a core up to which its workloads may burst together on one machine. It is announced again after a restart.
+    #[serde(skip)]
+    pub cpu: u64,
 }
 
 impl Share {

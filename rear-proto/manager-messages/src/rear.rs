@@ -325,6 +325,11 @@ pub enum ToRear {
         /// All bytes that they have on the disk, including those within its storage.
         bytes: u64,
     },
+    /// An allocation has burstable containers. REAR responds with `SpareCpu`, unless they can't have any.
+    Burstable {
+        /// The allocation.
+        allocation: AllocationId,
+    },
     /// The disk use of an allocation with a storage budget has changed.
     Occupied {
         /// The allocation.

@@ -2,6 +2,7 @@
 
 use kernel::{AllocationId, ContractId, Key, NodeId, RequestId, Span, Ticket};
 use rear_proto::{
+    burst::SpareCpu,
     data::{DataOptions, StorageBudget},
     fabric::{FabricRequestMessage, FabricResponseMessage},
     local::Placement,
@@ -60,6 +61,13 @@ pub enum ToVfabric {
         allocation: AllocationId,
         /// The budget; `None` if the limit has been removed.
         budget: Option<StorageBudget>,
+    },
+    /// The response to `Burstable`, repeated when it changes.
+    SpareCpu {
+        /// The allocation.
+        allocation: AllocationId,
+        /// The CPU that its burstable containers share with others.
+        spare: SpareCpu,
     },
     /// Tell the worker on an allocation to start no new task, or to carry on.
     Yield {

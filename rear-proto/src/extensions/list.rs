@@ -16,6 +16,7 @@ use super::{
     },
 };
 use crate::{
+    burst::ContainerSet,
     cause::Cause,
     contract::{Contract, Order, Reserved},
     data::{StopOrder, VolumeState},
@@ -188,6 +189,8 @@ extensions! {
         /// Sent by a supernode to a member of its domain. Gives the current terms of up to 32 partners that have
         /// contracts on that member. Each partner's terms have the format of extension 6 of an order.
         SHARES: Vec<(DomainKey, ZoneId, u64, bool)> = 1, encoded();
+        /// Gives the CPU limit of each partner in extension 1, in the same order. See extension 14 of an order.
+        CPU_LIMITS: Vec<u64> = 2, encoded();
     }
     order: Order, "an order" {
         /// How long the buyer wants the contract to remain valid while the two parties can't reach each other (the
@@ -232,6 +235,9 @@ extensions! {
         /// workloads, unless they belong to a user. The partner's supernode combines the digest with the loan's first
         /// key before passing it on to a member.
         DATA_LABEL: (Key, bool) = 13, encoded();
+        /// Accompanies extension 6. Gives the most CPU that the partner's workloads may use together on the member's
+        /// machine, in thousandths of a core. With 0, or without the extension, they only get what they have reserved.
+        CPU_LIMIT: u64 = 14, encoded();
     }
     hold: Reserved, "a hold" {
         /// How long the seller will keep the contract valid while it can't reach the buyer, in milliseconds (8 bytes).
@@ -308,6 +314,9 @@ extensions! {
         /// In a Status message, lists the bytes that a cluster has set aside for each persistent volume, in the same
         /// format as extension 32.
         VOLUME_CAPACITIES: Vec<(String, u64)> = 41, encoded();
+        /// In a Deploy message, marks the containers that may use more CPU than they have reserved. The value is a
+        /// `u16` whose lowest bit stands for the pod's first container. Init containers come first.
+        BURSTABLE: ContainerSet = 42, encoded();
     }
     deployed: FabricResponseMessage, "`Deployed`" {
         /// The message's version, in the same format as extension 1 of a request in a channel.

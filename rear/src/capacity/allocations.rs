@@ -214,6 +214,7 @@ impl Capacity {
         self.unused.remove(id);
         self.writers.remove(id);
         self.occupants.remove(id);
+        self.burstable.remove(id);
         cx.emit_all(freed.custody.name.map(|name| Effect::Contract(ToContract::DataAt { name, allocation: None })));
         cx.emit(Effect::Keep(Row::drop(Table::Allocations, id.as_bytes())));
         if let Some(flavour) = freed.role.flavour() {
@@ -237,6 +238,7 @@ impl Capacity {
         let Some(allocation) = self.allocations.get(id).cloned() else { return };
         self.writers.remove(id);
         self.occupants.remove(id);
+        self.burstable.remove(id);
         let (flavour, storage) = (allocation.role.flavour(), Quantity::bytes(kept.bytes));
         let assured = allocation.custody.assured.max(allocation.resources.storage);
         let custody = Custody { assured, ..allocation.custody };

@@ -90,7 +90,7 @@ impl Capacity {
         self.occupants.get(&allocation.id).map_or(kept, |occupant| occupant.used)
     }
 
-    fn of_partner(&self, partner: DomainKey, zone: &ZoneId) -> impl Iterator<Item = &Allocation> {
+    pub(super) fn of_partner(&self, partner: DomainKey, zone: &ZoneId) -> impl Iterator<Item = &Allocation> {
         self.allocations
             .values()
             .filter(move |it| it.share().is_some_and(|it| it.partner == partner && it.zone == *zone))

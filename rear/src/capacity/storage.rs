@@ -240,6 +240,7 @@ impl Capacity {
             return;
         }
         self.report_budgets(cx);
+        self.report_spare_cpu(cx);
         let mut sums = Sums::default();
         for id in self.writers.keys().copied().collect::<Vec<_>>() {
             let Some(allocation) = self.allocations.get(&id) else { continue };

@@ -21,7 +21,7 @@ pub(super) fn provider() -> Node {
 }
 
 pub(super) fn loan(partner: u8, storage: u64) -> Share {
-    Share { partner: DomainKey([partner; 32]), zone: "laboratory".parse().unwrap(), storage, is_loan: true }
+    Share { partner: DomainKey([partner; 32]), zone: "laboratory".parse().unwrap(), storage, is_loan: true, cpu: 0 }
 }
 
 pub(super) fn part(storage: &str) -> Resources {

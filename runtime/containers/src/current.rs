@@ -49,6 +49,10 @@ impl CurrentRuns {
         Published { runs: self, id: &workload.spec.id }
     }
 
+    pub(super) fn all(&self) -> Vec<Arc<Run>> {
+        self.0.lock().values().cloned().collect()
+    }
+
     pub(super) fn get(&self, id: &str) -> Option<Arc<Run>> {
         self.0.lock().get(id).cloned()
     }

@@ -22,6 +22,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
 use super::access_locks::AccessLocks;
+use super::cpu_changes::Changes;
 use super::disk::{Disk, EngineFacts};
 use super::errors::{NO_DEVICES, is_missing, message, unless_missing};
 use super::finding;
@@ -43,6 +44,7 @@ pub(super) struct Engine {
     pub(super) images: Images,
     pub(super) disk: Arc<Disk>,
     pub(super) locks: AccessLocks,
+    pub(super) bursts: Changes,
     pub(super) owner: String,
     /// The folder with the folders of all pods.
     pub(super) folder: PathBuf,
@@ -97,6 +99,7 @@ impl Engine {
     fn with_client(docker: Docker, socket: Arc<OnceLock<PathBuf>>, owner: String, folder: &Path) -> Self {
         let disk = Arc::new(Disk::new(EngineFacts::default()));
         Self {
+            bursts: Changes::default(),
             images: Images::open(docker.clone(), Arc::clone(&disk), folder),
             docker,
             disk,

@@ -2,6 +2,7 @@
 //!
 //! The kernel would complete every handshake for the daemon's listeners, and `nc -z` would take that for a server. So the first packet
 //! [waits](super::packet_queue) while the daemon connects to the workload. The accepted connection then uses that stream.
+//! A connection to a [neighbour](super::neighbours) needs none: its packets go on to that pod, which accepts or refuses them itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use driver::Stream;
-use driver::network::{MorePorts, Names, Network};
+use driver::network::{MorePorts, Names, Neighbours, Network, Route};
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
@@ -28,6 +29,7 @@ pub(super) struct Handshakes {
     /// The id of the pod.
     id: String,
     network: Arc<dyn Network>,
+    neighbours: Box<dyn Neighbours>,
     /// The names of workloads, by address.
     pub(super) workloads: Mutex<BTreeMap<Ipv4Addr, String>>,
     /// The source ports and destinations of the connections that await their verdict.
@@ -45,8 +47,15 @@ struct Opened {
 }
 
 impl Handshakes {
-    pub(super) fn new(id: String, network: Arc<dyn Network>) -> Self {
-        Self { id, network, workloads: Mutex::default(), pending: Mutex::default(), opened: Mutex::default() }
+    pub(super) fn new(id: String, network: Arc<dyn Network>, neighbours: Box<dyn Neighbours>) -> Self {
+        Self {
+            id,
+            network,
+            neighbours,
+            workloads: Mutex::default(),
+            pending: Mutex::default(),
+            opened: Mutex::default(),
+        }
     }
 
     /// Decides on the packets of a queue until it closes. `connections` has the pod's free slots.
@@ -89,11 +98,13 @@ impl Handshakes {
         let Some(name) = self.workloads.lock().get(to.ip()).filter(|_| has_slot).cloned() else {
             return Verdict::Accept;
         };
-        match self.network.open(&self.id, &name, to.port()).await {
-            Ok(stream) => {
+        match self.network.route(&self.id, &name, to.port(), &*self.neighbours).await {
+            Ok(Route::Direct(address)) => Verdict::Route(address),
+            Ok(Route::Stream(stream)) => {
                 self.opened.lock().push(Opened { name, port: to.port(), stream, claim });
                 Verdict::Accept
             }
+            Ok(_) => Verdict::Accept,
             Err(error) => {
                 tracing::debug!(%error, "a connection between workloads was refused");
                 Verdict::Refuse

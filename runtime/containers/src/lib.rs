@@ -23,11 +23,13 @@
 //! | `library_images.rs`, `copying.rs` | loads images from the libraries of customers; the progress of copies from there |
 //! | `settings.rs`, `volumes.rs`, `variables.rs` | the settings that isolate a container; its volumes and variables |
 //! | `processors.rs`, `throttling.rs` | its limit on processor time; lowers that after its start |
+//! | `bursting.rs`, `cpu_changes.rs` | divides spare CPU among containers without a limit; the events that repeat this |
 //! | `priority.rs`, `weights.rs` | when a guest yields to other programs; the settings for that |
 //! | `outside_use.rs`, `totals.rs` | what other programs use; the counters of the whole machine |
 //! | `gpu_watch.rs`, `devices.rs` | the GPUs that the engine can give; those of each pod |
 //! | `names.rs` | the names in a pod's namespace, and the connections to them |
 //! | `handshakes.rs`, `packet_queue.rs` | lets such a connection succeed only if its target accepts it |
+//! | `neighbours.rs`, `namespace/routes.rs` | direct routes to the pods of the same intent; their ends in a namespace |
 //! | `more_ports.rs` | UDP to these names, and connections to any of their ports |
 //! | `namespace.rs`, `rules.rs` | the program in the namespace, with its packet rules |
 //! | `sockets.rs`, `program.rs` | requests to that program; the files that it needs |
@@ -45,9 +47,11 @@ mod access;
 mod access_locks;
 mod admission;
 mod board;
+mod bursting;
 mod calls;
 mod cgroups;
 mod copying;
+mod cpu_changes;
 mod current;
 mod devices;
 mod digests;
@@ -70,6 +74,7 @@ mod memory_kills;
 mod more_ports;
 mod names;
 mod namespace;
+mod neighbours;
 mod numbering;
 mod one_off;
 mod operations;
@@ -130,7 +135,7 @@ pub use pod_files::copies::COPIED;
 use rear_proto::gpu::Device;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use self::current::CurrentRuns;
 use self::devices::Claims;
@@ -212,6 +217,7 @@ pub struct Containers {
     longest_grace: Duration,
     workloads: Arc<Registry<Workload>>,
     current: Arc<CurrentRuns>,
+    _bursting: AbortOnDropHandle<()>,
     reports: Reports,
     tasks: TaskTracker,
 }
@@ -256,6 +262,8 @@ impl Containers {
     fn assemble(config: ContainersConfig, engine: Engine, program: Arc<Program>, events: mpsc::Sender<Event>) -> Self {
         let engine = Arc::new(engine);
         tokio::spawn(engine_watch::watch_disk(Arc::downgrade(&engine)));
+        let current = Arc::default();
+        let bursting = tokio::spawn(bursting::run(Arc::clone(&engine), Arc::clone(&current)));
         Self {
             config,
             engine,
@@ -265,7 +273,8 @@ impl Containers {
             claims: Arc::default(),
             longest_grace: Duration::MAX,
             workloads: Arc::default(),
-            current: Arc::default(),
+            current,
+            _bursting: AbortOnDropHandle::new(bursting),
             reports: Reports { events, closing: CancellationToken::new() },
             tasks: TaskTracker::new(),
         }

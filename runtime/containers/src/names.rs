@@ -13,7 +13,7 @@ use std::{fs, io};
 use driver::dns::{MAX_QUERY, MissedHosts};
 use driver::links::{MAX_CONNECTIONS, MAX_UDP_PORTS, PortLimit, Target, carry, reachable, serve};
 use driver::logs::Logs;
-use driver::network::{MorePorts, Name, NamedPort, Names, Network};
+use driver::network::{MorePorts, Name, NamedPort, Names, Neighbours, Network};
 use driver::patterns::is_pattern;
 use driver::pod::{POD_ADDRESS, PodSpec};
 use tokio::sync::{Semaphore, watch};
@@ -55,8 +55,14 @@ pub(super) struct PodNames {
 
 impl PodNames {
     /// Waits until the names are known.
-    pub(super) async fn new(spec: Arc<PodSpec>, network: Arc<dyn Network>, folder: PathBuf, logs: Arc<Logs>) -> Self {
-        let network = Arc::new(Handshakes::new(spec.id.clone(), network));
+    pub(super) async fn new(
+        spec: Arc<PodSpec>,
+        network: Arc<dyn Network>,
+        neighbours: Box<dyn Neighbours>,
+        folder: PathBuf,
+        logs: Arc<Logs>,
+    ) -> Self {
+        let network = Arc::new(Handshakes::new(spec.id.clone(), network, neighbours));
         let names = network.names(&spec.id).await;
         let connections = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let (addresses, accepting) = (BTreeMap::new(), BTreeMap::new());
@@ -341,13 +347,15 @@ mod tests {
             let program = Arc::clone(&this);
             std::thread::spawn(move || {
                 for line in listener.incoming().map_while(Result::ok) {
-                    let socket = program.carry_out(sockets::read(&line).unwrap());
+                    let socket = program.carry_out(sockets::read(&line).unwrap().0);
                     sockets::respond(&line, &sockets::Reply::Done(0), socket.as_ref().map(AsFd::as_fd)).unwrap();
                 }
             });
             let spec = Arc::new(driver::pod::sample(Pod::single(Container::default())));
+            let neighbours = Box::new(crate::neighbours::Routes::new(spec.id.clone(), Arc::default()));
             let names =
-                PodNames::new(spec, Arc::clone(&this) as _, folder.into(), Arc::new(Logs::new(1024, None))).await;
+                PodNames::new(spec, Arc::clone(&this) as _, neighbours, folder.into(), Arc::new(Logs::new(1024, None)))
+                    .await;
             (this, names)
         }
 

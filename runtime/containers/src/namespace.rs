@@ -1,11 +1,14 @@
 //! The program in a pod's network namespace.
 //!
-//! The namespace has no network but loopback, and the daemon can't enter it. So this program runs there, in a container of
+//! The namespace has no link to the machine, and the daemon can't enter it. So this program runs there, in a container of
 //! its own, and serves the daemon's requests ([`sockets`](super::sockets)). Names of other workloads have addresses of
 //! their own; packet rules lead connections to them to sockets that the daemon holds. The program also fills and measures
 //! the pod's volumes, whose files may belong to any user.
 
+mod routes;
+
 use std::collections::btree_map::{BTreeMap, Entry};
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsFd, OwnedFd};
@@ -22,6 +25,7 @@ use parking_lot::Mutex;
 use pod_files::merge;
 use rustix::process::{Resource, Rlimit, WaitOptions, setrlimit};
 
+use self::routes::Routes;
 use super::packet_queue;
 use super::rules::{self, Protocol, REFUSED_MARK, Redirect};
 use super::sockets::{
@@ -86,6 +90,8 @@ struct Namespace {
     /// A port that refuses connections, since nothing ever listens on it.
     closed_port: u16,
     _closed: OwnedFd,
+    id: u64,
+    routes: Mutex<Routes>,
 }
 
 impl Namespace {
@@ -105,11 +111,13 @@ impl Namespace {
             closed_udp,
             closed_port,
             _closed: closed,
+            id: RandomState::new().hash_one(()),
+            routes: Mutex::default(),
         })
     }
 
     fn serve(&self, caller: &UnixStream) {
-        let served = sockets::read(caller).and_then(|command| self.carry_out(command));
+        let served = sockets::read(caller).and_then(|(command, passed)| self.carry_out(command, passed));
         let (response, socket) = match served {
             Ok((number, socket)) => (Reply::Done(number), socket),
             Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => (Reply::Refused, None),
@@ -119,7 +127,7 @@ impl Namespace {
         let _ = sockets::respond(caller, &response, socket.as_ref().map(AsFd::as_fd));
     }
 
-    fn carry_out(&self, command: Command) -> io::Result<(u64, Option<OwnedFd>)> {
+    fn carry_out(&self, command: Command, passed: Option<OwnedFd>) -> io::Result<(u64, Option<OwnedFd>)> {
         match command {
             Command::Greet => Ok((0, None)),
             Command::Dial(port) => Ok((0, Some(self.dial(port)?.into()))),
@@ -153,6 +161,12 @@ impl Namespace {
             Command::Measure(volumes) => Ok((measure(volumes.into_iter().map(folder_of).collect()), None)),
             Command::HoldHandshakes(own) => Ok((0, Some(packet_queue::start(&self.refusals(own))?))),
             Command::ServeVolumes(volumes) => Ok((0, Some(serve_volumes(volumes)?))),
+            Command::Identify => Ok((self.id, Some(fs::File::open("/proc/self/ns/net")?.into()))),
+            Command::AcceptRoute(route) => {
+                let (client, own) = (passed.ok_or(io::ErrorKind::InvalidInput)?, *self.address.lock());
+                self.routes.lock().accept(route, &client, [own, POD_ADDRESS]).map(|()| (0, None))
+            }
+            Command::UseRoute(route) => self.routes.lock().add(route, None).map(|()| (0, None)),
             Command::Reap => {
                 thread::Builder::new().spawn(reap)?;
                 Ok((0, None))

@@ -107,6 +107,7 @@ impl Driver for Containers {
     async fn adjust(&self, id: &str, options: DataOptions) {
         let Some(workload) = self.workloads.get(id) else { return };
         workload.data.adjust(options);
+        self.engine.bursts.note();
         self.engine.disk.accounts().allow(id, options.allowance);
         self.engine.disk.budgets().adjust(id, options.budget);
         workload.store_lifetimes().await;
@@ -275,10 +276,7 @@ impl Containers {
         if !has(&workload.spec) {
             return Err(ConnectError::UnknownPort { id: id.to_owned(), port });
         }
-        // The consumer decides whether connections may arrive before the pod is ready.
-        let status = workload.lifecycle.status();
-        let has_others = workload.spec.pod.open_unready && matches!(status, Status::BackingOff { .. });
-        if !matches!(status, Status::Starting | Status::Running) && !has_others {
+        if !workload.is_serving() {
             return Err(ConnectError::NotServing(id.to_owned()));
         }
         Ok(workload)

@@ -33,6 +33,12 @@ const HEADERS: usize = 20;
 /// Room for the 1,024 packets that the kernel queues at most.
 const RECEIVE_BUFFER: usize = 1 << 20;
 
+// The verdicts in the daemon's responses.
+const DROP: u8 = 0;
+const ACCEPT: u8 = 1;
+const REFUSE: u8 = 2;
+const ROUTE: u8 = 3;
+
 /// The number of the next queue. The previous one may not be closed yet.
 static NEXT_QUEUE: AtomicU16 = AtomicU16::new(0);
 
@@ -43,9 +49,11 @@ pub(super) struct Packet(pub(super) [u8; 12]);
 /// The daemon's decision on a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
-    Drop = 0,
-    Accept = 1,
-    Refuse = 2,
+    Drop,
+    Accept,
+    Refuse,
+    /// It takes the route with this address to a neighbour. Only a program that has created the route gets this.
+    Route(Ipv4Addr),
 }
 
 impl Packet {
@@ -63,10 +71,15 @@ impl Packet {
         (u16::from_be_bytes([from_high, from_low]), to)
     }
 
-    /// Returns the daemon's response: the id, and the verdict.
-    pub(super) const fn response(self, verdict: Verdict) -> [u8; 5] {
-        let [a, b, c, d, ..] = self.0;
-        [a, b, c, d, verdict as u8]
+    /// Returns the daemon's response: the id, the verdict, and the address of a route.
+    pub(super) fn response(self, verdict: Verdict) -> Vec<u8> {
+        let id = &self.0[..4];
+        match verdict {
+            Verdict::Drop => [id, &[DROP]].concat(),
+            Verdict::Accept => [id, &[ACCEPT]].concat(),
+            Verdict::Refuse => [id, &[REFUSE]].concat(),
+            Verdict::Route(address) => [id, &[ROUTE], &address.octets()].concat(),
+        }
     }
 }
 
@@ -115,8 +128,12 @@ impl Queue {
                 let mut response = [0; 5];
                 daemon.read_exact(&mut response)?;
                 let [id @ .., verdict] = response;
-                let passes = u32::from(verdict != Verdict::Drop as u8).to_be_bytes();
-                let mark = if verdict == Verdict::Refuse as u8 { REFUSED_MARK } else { 0 };
+                let passes = u32::from(verdict != DROP).to_be_bytes();
+                let mut address = [0; 4];
+                if verdict == ROUTE {
+                    daemon.read_exact(&mut address)?;
+                }
+                let mark = if verdict == REFUSE { REFUSED_MARK } else { u32::from_ne_bytes(address) };
                 self.send(MSG_VERDICT, [(VERDICT_HDR, &[passes, id].concat()), (MARK, &mark.to_be_bytes())])?;
             }
         }

@@ -32,6 +32,10 @@ impl Processors {
         }
     }
 
+    pub(super) const fn all(self) -> u64 {
+        self.all
+    }
+
     /// Returns the limit of a running container, in thousandths. The engine refuses less, and more than the machine has.
     pub(super) fn limit(self, limits: Limits) -> u64 {
         limits.cpu_millis.min(self.all).max(LEAST)

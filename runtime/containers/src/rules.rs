@@ -3,12 +3,13 @@
 //!
 //! An application may listen on all addresses, so nothing else can listen on the same port of a name's address.
 
+pub(super) mod links;
 #[cfg_attr(not(target_os = "linux"), path = "rules/unsupported.rs")]
 mod netlink;
 mod redirect;
 
-pub(super) use self::netlink::{add_address, hold, replace};
-pub(super) use self::redirect::{Protocol, Redirect};
+pub(super) use self::netlink::{add_address, admit, hold, replace};
+pub(super) use self::redirect::{Protocol, ROUTE_NETWORK, Redirect};
 
 /// The mark of a packet whose connection must be refused.
 pub(super) const REFUSED_MARK: u32 = 1;

@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut, Read, Write};
 use std::mem::MaybeUninit;
 use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
-use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::LazyLock;
@@ -80,6 +80,23 @@ pub(super) enum Command {
     ServeVolumes(volume_sync::Folders),
     /// Return 1 if a container has changed a submitted file in the volume with this number.
     IsChanged(usize),
+    /// Pass the network namespace, and return a random number that stays the same for as long as it exists.
+    Identify,
+    /// Link the namespace that comes with the request to this one, and accept its connections on a route. It is refused if nothing
+    /// listens on the port.
+    AcceptRoute(DirectRoute),
+    /// Complete a route that the other pod has accepted.
+    UseRoute(DirectRoute),
+}
+
+/// The way from one pod to a port of another.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct DirectRoute {
+    /// The name of the network interface in both namespaces.
+    pub(super) link: String,
+    /// The source and destination of its packets while they are on the link.
+    pub(super) address: Ipv4Addr,
+    pub(super) port: u16,
 }
 
 /// The ports of names that may have a socket, also if they are not open now.
@@ -133,7 +150,7 @@ pub(super) enum Reply {
 ///
 /// # Errors
 /// `ConnectionRefused` if nothing listens on a port; others if the program fails or doesn't respond.
-fn request(folder: &Path, command: &Command) -> io::Result<(u64, Option<OwnedFd>)> {
+fn request(folder: &Path, command: &Command, passed: Option<OwnedFd>) -> io::Result<(u64, Option<OwnedFd>)> {
     // Paths of Unix sockets are limited to about 100 bytes; this one is short for any folder.
     let folder = File::open(folder)?;
     let mut line = UnixStream::connect(format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd()))?;
@@ -143,20 +160,12 @@ fn request(folder: &Path, command: &Command) -> io::Result<(u64, Option<OwnedFd>
     let body = codec::encode(command);
     let length = u32::try_from(body.len()).ok().filter(|length| *length <= MAX_REQUEST);
     let length = length.ok_or_else(|| io::Error::other("the files to copy into the pod's volumes are too large"))?;
-    line.write_all(&length.to_be_bytes())?;
+    write_with(&line, &length.to_be_bytes(), passed.as_ref().map(AsFd::as_fd))?;
     line.write_all(&body)?;
     let (mut response, mut socket) = (Vec::new(), None);
     loop {
         let mut piece = [0; 1024];
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-        let mut ancillary = RecvAncillaryBuffer::new(&mut space);
-        let read =
-            recvmsg(&line, &mut [IoSliceMut::new(&mut piece)], &mut ancillary, system::sockets::RECEIVE_CLOEXEC)?.bytes;
-        for message in ancillary.drain() {
-            if let RecvAncillaryMessage::ScmRights(mut sockets) = message {
-                socket = sockets.next().or(socket);
-            }
-        }
+        let read = read_with(&line, &mut piece, &mut socket)?;
         if read == 0 {
             break;
         }
@@ -169,29 +178,47 @@ fn request(folder: &Path, command: &Command) -> io::Result<(u64, Option<OwnedFd>
     }
 }
 
-/// Reads a request.
-pub(super) fn read(mut line: &UnixStream) -> io::Result<Command> {
+/// Reads some bytes, and the descriptor that comes with them.
+fn read_with(line: &UnixStream, bytes: &mut [u8], passed: &mut Option<OwnedFd>) -> io::Result<usize> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut ancillary = RecvAncillaryBuffer::new(&mut space);
+    let read = recvmsg(line, &mut [IoSliceMut::new(bytes)], &mut ancillary, system::sockets::RECEIVE_CLOEXEC)?.bytes;
+    for message in ancillary.drain() {
+        if let RecvAncillaryMessage::ScmRights(mut descriptors) = message {
+            *passed = descriptors.next();
+        }
+    }
+    Ok(read)
+}
+
+/// Reads a request, and the descriptor that comes with it.
+pub(super) fn read(mut line: &UnixStream) -> io::Result<(Command, Option<OwnedFd>)> {
     line.set_read_timeout(Some(TIMEOUT))?;
-    let mut length = [0; 4];
-    line.read_exact(&mut length)?;
+    let (mut length, mut passed) = ([0; 4], None);
+    let read = read_with(line, &mut length, &mut passed)?;
+    line.read_exact(&mut length[read..])?;
     let length = u32::from_be_bytes(length);
     if length > MAX_REQUEST {
         return Err(io::ErrorKind::InvalidData.into());
     }
     let mut body = Vec::new();
     line.take(length.into()).read_to_end(&mut body)?;
-    codec::decode(&body).map_err(io::Error::other)
+    Ok((codec::decode(&body).map_err(io::Error::other)?, passed))
 }
 
 /// Sends a response, with a socket if there is one.
 pub(super) fn respond(line: &UnixStream, response: &Reply, socket: Option<BorrowedFd<'_>>) -> io::Result<()> {
-    let sockets: Vec<_> = socket.into_iter().collect();
+    write_with(line, &codec::encode(response), socket)
+}
+
+fn write_with(line: &UnixStream, bytes: &[u8], passed: Option<BorrowedFd<'_>>) -> io::Result<()> {
+    let sockets: Vec<_> = passed.into_iter().collect();
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut ancillary = SendAncillaryBuffer::new(&mut space);
     if !sockets.is_empty() {
         ancillary.push(SendAncillaryMessage::ScmRights(&sockets));
     }
-    sendmsg(line, &[IoSlice::new(&codec::encode(response))], &mut ancillary, SendFlags::empty())?;
+    sendmsg(line, &[IoSlice::new(bytes)], &mut ancillary, SendFlags::empty())?;
     Ok(())
 }
 
@@ -279,17 +306,25 @@ async fn passed_holding(folder: &Path, command: Command, turn: Option<FairPermit
     let folder = folder.to_owned();
     let requesting = move || {
         let _turn = turn;
-        request(&folder, &command)
+        request(&folder, &command, None)
     };
     let passed = tokio::task::spawn_blocking(requesting).await.map_err(io::Error::other)?;
     passed?.1.ok_or_else(|| io::Error::other("the helper in the pod's network namespace did not return a socket"))
 }
 
+/// Sends a request with a descriptor, and returns the number and the descriptor in the response.
+pub(super) async fn exchange(
+    folder: &Path,
+    command: Command,
+    passed: Option<OwnedFd>,
+) -> io::Result<(u64, Option<OwnedFd>)> {
+    let folder = folder.to_owned();
+    tokio::task::spawn_blocking(move || request(&folder, &command, passed)).await.map_err(io::Error::other)?
+}
+
 /// Sends a request for which no socket is passed, and returns the number in the response.
 pub(super) async fn send(folder: &Path, command: Command) -> io::Result<u64> {
-    let folder = folder.to_owned();
-    let asked = tokio::task::spawn_blocking(move || request(&folder, &command)).await.map_err(io::Error::other)?;
-    Ok(asked?.0)
+    Ok(exchange(folder, command, None).await?.0)
 }
 
 /// Does the same with a program that has just started, and may not serve yet.
@@ -307,7 +342,6 @@ pub(super) async fn send_first(folder: &Path, command: Command) -> io::Result<u6
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use std::os::fd::AsFd;
     use std::os::unix::net::UnixListener;
 
     use super::*;
@@ -320,7 +354,7 @@ mod tests {
         std::os::unix::fs::symlink(root.path(), &folder).unwrap();
         std::thread::spawn(move || {
             let line = listener.accept().unwrap().0;
-            let command = read(&line).unwrap();
+            let (command, _) = read(&line).unwrap();
             respond(&line, command);
         });
         (root, folder)

@@ -244,6 +244,9 @@ impl Supervisor<'_> {
 
 /// Gives a started container its own limit on processor time.
 fn end_start(workload: &Workload, member: &Member) {
+    if workload.is_burstable(member) {
+        return workload.engine.bursts.note_start(&member.name);
+    }
     workload.engine.end_start(&member.name, member.limits, workload.spec.oci_runtime.as_deref());
 }
 

@@ -25,6 +25,7 @@ use super::engine::Admission;
 use super::errors::lost;
 use super::member::Member;
 use super::names::PodNames;
+use super::neighbours::Routes;
 use super::parts::Parts;
 use super::planning::{Members, Planner};
 use super::setup::Setup;
@@ -86,14 +87,19 @@ impl PodTask {
 
     /// Carries the connections of a pod that is still running from an earlier run of the node.
     async fn reconnect(&self) {
-        let Workload { spec, engine, folder, logs, .. } = &*self.workload;
+        let Workload { spec, engine, .. } = &*self.workload;
         drop(engine.admission.subscribe().wait_for(|it| *it > Admission::None).await);
-        let mut names =
-            PodNames::new(Arc::clone(spec), Arc::clone(&self.network), folder.clone(), Arc::clone(logs)).await;
+        let mut names = self.names().await;
         match names.publish().await {
             Ok(()) => *self.connections.lock() = Some(AbortOnDropHandle::new(tokio::spawn(names.follow()))),
             Err(error) => tracing::debug!(id = spec.id, %error, "cannot restore the network of a pod"),
         }
+    }
+
+    async fn names(&self) -> PodNames {
+        let Workload { spec, folder, logs, .. } = &*self.workload;
+        let neighbours = Box::new(Routes::new(spec.id.clone(), Arc::clone(&self.current)));
+        PodNames::new(Arc::clone(spec), Arc::clone(&self.network), neighbours, folder.clone(), Arc::clone(logs)).await
     }
 
     /// Stops a pod that has `ended` by itself, or whose stop was requested.
@@ -204,9 +210,9 @@ impl PodTask {
 
     /// Runs the pod in one namespace; `Err` if that could not be created or has ended, or the pod has filled the disk.
     async fn run_once(&self, members: &Members) -> Result<Status, Ended> {
-        let Workload { spec, folder, logs, data, .. } = &*self.workload;
+        let Workload { spec, data, .. } = &*self.workload;
         let is_adopted = members.is_adopted.swap(false, Ordering::Relaxed);
-        let names = PodNames::new(Arc::clone(spec), Arc::clone(&self.network), folder.clone(), Arc::clone(logs));
+        let names = self.names();
         let ((volumes, started_at), mut names) =
             tokio::try_join!(self.start_namespace(members, is_adopted), names.map(Ok))?;
         let volumes = Arc::new(volumes);

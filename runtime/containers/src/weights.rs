@@ -70,15 +70,16 @@ impl Engine {
         (host.cpu_shares, host.blkio_weight) = self.weights(weight, limits);
         // A worker gives its task the highest score, and must outlive it.
         host.oom_score_adj = (!is_worker).then_some(OOM_SCORE);
-        if self.parent_of(namespace).await.is_some_and(|parent| DEFAULT_PARENTS.contains(&&*parent)) {
+        let parent = self.group_of(namespace).await.and_then(|group| group.parent_name());
+        if parent.is_some_and(|parent| DEFAULT_PARENTS.contains(&&*parent)) {
             let has_systemd = self.profile().info.cgroup_driver.is_some_and(|driver| driver.as_ref() == "systemd");
             host.cgroup_parent = Some(if has_systemd { "-.slice" } else { "/" }.to_owned());
         }
     }
 
-    async fn parent_of(&self, name: &str) -> Option<String> {
+    pub(super) async fn group_of(&self, name: &str) -> Option<cgroups::Group> {
         let id = self.inspect(name).await.ok()?.id?;
-        tokio::task::spawn_blocking(move || cgroups::Group::of(&id)?.parent_name()).await.ok()?
+        tokio::task::spawn_blocking(move || cgroups::Group::of(&id)).await.ok()?
     }
 
     /// Changes the weights of a running container.

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bollard::errors::Error;
+use driver::Status;
 use driver::data::Lifetimes;
 use driver::lifecycle::Lifecycle;
 use driver::logs::{Clock, Logs};
@@ -78,6 +79,13 @@ pub(super) struct Workload {
 impl Workload {
     pub(super) fn name_labels(&self) -> Vec<(String, String)> {
         self.data.labels(labels::PREFIX, &self.spec.name)
+    }
+
+    /// Returns whether it accepts connections now. The consumer decides whether they may arrive before it is ready.
+    pub(super) fn is_serving(&self) -> bool {
+        let status = self.lifecycle.status();
+        let has_others = self.spec.pod.open_unready && matches!(status, Status::BackingOff { .. });
+        matches!(status, Status::Starting | Status::Running) || has_others
     }
 
     /// Returns whether it has Docker's lifetimes.

@@ -87,8 +87,9 @@ pub trait Driver: Send + Sync {
     /// Accepts a pod with options. By default, a driver refuses those that it would have to act on.
     async fn start_pod_with(&self, pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
         let mut required = options.data;
-        // A provider is free to withhold this.
+        // A provider is free to withhold these.
         required.wants_sudo = false;
+        (required.burstable, required.spare_cpu) = Default::default();
         // The node decides when each pod stops.
         required.stop_order = None;
         // This is only for people to read.

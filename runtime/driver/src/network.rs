@@ -50,6 +50,22 @@ pub struct Replicas {
     pub has_others: bool,
 }
 
+/// The way that a new connection takes to a replica.
+#[non_exhaustive]
+pub enum Route {
+    /// Through this node.
+    Stream(Box<dyn Stream>),
+    /// Through the kernel, to the address that [`Neighbours`] has returned.
+    Direct(Ipv4Addr),
+}
+
+/// A driver's own paths from one workload to the others of its intent on this node.
+#[async_trait]
+pub trait Neighbours: Send + Sync {
+    /// Returns an address that leads to a port of another workload; `None` if there is no such path.
+    async fn address_of(&self, id: &str, port: u16) -> Option<Ipv4Addr>;
+}
+
 /// Connects workloads to each other.
 #[async_trait]
 pub trait Network: Send + Sync {
@@ -61,6 +77,14 @@ pub trait Network: Send + Sync {
     /// # Errors
     /// If the workload has no such name, or nothing accepts connections there.
     async fn open(&self, id: &str, name: &str, port: u16) -> io::Result<Box<dyn Stream>>;
+
+    /// Chooses a replica as [`open`](Self::open) does, but opens no stream to one of the workload's `neighbours`.
+    ///
+    /// # Errors
+    /// As for `open`.
+    async fn route(&self, id: &str, name: &str, port: u16, _neighbours: &dyn Neighbours) -> io::Result<Route> {
+        self.open(id, name, port).await.map(Route::Stream)
+    }
 
     /// Returns the further ports of one of a workload's names, by its first form. They change together with the names.
     fn more_ports(&self, _id: &str, _name: &str) -> MorePorts {

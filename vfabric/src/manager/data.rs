@@ -2,7 +2,10 @@
 
 use kernel::AllocationId;
 use manager_messages::{DiskUse, ToRear};
-use rear_proto::data::{DataOptions, DataReport, StorageBudget};
+use rear_proto::{
+    burst::SpareCpu,
+    data::{DataOptions, DataReport, StorageBudget},
+};
 
 use super::Manager;
 use crate::messages::{Context, Effect, Instance, RuntimeCommand};
@@ -37,6 +40,7 @@ impl Manager {
             self.store_instance(cx, instance);
         }
         self.adjust(cx, instance.allocation);
+        self.report_burstable(cx, instance.allocation);
         self.report_written(cx, instance.allocation);
         self.report_stateless(cx, instance.allocation);
     }
@@ -81,12 +85,27 @@ impl Manager {
         self.adjust(cx, allocation);
     }
 
+    /// Asks REAR for spare CPU, if an allocation could use it.
+    pub(super) fn report_burstable(&self, cx: &mut Context<'_>, allocation: AllocationId) {
+        let Some(hosted) = self.hosted_allocations.get(&allocation) else { return };
+        if hosted.workloads.values().any(|it| !it.data.options.burstable.is_empty()) {
+            cx.emit(Effect::Rear(ToRear::Burstable { allocation }));
+        }
+    }
+
+    pub(crate) fn spare_cpu_changed(&mut self, cx: &mut Context<'_>, allocation: AllocationId, spare: SpareCpu) {
+        let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
+        hosted.spare_cpu = Some(spare);
+        self.adjust(cx, allocation);
+    }
+
     /// Tells the runtime about the workloads of an allocation whose options have changed.
     pub(crate) fn adjust(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return };
         let room = hosted_allocation.room_of_each();
         for (name, hosted) in &mut hosted_allocation.workloads {
-            let options = hosted.data.within(room, hosted_allocation.budget);
+            let mut options = hosted.data.within(room, hosted_allocation.budget);
+            options.spare_cpu = hosted_allocation.spare_cpu;
             if hosted.stopping.is_none()
                 && let Some(granted) = hosted.data.granted.as_mut().filter(|granted| **granted != options)
             {

@@ -85,6 +85,7 @@ impl Manager {
         }
         cx.emit(Effect::Runtime(RuntimeCommand::Start { instance, workload, within, abroad, options }));
         self.adjust(cx, allocation);
+        self.report_burstable(cx, allocation);
         self.report_written(cx, allocation);
     }
 

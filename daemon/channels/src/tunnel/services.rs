@@ -173,9 +173,22 @@ impl Tunnels {
         protocol: Protocol,
         to: &ServicePort,
     ) -> Result<Box<dyn Stream>, Refusal> {
+        match self.choose_backend(&from, protocol, to).await? {
+            Some(backend) => self.open_backend(protocol, &backend).await,
+            None => self.open_network_name(from, to.service.clone(), to.port).await,
+        }
+    }
+
+    /// Chooses the replica for such a connection; `None` for a name in a federation's network.
+    pub(crate) async fn choose_backend(
+        &self,
+        from: &Replica,
+        protocol: Protocol,
+        to: &ServicePort,
+    ) -> Result<Option<Backend>, Refusal> {
         let services = self.services_of(from.on, &from.workload, None).await.ok_or(Code::NotFound)?;
         if protocol.is_tcp() && services.network_names.iter().any(|known| known.name == to.service) {
-            return self.open_network_name(from, to.service.clone(), to.port).await;
+            return Ok(None);
         }
         let unknown = || Refusal::new(Code::NotFound, format!("there is no port {} of '{}'", to.port, to.service));
         let service = services.services.iter().find(|service| service.name == to.service);
@@ -191,11 +204,11 @@ impl Tunnels {
             let text = format!("no replica of the service '{}' is accepting connections", to.service);
             return Err(Refusal::new(Code::Unavailable, text));
         };
-        self.open_backend(protocol, backend).await
+        Ok(Some(backend.clone()))
     }
 
     /// Opens a connection to a replica of this node's own intent.
-    pub(super) async fn open_backend(&self, protocol: Protocol, backend: &Backend) -> Result<Box<dyn Stream>, Refusal> {
+    pub(crate) async fn open_backend(&self, protocol: Protocol, backend: &Backend) -> Result<Box<dyn Stream>, Refusal> {
         let target = target_of(backend);
         let opened = self.open_with(protocol, &target, backend.port, max_wait(protocol, OPEN_TIMEOUT)).await;
         opened.map_err(|error| Refusal::new(Code::Unavailable, error.to_string()))

@@ -8,10 +8,11 @@ use crate::cli::client::Client;
 pub(super) async fn adapt(client: &Client, intent: &mut Intent) -> anyhow::Result<()> {
     let mut plain = without_privilege_requests(intent.clone());
     // It would refuse these fields.
-    for component in &mut plain.workloads {
+    for component in plain.workloads.iter_mut().chain(plain.schedules.iter_mut().flat_map(|it| &mut it.workloads)) {
         component.depends_on.clear();
         component.port_sources.clear();
         component.volume_names.clear();
+        component.burstable.clear();
     }
     if plain != *intent && client.predates_0_4().await? {
         *intent = plain;

@@ -36,9 +36,9 @@ pub(super) struct ImageArgs {
     /// A container port to make reachable on this machine, such as 80, 8080:80 or 53/udp
     #[arg(short, long, value_name = "[LOCAL:]PORT")]
     port: Vec<PortOption>,
-    /// CPU cores for each replica
-    #[arg(long, default_value_t = IMAGE_CPU, value_name = "CORES", value_parser = amounts::cores)]
-    cpu: Quantity,
+    /// CPU cores for each replica [default: 500m, plus spare cores if the offer is free of charge]
+    #[arg(long, value_name = "CORES", value_parser = amounts::cores)]
+    cpu: Option<Quantity>,
     /// Memory for each replica
     #[arg(long, default_value_t = IMAGE_MEMORY, value_name = "BYTES", value_parser = amounts::bytes)]
     memory: Quantity,
@@ -102,6 +102,8 @@ struct Workload {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     args: Vec<String>,
     resources: Resources,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    burstable: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     ports: Vec<Port>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -170,7 +172,8 @@ impl ImageArgs {
             name: name.clone(),
             image: escaped(&image),
             args,
-            resources: Resources { cpu: self.cpu, memory: self.memory, gpu: self.gpu },
+            resources: Resources { cpu: self.cpu.unwrap_or(IMAGE_CPU), memory: self.memory, gpu: self.gpu },
+            burstable: self.cpu.is_none(),
             ports: self.ports(),
             env: self.variables.read()?,
             replicas: self.replicas,
@@ -302,6 +305,12 @@ mod tests {
     fn a_container_without_ports_waits_no_longer_than_a_server() {
         let intent = intent("--image redis", &[]).unwrap();
         assert_eq!((intent.wait, intent.wait_limit()), (None, DEFAULT_WAIT));
+    }
+
+    #[test]
+    fn only_a_written_amount_of_cpu_is_a_limit() {
+        let bursts = |line| intent(line, &[]).unwrap().workloads[0].burstable_containers().contains(0);
+        assert_eq!(["--image redis", "--image redis --cpu 500m"].map(bursts), [true, false]);
     }
 
     #[test]

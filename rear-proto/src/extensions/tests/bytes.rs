@@ -162,6 +162,9 @@ fn every_extension_keeps_its_number_and_bytes() {
     let member = (DomainKey([0xfe; 32]), Party { node: NodeId([0xfe; 32]), addresses: words() });
     pin!(statement::POOL_MEMBERS, vec![member], 10, &format!("01 {key} {key} 02 0161 00"));
     pin!(hello::USAGE, vec![1, 2], 23, "0102");
+    pin!(order::CPU_LIMIT, 7, 14, "07");
+    pin!(keepalive::CPU_LIMITS, vec![7], 2, "01 07");
+    pin!(fabric_request::BURSTABLE, [true, false, true].into_iter().collect(), 42, "05");
     pin!(order::DATA_LABEL, (Key([0xfe; 16]), true), 13, &format!("{id} 01"));
 
     assert!(unpinned.is_empty(), "pin the bytes of {unpinned:?}");

@@ -2,28 +2,43 @@
 
 use std::ffi::CStr;
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 use netlink_bindings::nftables::{self, CmpOps, MetaKeys, Nfgenmsg, PayloadBase, PushExprListAttrs, Registers};
 use netlink_bindings::traits::Pusher;
 use netlink_bindings::utils::{finalize_nested_header, push_header, push_nested_header};
 use netlink_socket2::NetlinkSocket;
 
-use super::redirect::Redirect;
+use super::redirect::{Protocol, ROUTE_NETWORK, Redirect};
 
 const TABLE: &[u8] = b"names";
 /// The chain that changes destinations, at the usual priority for that.
-const REDIRECTS: Chain = Chain { name: b"output", kind: c"nat", priority: -100 };
+const REDIRECTS: Chain = Chain { name: b"output", kind: c"nat", hook: Hook::Output, priority: -100 };
 /// The chain that holds packets, before connections are tracked.
-const HANDSHAKES: Chain = Chain { name: b"handshakes", kind: c"filter", priority: -300 };
+const HANDSHAKES: Chain = Chain { name: b"handshakes", kind: c"filter", hook: Hook::Output, priority: -300 };
+/// The chains that a connection on a direct route passes next: one at the client, and three at the server.
+const LEAVING: Chain = Chain { name: b"leaving", kind: c"nat", hook: Hook::Postrouting, priority: 100 };
+const ARRIVING: Chain = Chain { name: b"arriving", kind: c"nat", hook: Hook::Prerouting, priority: -100 };
+const FILTER: Chain = Chain { name: b"filter", kind: c"filter", hook: Hook::Prerouting, priority: 0 };
+const ARRIVED: Chain = Chain { name: b"arrived", kind: c"nat", hook: Hook::Input, priority: 100 };
 /// The family IPv4 in netfilter.
 const IPV4: u8 = 2;
 /// Subsystem number of nftables, which a batch names.
 const NFTABLES: u16 = 10;
-/// The hook for packets that the namespace sends.
-const LOCAL_OUT: u32 = 3;
-/// Changes the destination.
+/// Change the source, or the destination.
+const SNAT: u32 = 0;
 const DNAT: u32 = 1;
+/// The offsets of the addresses in an IP header.
+const SOURCE: u32 = 12;
+const DESTINATION: u32 = 16;
+/// The index of the loopback interface.
+const LOOPBACK: u32 = 1;
+/// The key for a connection's status, and the bit in it for a changed destination.
+const STATUS: u32 = 2;
+const IS_REDIRECTED: u32 = 1 << 5;
+/// The verdicts on a packet.
+const DROP: u32 = 0;
+const ACCEPT: u32 = 1;
 /// The offset of the flags in a TCP header, and two of them.
 const TCP_FLAGS: u32 = 13;
 const SYN: u8 = 0x02;
@@ -34,17 +49,34 @@ const BYPASS: u16 = 1;
 struct Chain {
     name: &'static [u8],
     kind: &'static CStr,
+    hook: Hook,
     priority: i32,
 }
 
-/// What a rule does with the packets that it matches.
 #[derive(Clone, Copy)]
-enum Action {
-    Redirect,
-    /// Puts the first one of a connection into the queue with this number.
-    Queue(u16),
+enum Hook {
+    Prerouting = 0,
+    Input = 1,
+    Output = 3,
+    Postrouting = 4,
+}
+
+#[derive(Clone, Copy)]
+enum Rule {
+    /// Leads the matching packets to their port at this address.
+    Redirect(Redirect, Ipv4Addr),
+    /// Puts the first packet of a matching connection into the queue with this number.
+    Queue(Redirect, u16),
     /// Does the same with the extension of iptables.
-    CompatQueue(u16),
+    CompatQueue(Redirect, u16),
+    /// Sends a packet to the direct route whose address is its mark.
+    FollowMark,
+    /// Makes the source the same as the destination, if the address at this offset is that of a direct route.
+    HideSource(u32),
+    AcceptLoopback,
+    /// Accepts the packets of connections whose destination a rule has changed.
+    AcceptRouted,
+    Drop,
 }
 
 /// Replaces all rules of this process's network namespace at once. The first matching one applies to a new connection;
@@ -53,7 +85,23 @@ enum Action {
 /// # Errors
 /// If the kernel refuses them.
 pub(crate) fn replace(redirects: &[Redirect]) -> io::Result<()> {
-    fill(&REDIRECTS, redirects, Action::Redirect)
+    let redirects = redirects.iter().map(|it| Rule::Redirect(*it, Ipv4Addr::LOCALHOST));
+    fill(&REDIRECTS, [Rule::FollowMark].into_iter().chain(redirects))
+}
+
+/// Prepares the namespace for direct routes, and leads those with these addresses to their servers. A server sees its own address
+/// as the source, as it does for the connections that the daemon carries.
+///
+/// # Errors
+/// If the kernel refuses the rules.
+pub(crate) fn admit(routes: &[(Ipv4Addr, SocketAddrV4)]) -> io::Result<()> {
+    fill(&FILTER, [Rule::AcceptLoopback, Rule::AcceptRouted, Rule::Drop])?;
+    fill(&LEAVING, [Rule::HideSource(DESTINATION)])?;
+    fill(&ARRIVED, [Rule::HideSource(SOURCE)])?;
+    fill(
+        &ARRIVING,
+        routes.iter().map(|(route, to)| Rule::Redirect(Redirect::all(Protocol::Tcp, *route, 32, to.port()), *to.ip())),
+    )
 }
 
 /// Sends the first packet of each connection that these rules match to a queue.
@@ -61,13 +109,15 @@ pub(crate) fn replace(redirects: &[Redirect]) -> io::Result<()> {
 /// # Errors
 /// If the kernel has neither of its two modules for that.
 pub(crate) fn hold(held: &[Redirect], queue: u16) -> io::Result<()> {
-    fill(&HANDSHAKES, held, Action::CompatQueue(queue)).or_else(|_| fill(&HANDSHAKES, held, Action::Queue(queue)))
+    let with = |rule: fn(Redirect, u16) -> Rule| fill(&HANDSHAKES, held.iter().map(|it| rule(*it, queue)));
+    with(Rule::CompatQueue).or_else(|_| with(Rule::Queue))
 }
 
-fn fill(&Chain { name, kind, priority }: &Chain, redirects: &[Redirect], action: Action) -> io::Result<()> {
+fn fill(&Chain { name, kind, hook, priority }: &Chain, rules: impl IntoIterator<Item = Rule>) -> io::Result<()> {
+    let rules = Vec::from_iter(rules);
     let mut socket = NetlinkSocket::new();
     // The beginning and end of the batch, the table, the chain, and the removal of earlier rules.
-    let messages = u32::try_from(redirects.len() + 5).map_err(io::Error::other)?;
+    let messages = u32::try_from(rules.len() + 5).map_err(io::Error::other)?;
     let mut batch = nftables::Chained::new(socket.reserve_seq(messages));
     let mut whole = Nfgenmsg::new();
     whole.set_res_id(NFTABLES);
@@ -76,19 +126,13 @@ fn fill(&Chain { name, kind, priority }: &Chain, redirects: &[Redirect], action:
     batch.request().op_batch_begin_do(&whole);
     batch.request().set_create().op_newtable_do(&header).encode().push_name_bytes(TABLE);
     let mut chain = batch.request().set_create().op_newchain_do(&header);
-    let hook = chain.encode().push_table_bytes(TABLE).push_name_bytes(name).push_type(kind).nested_hook();
-    hook.push_num(LOCAL_OUT).push_priority(priority).end_nested();
+    let place = chain.encode().push_table_bytes(TABLE).push_name_bytes(name).push_type(kind).nested_hook();
+    place.push_num(hook as u32).push_priority(priority).end_nested();
     drop(chain);
     batch.request().op_delrule_do(&header).encode().push_table_bytes(TABLE).push_chain_bytes(name);
-    for redirect in redirects {
-        let rule = batch.request().set_create().set_append().op_newrule_do(&header).into_encoder();
-        let expressions = rule.push_table_bytes(TABLE).push_chain_bytes(name).nested_expressions();
-        let matched = redirect.matches(expressions);
-        match action {
-            Action::Redirect => redirect.write(matched).end_nested(),
-            Action::Queue(number) => queue(is_first(matched), number).end_nested(),
-            Action::CompatQueue(number) => compat_queue(is_first(matched), number).end_nested(),
-        };
+    for rule in rules {
+        let message = batch.request().set_create().set_append().op_newrule_do(&header).into_encoder();
+        rule.write(message.push_table_bytes(TABLE).push_chain_bytes(name).nested_expressions()).end_nested();
     }
     batch.request().op_batch_end_do(&whole);
     let batch = batch.finalize();
@@ -102,36 +146,66 @@ impl Redirect {
             list = is_equal(load_meta(list, MetaKeys::Mark), &mark.to_ne_bytes());
         }
         let address = &self.to.0.octets()[..usize::from(self.prefix / 8)];
-        list = is_equal(load(list, PayloadBase::NetworkHeader, 16, address.len()), address);
+        list = is_equal(load(list, PayloadBase::NetworkHeader, DESTINATION, address.len()), address);
         for address in self.except.iter().flatten() {
-            list = compare(load(list, PayloadBase::NetworkHeader, 16, 4), CmpOps::Neq, &address.octets());
+            list = compare(load(list, PayloadBase::NetworkHeader, DESTINATION, 4), CmpOps::Neq, &address.octets());
         }
         if let Some(port) = self.to.1 {
             list = is_equal(load(list, PayloadBase::TransportHeader, 2, 2), &port.to_be_bytes());
         }
         list
     }
+}
 
-    fn write<P: Pusher>(&self, mut list: PushExprListAttrs<P>) -> PushExprListAttrs<P> {
-        list = set(list, Registers::Reg1, &Ipv4Addr::LOCALHOST.octets());
-        list = set(list, Registers::Reg2, &self.port.to_be_bytes());
-        list.nested_elem()
-            .nested_data_nat()
-            .push_type(DNAT)
-            .push_family(IPV4.into())
-            .push_reg_addr_min(Registers::Reg1 as u32)
-            .push_reg_proto_min(Registers::Reg2 as u32)
-            .end_nested()
-            .end_nested()
+impl Rule {
+    fn write<P: Pusher>(self, list: PushExprListAttrs<P>) -> PushExprListAttrs<P> {
+        match self {
+            Self::Redirect(redirect, address) => {
+                let list = set(redirect.matches(list), Registers::Reg1, &address.octets());
+                translate(set(list, Registers::Reg2, &redirect.port.to_be_bytes()), DNAT, Some(Registers::Reg2))
+            }
+            Self::Queue(held, number) => queue(is_first(held.matches(list)), number),
+            Self::CompatQueue(held, number) => compat_queue(is_first(held.matches(list)), number),
+            Self::FollowMark => translate(is_equal(load_meta(list, MetaKeys::Mark), &[ROUTE_NETWORK]), DNAT, None),
+            Self::HideSource(offset) => {
+                let list = is_equal(load(list, PayloadBase::NetworkHeader, offset, 1), &[ROUTE_NETWORK]);
+                translate(load(list, PayloadBase::NetworkHeader, DESTINATION, 4), SNAT, None)
+            }
+            Self::AcceptLoopback => decide(is_equal(load_meta(list, MetaKeys::Iif), &LOOPBACK.to_ne_bytes()), ACCEPT),
+            Self::AcceptRouted => {
+                let bit = IS_REDIRECTED.to_ne_bytes();
+                decide(is_equal(mask(load_status(list), &bit), &bit), ACCEPT)
+            }
+            Self::Drop => decide(list, DROP),
+        }
     }
+}
+
+/// Changes an address to the loaded one, and its port to that in a register.
+fn translate<P: Pusher>(list: PushExprListAttrs<P>, kind: u32, port: Option<Registers>) -> PushExprListAttrs<P> {
+    let mut nat = list.nested_elem().nested_data_nat().push_type(kind).push_family(IPV4.into());
+    if let Some(register) = port {
+        nat = nat.push_reg_proto_min(register as u32);
+    }
+    nat.push_reg_addr_min(Registers::Reg1 as u32).end_nested().end_nested()
+}
+
+fn decide<P: Pusher>(list: PushExprListAttrs<P>, verdict: u32) -> PushExprListAttrs<P> {
+    let data = list.nested_elem().nested_data_immediate().push_dreg(Registers::RegVerdict as u32).nested_data();
+    data.nested_verdict().push_code(verdict).end_nested().end_nested().end_nested().end_nested()
+}
+
+/// Clears all other bits of the loaded bytes.
+fn mask<P: Pusher>(list: PushExprListAttrs<P>, bits: &[u8]) -> PushExprListAttrs<P> {
+    let operation = list.nested_elem().nested_data_bitwise().push_sreg(Registers::Reg1 as u32);
+    let operation = operation.push_dreg(Registers::Reg1 as u32).push_len(bits.len() as u32);
+    let operation = operation.nested_mask().push_value(bits).end_nested();
+    operation.nested_xor().push_value(&vec![0; bits.len()]).end_nested().end_nested().end_nested()
 }
 
 /// Ends the rule unless the packet opens a TCP connection.
 fn is_first<P: Pusher>(list: PushExprListAttrs<P>) -> PushExprListAttrs<P> {
-    let flags = load(list, PayloadBase::TransportHeader, TCP_FLAGS, 1).nested_elem().nested_data_bitwise();
-    let flags = flags.push_sreg(Registers::Reg1 as u32).push_dreg(Registers::Reg1 as u32).push_len(1);
-    let masked = flags.nested_mask().push_value(&[SYN | ACK]).end_nested().nested_xor().push_value(&[0]).end_nested();
-    is_equal(masked.end_nested().end_nested(), &[SYN])
+    is_equal(mask(load(list, PayloadBase::TransportHeader, TCP_FLAGS, 1), &[SYN | ACK]), &[SYN])
 }
 
 fn queue<P: Pusher>(list: PushExprListAttrs<P>, number: u16) -> PushExprListAttrs<P> {
@@ -163,6 +237,11 @@ fn load_meta<P: Pusher>(list: PushExprListAttrs<P>, key: MetaKeys) -> PushExprLi
         .push_dreg(Registers::Reg1 as u32)
         .end_nested()
         .end_nested()
+}
+
+/// Loads the status of the packet's connection.
+fn load_status<P: Pusher>(list: PushExprListAttrs<P>) -> PushExprListAttrs<P> {
+    list.nested_elem().nested_data_ct().push_key(STATUS).push_dreg(Registers::Reg1 as u32).end_nested().end_nested()
 }
 
 /// Loads bytes of the packet for [`compare`].

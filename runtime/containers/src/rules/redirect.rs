@@ -2,6 +2,9 @@
 
 use std::net::Ipv4Addr;
 
+/// The first byte of the addresses of direct routes. They are reserved, so no program has a use for them.
+pub(crate) const ROUTE_NETWORK: u8 = 240;
+
 /// A transport protocol, by its number in IP packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Protocol {

@@ -1,0 +1,122 @@
+//! Virtual Ethernet links between two namespaces. They have no addresses, so programs that look for their own address ignore them.
+
+use std::io;
+use std::net::Ipv4Addr;
+use std::os::fd::{AsRawFd as _, OwnedFd};
+
+use netlink_bindings::utils::{align, push_header};
+use rustix::io::Errno;
+use rustix::net::{RecvFlags, SendFlags, recv, send};
+
+use super::redirect::ROUTE_NETWORK;
+
+// From linux/netlink.h, rtnetlink.h, if_link.h, if.h, ip.h and veth.h. The netlink bindings don't describe these links.
+const NLMSG_ERROR: u16 = 2;
+const NLM_F_REQUEST_AND_ACK: u16 = 0x5;
+const NLM_F_REPLACE: u16 = 0x100;
+const NLM_F_CREATE: u16 = 0x400;
+const RTM_NEWLINK: u16 = 16;
+const RTM_GETLINK: u16 = 18;
+const RTM_NEWROUTE: u16 = 24;
+const IFLA_ADDRESS: u16 = 1;
+const IFLA_IFNAME: u16 = 3;
+const IFLA_MTU: u16 = 4;
+const IFLA_LINKINFO: u16 = 18;
+const IFLA_AF_SPEC: u16 = 26;
+const IFLA_NET_NS_FD: u16 = 28;
+const IFLA_INFO_KIND: u16 = 1;
+const IFLA_INFO_DATA: u16 = 2;
+const VETH_INFO_PEER: u16 = 1;
+const IFLA_INET_CONF: u16 = 1;
+const IPV4_DEVCONF_ROUTE_LOCALNET: u16 = 26;
+const IFLA_INET6_ADDR_GEN_MODE: u16 = 8;
+const IN6_ADDR_GEN_MODE_NONE: u8 = 1;
+const IFF_UP_AND_NOARP: u32 = 0x81;
+const AF_INET: u8 = 2;
+const AF_INET6: u8 = 10;
+const RTA_DST: u16 = 1;
+const RTA_OIF: u16 = 4;
+/// The table, origin, scope and type of a route over a link, and of one that ends in this namespace.
+const OVER_LINK: [u8; 4] = [254, 4, 253, 1];
+const LOCAL: [u8; 4] = [254, 4, 254, 2];
+const LOOPBACK: u32 = 1;
+/// The length of netlink's header.
+const HEADER: usize = 16;
+
+/// Without ARP, an interface sends to its own hardware address, so both ends have the same one.
+const HARDWARE_ADDRESS: [u8; 6] = [2, 0, 0, 0, 0, 1];
+/// Both programs take the connection for one over loopback, and send packets of that size.
+const MTU: u32 = 65_535;
+
+pub(crate) fn exists(name: &str) -> io::Result<bool> {
+    Ok(unless(Errno::NODEV, index_of(name))?.is_some())
+}
+
+/// Creates a link to another namespace, with the same name there. Both ends are down.
+pub(crate) fn create(name: &str, namespace: &OwnedFd) -> io::Result<()> {
+    let end = [interface(name, 0), attribute(IFLA_ADDRESS, &HARDWARE_ADDRESS), attribute(IFLA_MTU, &MTU.to_ne_bytes())]
+        .concat();
+    let peer = [end.clone(), attribute(IFLA_NET_NS_FD, &namespace.as_raw_fd().to_ne_bytes())].concat();
+    let kind = [attribute(IFLA_INFO_KIND, b"veth"), nested(&[IFLA_INFO_DATA, VETH_INFO_PEER], &peer)].concat();
+    request(RTM_NEWLINK, NLM_F_CREATE, &[end, attribute(IFLA_LINKINFO, &kind)]).map(drop)
+}
+
+/// Brings this end of a link up, and sends the packets for an address over it.
+pub(crate) fn add_route(name: &str, address: Ipv4Addr) -> io::Result<()> {
+    let no_ipv6 = nested(&[IFLA_AF_SPEC, AF_INET6.into(), IFLA_INET6_ADDR_GEN_MODE], &[IN6_ADDR_GEN_MODE_NONE]);
+    unless(Errno::AFNOSUPPORT, request(RTM_NEWLINK, 0, &[interface(name, 0), no_ipv6]))?;
+    // Connections to most names come from 127.0.0.1.
+    let setting = [IFLA_AF_SPEC, AF_INET.into(), IFLA_INET_CONF, IPV4_DEVCONF_ROUTE_LOCALNET];
+    request(RTM_NEWLINK, 0, &[interface(name, IFF_UP_AND_NOARP), nested(&setting, &1_u32.to_ne_bytes())])?;
+    // Once the link is gone, this resets its connections instead of letting them time out.
+    route(Ipv4Addr::new(ROUTE_NETWORK, 0, 0, 0), 8, LOCAL, LOOPBACK)?;
+    route(address, 32, OVER_LINK, index_of(name)?)
+}
+
+fn route(to: Ipv4Addr, prefix: u8, kind: [u8; 4], interface: u32) -> io::Result<()> {
+    let header = [[AF_INET, prefix, 0, 0], kind, [0; 4]].concat();
+    let parts = [header, attribute(RTA_DST, &to.octets()), attribute(RTA_OIF, &interface.to_ne_bytes())];
+    request(RTM_NEWROUTE, NLM_F_CREATE | NLM_F_REPLACE, &parts).map(drop)
+}
+
+fn index_of(name: &str) -> io::Result<u32> {
+    let [_, _, _, _, index @ ..] = request(RTM_GETLINK, 0, &[interface(name, 0)])?;
+    Ok(u32::from_ne_bytes(index))
+}
+
+/// Returns the start of a message that names an interface, and sets these flags.
+fn interface(name: &str, flags: u32) -> Vec<u8> {
+    [[0, 0, flags, flags].map(u32::to_ne_bytes).concat(), attribute(IFLA_IFNAME, format!("{name}\0").as_bytes())]
+        .concat()
+}
+
+fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    push_header(&mut bytes, kind, value.len() as u16);
+    bytes.extend(value);
+    align(&mut bytes);
+    bytes
+}
+
+fn nested(path: &[u16], value: &[u8]) -> Vec<u8> {
+    path.iter().rfold(value.to_vec(), |inner, kind| attribute(*kind, &inner))
+}
+
+/// Returns the first bytes of the response.
+fn request(kind: u16, flags: u16, parts: &[Vec<u8>]) -> io::Result<[u8; 8]> {
+    let (socket, body) = (system::sockets::routing()?, parts.concat());
+    let (length, flags) = ((HEADER + body.len()) as u32, flags | NLM_F_REQUEST_AND_ACK);
+    let message = [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), &flags.to_ne_bytes(), &[0; 8], &body].concat();
+    send(&socket, &message, SendFlags::empty())?;
+    let mut response = [[0; 8]; 3];
+    recv(&socket, response.as_flattened_mut(), RecvFlags::empty())?;
+    let [header, _, start @ [a, b, c, d, ..]] = response;
+    match i32::from_ne_bytes([a, b, c, d]) {
+        code @ ..0 if header[4..6] == NLMSG_ERROR.to_ne_bytes() => Err(io::Error::from_raw_os_error(-code)),
+        _ => Ok(start),
+    }
+}
+
+fn unless<T>(expected: Errno, result: io::Result<T>) -> io::Result<Option<T>> {
+    result.map(Some).or_else(|error| if Errno::from_io_error(&error) == Some(expected) { Ok(None) } else { Err(error) })
+}
