@@ -33,7 +33,7 @@ pub(crate) async fn output(command: &mut Command) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-async fn docker(args: &[&str]) -> anyhow::Result<String> {
+pub(crate) async fn docker(args: &[&str]) -> anyhow::Result<String> {
     output(Command::new("docker").args(args)).await
 }
 

@@ -6,6 +6,9 @@
 //! |---|---|
 //! | `table.rs` | the results |
 //! | `world.rs` | two partner domains with real daemons |
+//! | `pair.rs` | a customer, and a provider with Docker |
+//! | `services.rs` | PostgreSQL and Redis between two services, beside Docker Compose |
+//! | `jobs.rs`, `hyperqueue_tasks.py` | large input and short tasks; these tasks with HyperQueue |
 //! | `messages.rs` | LIST_FLAVOURS |
 //! | `stories.rs` | an intent whose workload runs in another domain |
 //! | `market.rs` | contracts with one provider; intents at a busy API |
@@ -25,6 +28,7 @@ mod bare;
 mod containers;
 mod distance;
 mod docker;
+mod jobs;
 mod large;
 mod library;
 mod lookup;
@@ -32,6 +36,8 @@ mod market;
 mod members;
 mod messages;
 mod nomad;
+mod pair;
+mod services;
 mod simulator;
 mod start;
 mod stories;
@@ -62,6 +68,8 @@ struct Args {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Part {
+    Services,
+    Jobs,
     Messages,
     Stories,
     Market,
@@ -77,11 +85,15 @@ enum Part {
     ManyPartners,
     ManyContracts,
     ManyIntents,
+    LargeJobs,
 }
 
 impl Part {
     const fn is_large(self) -> bool {
-        matches!(self, Self::ManyMembers | Self::ManyPartners | Self::ManyContracts | Self::ManyIntents)
+        matches!(
+            self,
+            Self::ManyMembers | Self::ManyPartners | Self::ManyContracts | Self::ManyIntents | Self::LargeJobs
+        )
     }
 }
 
@@ -109,6 +121,9 @@ async fn main() -> anyhow::Result<()> {
         let name = part.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
         eprintln!("measuring {name}");
         let rows = match part {
+            Part::Services => services::measure(&program).await?,
+            Part::Jobs => jobs::measure(&program).await?,
+            Part::LargeJobs => jobs::measure_growth(&program).await?,
             Part::Messages => messages::measure(&program).await?,
             Part::Stories => stories::measure(&program).await?,
             Part::Market => market::measure(&program).await?,
