@@ -4,7 +4,10 @@ use std::io::{self, BufWriter, Write};
 
 use daemon::api::schema::Uploaded;
 use rear_proto::library::Blob;
-use tokio::{runtime::Handle, sync::mpsc};
+use tokio::{
+    runtime::Handle,
+    sync::{mpsc, oneshot},
+};
 
 use super::{client::Client, response::read};
 
@@ -15,8 +18,12 @@ const PIECE: usize = 256 << 10;
 pub(super) fn upload(client: &Client, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> anyhow::Result<Blob> {
     let (client, (sender, mut pieces)) = (client.clone(), mpsc::channel(4));
     let pieces = futures::stream::poll_fn(move |context| pieces.poll_recv(context));
-    let request = tokio::spawn(async move { client.upload_pieces("/v1/library/blobs", pieces).await });
-    let mut writer = BufWriter::with_capacity(PIECE, Pieces(sender));
+    let (ended, running) = oneshot::channel();
+    let request = tokio::spawn(async move {
+        let _running = running;
+        client.upload_pieces("/v1/library/blobs", pieces).await
+    });
+    let mut writer = BufWriter::with_capacity(PIECE, Pieces { sender, ended });
     let written = write(&mut writer).and_then(|()| writer.flush());
     drop(writer);
     // If the node refuses the blob, writing fails too, but without the reason.
@@ -25,11 +32,21 @@ pub(super) fn upload(client: &Client, write: impl FnOnce(&mut dyn Write) -> io::
     Ok(Blob { digest, size: size as u64 })
 }
 
-struct Pieces(mpsc::Sender<Vec<u8>>);
+struct Pieces {
+    sender: mpsc::Sender<Vec<u8>>,
+    /// Closed once the request has ended. The connection to a hung daemon may still hold the receiver then.
+    ended: oneshot::Sender<()>,
+}
 
 impl Write for Pieces {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.blocking_send(bytes.to_vec()).map(|()| bytes.len()).map_err(|_| io::Error::other("the upload has ended"))
+        let is_sent = Handle::current().block_on(async {
+            tokio::select! {
+                sent = self.sender.send(bytes.to_vec()) => sent.is_ok(),
+                () = self.ended.closed() => false,
+            }
+        });
+        if is_sent { Ok(bytes.len()) } else { Err(io::Error::other("the upload has ended")) }
     }
 
     fn flush(&mut self) -> io::Result<()> {
