@@ -289,7 +289,7 @@ impl Network for WorkloadNetwork {
     async fn route(&self, id: &str, name: &str, port: u16, neighbours: &dyn Neighbours) -> io::Result<Route> {
         let destination = self.choose(Protocol::Tcp, id, name, port).await?;
         if let Some((instance, port)) = destination.here()
-            && let Some(address) = neighbours.address_of(&instance, port).await
+            && let Some(address) = neighbours.address_of(&instance, port).await?
         {
             return Ok(Route::Direct(address));
         }

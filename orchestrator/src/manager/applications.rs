@@ -93,7 +93,9 @@ impl Manager {
             new.depends_on.clone_from(&stored.depends_on);
             new.port_sources.clone_from(&stored.port_sources);
             new.volume_names.clone_from(&stored.volume_names);
-            new.burstable.clone_from(&stored.burstable);
+            if stored.burstable.is_empty() {
+                new.burstable.clear();
+            }
         }
         *state.intent() == intent
     }

@@ -26,6 +26,8 @@ use super::sockets::{self, Command, Listed, MISSED_NAMES, MorePublished, Publish
 
 /// Pause before the program in the namespace is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How long the connections of an ended pod may delay its result. Most servers close theirs as soon as they have read everything.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Files of the pod's folder that its containers have in `/etc`.
 pub(super) const NAME_FILES: [&str; 3] = ["hosts", "resolv.conf", "hostname"];
@@ -51,6 +53,25 @@ pub(super) struct PodNames {
     /// Whether the program in the namespace can open further ports; `None` until a name has some.
     knows_more_ports: Option<bool>,
     logs: Arc<Logs>,
+}
+
+/// Carries the outgoing connections of a pod until it is dropped.
+pub(super) struct Connections {
+    _following: AbortOnDropHandle<()>,
+    slots: Arc<Semaphore>,
+    logs: Arc<Logs>,
+}
+
+impl Connections {
+    /// Lets the receivers read what an ended pod has sent.
+    pub(super) async fn drain(self) {
+        if tokio::time::timeout(DRAIN_TIMEOUT, self.slots.acquire_many(MAX_CONNECTIONS as u32)).await.is_err() {
+            self.logs.note(
+                "a connection was cut after this pod had ended, so its receiver may be missing data: let the program \
+                 wait for a response before it exits",
+            );
+        }
+    }
 }
 
 impl PodNames {
@@ -84,8 +105,13 @@ impl PodNames {
         }
     }
 
+    pub(super) fn carry_on(self) -> Connections {
+        let (slots, logs) = (Arc::clone(&self.connections), Arc::clone(&self.logs));
+        Connections { _following: AbortOnDropHandle::new(tokio::spawn(self.follow())), slots, logs }
+    }
+
     /// Publishes all later changes; never ends.
-    pub(super) async fn follow(mut self) {
+    async fn follow(mut self) {
         let _noting = AbortOnDropHandle::new(tokio::spawn(note_missed(self.folder.clone(), Arc::clone(&self.logs))));
         while self.names.changed().await.is_ok() {
             while let Err(error) = self.publish().await {
@@ -394,6 +420,18 @@ mod tests {
         let address = names.addresses["db"];
         assert_eq!(names.accepting.keys().collect::<Vec<_>>(), [&(address, 81)]);
         assert_eq!(*around.retained.lock(), Listed { tcp: [(address, 81)].into(), udp: [(address, 7)].into() });
+    }
+
+    #[tokio::test]
+    async fn ended_pod_waits_for_its_open_connections() {
+        let folder = tempfile::tempdir().unwrap();
+        let (_around, names) = Surroundings::start(folder.path()).await;
+        let (open, logs) = (Arc::clone(&names.connections).try_acquire_owned().unwrap(), Arc::clone(&names.logs));
+        let mut draining = Box::pin(names.carry_on().drain());
+        assert!(futures::FutureExt::now_or_never(&mut draining).is_none());
+        drop(open);
+        draining.await;
+        assert!(logs.tail().is_empty());
     }
 
     #[tokio::test]

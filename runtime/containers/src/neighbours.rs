@@ -8,10 +8,12 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
+use driver::clock::now;
 use driver::network::Neighbours;
 use kernel::Key;
-use tokio::sync::Mutex;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::current::CurrentRuns;
@@ -20,6 +22,9 @@ use super::sockets::{self, Command, DirectRoute};
 
 /// The most routes from one pod. Each costs the kernel a rule, and may cost it a link.
 const MAX_ROUTES: usize = 256;
+/// How long a connection waits for a server that is starting, as it does between machines, and the pause between two looks.
+const LISTEN_TIMEOUT: Duration = Duration::from_secs(5);
+const LISTEN_RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) struct Routes {
     /// The id of the pod.
@@ -27,8 +32,11 @@ pub(super) struct Routes {
     runs: Arc<CurrentRuns>,
     /// By the id of the other pod, and its port.
     known: Mutex<BTreeMap<(String, u16), Known>>,
+    /// Held while a route is created, so that a pod keeps only one thread busy with that.
+    creating: tokio::sync::Mutex<()>,
 }
 
+#[derive(Clone, Default)]
 struct Known {
     /// `None` if the route couldn't be created.
     address: Option<Ipv4Addr>,
@@ -38,33 +46,53 @@ struct Known {
 
 impl Routes {
     pub(super) fn new(id: String, runs: Arc<CurrentRuns>) -> Self {
-        Self { id, runs, known: Mutex::default() }
+        Self { id, runs, known: Mutex::default(), creating: tokio::sync::Mutex::default() }
+    }
+
+    /// Returns `None` if the route is still to be created.
+    fn find(&self, id: &str, port: u16) -> Option<Known> {
+        let mut known = self.known.lock();
+        known.retain(|_, route| !route.ended.is_cancelled());
+        known.get(&(id.to_owned(), port)).cloned().or_else(|| (known.len() >= MAX_ROUTES).then(Known::default))
+    }
+
+    async fn find_or_create(&self, id: &str, port: u16) -> io::Result<Option<Ipv4Addr>> {
+        let (Some(own), Some(other)) = (self.runs.get(&self.id), self.runs.get(id)) else { return Ok(None) };
+        let (client, server) = (&own.workload, &other.workload);
+        let is_sandboxed = client.spec.oci_runtime.is_some() || server.spec.oci_runtime.is_some();
+        if id == self.id || is_sandboxed || !server.spec.accepts(port) || !server.is_serving() {
+            return Ok(None);
+        }
+        if let Some(known) = self.find(id, port) {
+            return Ok(known.address);
+        }
+        let _turn = self.creating.lock().await;
+        if let Some(known) = self.find(id, port) {
+            return Ok(known.address);
+        }
+        let address = match create(&client.folder, &server.folder, port).await {
+            Ok(address) => Some(address),
+            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => return Err(error),
+            Err(error) => {
+                tracing::info!(from = self.id, to = id, %error, "cannot link two pods, so the daemon forwards their connections");
+                None
+            }
+        };
+        self.known.lock().insert((id.to_owned(), port), Known { address, ended: other.ended.clone() });
+        Ok(address)
     }
 }
 
 #[async_trait::async_trait]
 impl Neighbours for Routes {
-    async fn address_of(&self, id: &str, port: u16) -> Option<Ipv4Addr> {
-        let (own, other) = (self.runs.get(&self.id)?, self.runs.get(id).filter(|_| id != self.id)?);
-        let (client, server) = (&own.workload, &other.workload);
-        let is_sandboxed = client.spec.oci_runtime.is_some() || server.spec.oci_runtime.is_some();
-        if is_sandboxed || !server.spec.accepts(port) || !server.is_serving() {
-            return None;
+    async fn address_of(&self, id: &str, port: u16) -> io::Result<Option<Ipv4Addr>> {
+        let since = now();
+        loop {
+            match self.find_or_create(id, port).await {
+                Err(_) if now() - since < LISTEN_TIMEOUT => tokio::time::sleep(LISTEN_RETRY_PAUSE).await,
+                result => return result,
+            }
         }
-        let (mut known, to) = (self.known.lock().await, (id.to_owned(), port));
-        known.retain(|_, route| !route.ended.is_cancelled());
-        if !known.contains_key(&to) && known.len() < MAX_ROUTES {
-            let address = match create(&client.folder, &server.folder, port).await {
-                Ok(address) => Some(address),
-                Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => return None,
-                Err(error) => {
-                    tracing::info!(from = self.id, to = id, %error, "cannot link two pods, so the daemon forwards their connections");
-                    None
-                }
-            };
-            known.insert(to.clone(), Known { address, ended: other.ended.clone() });
-        }
-        known.get(&to)?.address
     }
 }
 

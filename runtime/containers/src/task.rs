@@ -16,7 +16,6 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all, select_all};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::board::{Board, State, status};
 use super::current::CurrentRuns;
@@ -24,7 +23,7 @@ use super::disk::Excess;
 use super::engine::Admission;
 use super::errors::lost;
 use super::member::Member;
-use super::names::PodNames;
+use super::names::{Connections, PodNames};
 use super::neighbours::Routes;
 use super::parts::Parts;
 use super::planning::{Members, Planner};
@@ -52,7 +51,7 @@ pub(super) struct PodTask {
     /// Whether the pod is from an earlier run of the node, and only needs its network until it is stopped.
     pub(super) only_reconnects: bool,
     /// Carries the pod's outgoing connections. It outlives a run, because programs need them to shut down cleanly.
-    pub(super) connections: Mutex<Option<AbortOnDropHandle<()>>>,
+    pub(super) connections: Mutex<Option<Connections>>,
 }
 
 impl PodTask {
@@ -91,7 +90,7 @@ impl PodTask {
         drop(engine.admission.subscribe().wait_for(|it| *it > Admission::None).await);
         let mut names = self.names().await;
         match names.publish().await {
-            Ok(()) => *self.connections.lock() = Some(AbortOnDropHandle::new(tokio::spawn(names.follow()))),
+            Ok(()) => *self.connections.lock() = Some(names.carry_on()),
             Err(error) => tracing::debug!(id = spec.id, %error, "cannot restore the network of a pod"),
         }
     }
@@ -102,6 +101,15 @@ impl PodTask {
         PodNames::new(Arc::clone(spec), Arc::clone(&self.network), neighbours, folder.clone(), Arc::clone(logs)).await
     }
 
+    /// The contract, and with it every tunnel, may end as soon as the owner has the result.
+    async fn drain(&self) {
+        let Some(connections) = self.connections.lock().take() else { return };
+        tokio::select! {
+            () = connections.drain() => {}
+            () = self.workload.lifecycle.stop_requested() => {}
+        }
+    }
+
     /// Stops a pod that has `ended` by itself, or whose stop was requested.
     async fn finish(&self, ended: Option<Status>) {
         let Workload { lifecycle, spec, folder, left, reading, .. } = &*self.workload;
@@ -110,7 +118,7 @@ impl PodTask {
             tokio::select! {
                 biased;
                 () = lifecycle.closing() => return,
-                () = self.workload.stop() => lifecycle.report(status.clone()).await,
+                () = self.workload.stop().then(|()| self.drain()) => lifecycle.report(status.clone()).await,
             }
         } else {
             pod_folder::forget_start(folder).await;
@@ -226,7 +234,7 @@ impl PodTask {
             ))
         })?;
         let namespace = self.workload.namespace();
-        *self.connections.lock() = Some(AbortOnDropHandle::new(tokio::spawn(names.follow())));
+        *self.connections.lock() = Some(names.carry_on());
         let excess = tokio::select! {
             excess = self.workload.until_excess() => excess,
             status = self.run_containers(members, &volumes) => {

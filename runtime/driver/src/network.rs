@@ -63,7 +63,10 @@ pub enum Route {
 #[async_trait]
 pub trait Neighbours: Send + Sync {
     /// Returns an address that leads to a port of another workload; `None` if there is no such path.
-    async fn address_of(&self, id: &str, port: u16) -> Option<Ipv4Addr>;
+    ///
+    /// # Errors
+    /// If nothing listens there.
+    async fn address_of(&self, id: &str, port: u16) -> io::Result<Option<Ipv4Addr>>;
 }
 
 /// Connects workloads to each other.
