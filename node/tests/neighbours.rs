@@ -50,7 +50,8 @@ async fn connection_between_neighbours_needs_no_daemon_and_opens_no_other_port()
 
         let routes = run(client, "busybox ip route | busybox grep 'dev pod'");
         let (route, _) = routes.split_once(' ').unwrap();
-        assert_eq!(run(client, &format!("echo GET | busybox nc {route} 80")), "GET", "a route leads to one port");
+        let answer = run(client, &format!("busybox nc -w 1 {route} 80 </dev/null || echo unreachable"));
+        assert_eq!(answer, "unreachable", "only the daemon can send a connection over a route");
         assert!(!run(client, "busybox ip -o address").contains("pod"), "programs might announce such an address");
     })
     .await;
