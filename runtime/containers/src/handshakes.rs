@@ -2,7 +2,7 @@
 //!
 //! The kernel would complete every handshake for the daemon's listeners, and `nc -z` would take that for a server. So the first packet
 //! [waits](super::packet_queue) while the daemon connects to the workload. The accepted connection then uses that stream.
-//! A connection to a [neighbour](super::neighbours) needs none: its packets go on to that pod, which accepts or refuses them itself.
+//! A connection to a [neighbour](super::neighbours) skips this step and goes straight to the other pod, which accepts or refuses it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
