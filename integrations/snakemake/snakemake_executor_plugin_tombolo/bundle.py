@@ -15,13 +15,14 @@ from .undeclared import CHANGES
 
 SCRIPT = "step.sh"
 TEMPLATE = """set -e
-for tool in tar stat; do
+for tool in tar stat find touch; do
     command -v $tool >/dev/null || {{ echo "the image has no $tool: install it there" >&2; exit 127; }}
 done
 # An interrupted step starts afresh.
-rm -rf work before not-sent changes {changes} {archive}
+rm -rf work tmp before not-sent changes {changes} {archive}
 : >{report}
-mkdir work
+mkdir work tmp
+export TMPDIR="$PWD/tmp" TMP="$PWD/tmp" TEMPDIR="$PWD/tmp" TEMP="$PWD/tmp"
 cd work
 {unpack}
 {precommand}

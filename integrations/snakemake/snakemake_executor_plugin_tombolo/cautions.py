@@ -2,9 +2,10 @@
 
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from . import remote
 from .steps import Step, Workflow, members, needs_snakemake
 from .survey import Findings, Survey, some
 from .undeclared import Changes
@@ -12,8 +13,13 @@ from .undeclared import Changes
 # Snakemake imports its plugins before it reads the Snakefile.
 FIRST_ENVIRONMENT = dict(os.environ)
 MACHINE_VARIABLES = re.compile(r"HOME|HOSTNAME|PATH|(OLD)?PWD|SHELL|USER|_|TE?MP(DIR)?|\w+_NUM_THREADS|TOMBOLO_\w+")
-# These commands skip links, so the survey can't see what they miss.
-SEARCHES = re.compile(r"\b(?:find|du|rg|grep(?= [^|;&\n]*(?<= )-\w*r)) ([^|;&\n)]*)")
+# These describe the user's terminal, desktop or installed software, which a container doesn't share.
+SESSION_VARIABLES = re.compile(
+    r"_.*|(XDG|SSH|DBUS|GNOME|GTK|QT|KDE|VSCODE|CONDA|MAMBA|SUDO|DOCKER|VIRTUAL|WAYLAND|LESS|TERM|TMUX|HIST)\w*|"
+    r"DISPLAY|EDITOR|VISUAL|PAGER|LOGNAME|MAIL|SHLVL|LS_COLORS|COLORTERM|COLUMNS|LINES|PS\d"
+)
+OUTSIDE_PATHS = re.compile(r"""(?<![\w./:})*-])(?:~|\.\.|\$HOME)?/[\w.][\w./+-]*""")
+IMAGE_PATHS = re.compile(r"/(bin|dev|etc|lib|lib64|proc|sbin|sys|usr)(/.*)?|(/var)?/tmp/?")
 # How shells, Python, R, Perl and Julia read a variable.
 VARIABLES = re.compile(r"""(?:\$ENV\{|\$\{*|(?:environ(?:\.get)?|getenv|ENV)[\[(])["']?(\w+)""")
 SCRIPT_SUFFIXES = {".sh", ".bash", ".py", ".r", ".rmd", ".pl", ".jl"}
@@ -31,19 +37,38 @@ def code(step: Step, inputs: set[Path]) -> Iterator[str]:
             yield file.read_text(errors="replace")
 
 
+def unsent_variables(names: Iterable[str], workflow: Workflow) -> list[str]:
+    """They may hold secrets, so only the user can decide to send them."""
+    sent = {*workflow.envvars, *workflow.remote_execution_settings.envvars}
+    return sorted(it for it in names if it not in sent and not MACHINE_VARIABLES.fullmatch(it))
+
+
+def at_start(workflow: Workflow) -> Iterator[str]:
+    """Any program may read a variable, and nothing shows that it has."""
+    if names := unsent_variables((it for it in os.environ if not SESSION_VARIABLES.fullmatch(it)), workflow):
+        yield f"steps don't get these environment variables unless you list them in `envvars:`: {', '.join(names)}"
+
+
+def is_only_here(name: str) -> bool:
+    path = os.path.abspath(os.path.expanduser(os.path.expandvars(name)))
+    is_elsewhere = path != "/" and not Path(path).is_relative_to(Path.cwd())
+    return is_elsewhere and not IMAGE_PATHS.fullmatch(path) and os.path.exists(path)
+
+
 def before(step: Step, workflow: Workflow, survey: Survey) -> Iterator[str]:
     command = "\n".join(text for it in members(step) for text in code(it, survey.inputs))
     mentioned = {it for it in VARIABLES.findall(command) if it in os.environ}
     assigned = {name for name, value in os.environ.items() if FIRST_ENVIRONMENT.get(name) != value}
     wanted = mentioned - assigned if needs_snakemake(step) else mentioned | assigned
-    # They may hold secrets, so only the user can decide to send them.
-    wanted -= {*workflow.envvars, *workflow.remote_execution_settings.envvars}
-    if missing := [it for it in wanted if not MACHINE_VARIABLES.fullmatch(it)]:
+    if missing := unsent_variables(wanted, workflow):
         yield f"some environment variables aren't sent ({some(missing)}): list those that the step needs in `envvars:`"
 
-    searched = {Path(it.strip("'\"")) for arguments in SEARCHES.findall(command) for it in arguments.split()}
-    if partial := searched & (survey.unsent | {folder for it in survey.unsent for folder in it.parents}):
-        yield f"the step searches folders that aren't sent in full ({some(partial)}): add them to `input:`"
+    if paths := set(filter(is_only_here, OUTSIDE_PATHS.findall(command))):
+        yield f"paths outside the working folder aren't sent ({some(paths)}): link them into it, and add them to `input:`"
+
+    values = [item for it in members(step) for item in remote.values_of(it).items()] if needs_snakemake(step) else []
+    if opaque := {name for name, it in values if not remote.is_comparable(it)}:
+        yield f"cannot check that some values are the same at the provider ({some(opaque)}): pass plain data in `params:`"
 
 
 def after(findings: Findings) -> Iterator[str]:
@@ -51,6 +76,25 @@ def after(findings: Findings) -> Iterator[str]:
         yield "cannot check whether the step has used files that weren't sent: make sure that its `input:` is complete"
 
 
+def listings(findings: Findings) -> tuple[str, str]:
+    """Returns a level and a text. Python lists the working folder to find modules, so that alone is rarely a mistake."""
+    return (
+        "note" if findings.listed == {Path()} else "warning",
+        f"the step has listed folders that weren't sent in full ({some(findings.listed)}): "
+        "if it searches them, add the files that it should find to `input:`",
+    )
+
+
 def about(changes: Changes, kept: Path) -> Iterator[str]:
     if changes.unsafe:
         yield f"undeclared files that could run as code ({some(changes.unsafe)}) are in {kept}: check and move them"
+    if changes.outside:
+        yield (
+            f"files written outside the working folder ({some('/' / it for it in changes.outside)}) are in "
+            f"{kept / 'outside'}: write results inside the working folder, and temporary files in $TMPDIR"
+        )
+    if changes.discarded:
+        yield (
+            f"changes to the image's software and settings ({some('/' / it for it in changes.discarded)}) are discarded: "
+            "build them into the image if other steps need them"
+        )

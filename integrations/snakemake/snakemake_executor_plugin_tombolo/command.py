@@ -22,8 +22,7 @@ def in_shell(step: Step, bundle: Path) -> str:
     executable = os.path.basename(step.resources.get("shell_exec") or shell.get_executable() or "sh")
     (bundle / "command").write_text(f"{shell._get_process_prefix(executable)} {step.shellcmd} {shell._process_suffix}")
     threads = [f"{name}_NUM_THREADS={step.threads}" for name in THREADED_LIBRARIES]
-    temporary = [f"{name}=/tmp" for name in ("TMPDIR", "TMP", "TEMPDIR", "TEMP")]
-    commands = [remote.START_SURVEY, ["env", *threads, *temporary, executable, "../command"]]
+    commands = [remote.START_SURVEY, ["env", *threads, executable, "../command"]]
     for file in step.output:
         if is_flagged(file, "touch"):
             commands.append(["mkdir", "-p", f"./{file}"] if file.is_directory else ["touch", f"./{file}"])

@@ -45,6 +45,8 @@ class Executor(AbstractExecutor):
             os.environ["TOMBOLO_DATA_DIR"] = os.path.join(workflow.workdir_init, directory)
         if remote:
             ask_node("job", "list")
+            for note in cautions.at_start(workflow):
+                logger.info(f"note: {note}")
         os.environ["TOMBOLO_DAEMON_WAIT"] = f"{workflow.executor_settings.wait_seconds()}s"
 
     def run_job(self, step: Step) -> None:
@@ -77,10 +79,10 @@ class Executor(AbstractExecutor):
             self.warn(step, caution)
         return arguments, survey
 
-    def warn(self, step: Step, text: str) -> None:
+    def warn(self, step: Step, text: str, level: str = "warning") -> None:
         if (step.name, text) not in self.warnings:
             self.warnings.add((step.name, text))
-            self.logger.warning(f"warning: rule {step.name}: {text}")
+            self.logger.warning(f"{level}: rule {step.name}: {text}")
 
     def run_job_pre(self, step: Step) -> None:
         # A checkpoint may have added this step. Reporting it as failed instead would delete its existing outputs.
@@ -127,6 +129,9 @@ class Executor(AbstractExecutor):
             return "; ".join(problems)
         for caution in cautions.after(findings):
             self.warn(step, caution)
+        if findings.listed:
+            level, text = cautions.listings(findings)
+            self.warn(step, text, level)
         return None
 
     def follow(self, info: SubmittedJobInfo, job: Job, arguments: list[str], survey: Survey) -> None:

@@ -17,6 +17,8 @@ from typing import Any
 UNDETERMINED = "<TBD>"
 NO_SNAKEMAKE = "this rule needs Snakemake in its image: install it there, or make the rule a plain `shell:` command"
 START_SURVEY = ["sh", "../survey.sh", "before"]
+# Stands for an object whose contents can't be compared.
+OPAQUE = "<opaque>"
 # Snakemake adapts these resources to the machine, or guesses them.
 MACHINE_RESOURCES = re.compile(r"_.*|tmpdir|runtime|(mem|disk)(_mi?b)?")
 
@@ -26,8 +28,8 @@ def original(value: object) -> str | None:
     return getattr(value, "flags", {}).get("sourcecache_entry") if isinstance(value, str) else None
 
 
-def plain(root: object) -> object:
-    """Reduces a value to the data that can be compared between machines."""
+def plain(root: object, skipped: list[object] | None = None) -> object:
+    """Reduces a value to the data that can be compared between machines, and adds the rest to `skipped`."""
     # Keeping the objects stops Python from reusing their ids.
     seen: dict[int, tuple[object, str]] = {}
     here = os.getcwd()
@@ -45,7 +47,10 @@ def plain(root: object) -> object:
             return sorted(map(reduce, value), key=repr)
         if id(value) not in seen:
             seen[id(value)] = value, "cycle"
-            seen[id(value)] = value, digest(reduce(state(value)))
+            contents = state(value)
+            if contents is OPAQUE and skipped is not None:
+                skipped.append(value)
+            seen[id(value)] = value, digest(reduce(contents))
         return seen[id(value)][1]
 
     return reduce(root)
@@ -64,10 +69,12 @@ def state(value: Any) -> object:
             return None
         owners = filter(is_own, value.__mro__) if isinstance(value, type) else [value]
         return [{name: it for name, it in vars(owner).items() if is_written(name, it)} for owner in owners]
-    if isinstance(value, FunctionType) and is_own_file(value.__code__.co_filename):
+    if isinstance(value, FunctionType):
+        if not is_own_file(value.__code__.co_filename):
+            return getattr(value, "__wrapped__", None)
         return [variables(value), value.__defaults__, value.__kwdefaults__, value.__closure__]
     if str(kind.__module__).startswith("snakemake") and not is_own(kind):
-        return None
+        return OPAQUE if kind.__name__ in ("Rules", "RuleProxy", "Checkpoints", "CheckpointsProxy") else None
     try:
         # The tables of pandas and the arrays of NumPy have other internals in each version.
         if not is_own(kind) and (convert := getattr(kind, "to_dict", None) or getattr(kind, "tolist", None)):
@@ -79,7 +86,7 @@ def state(value: Any) -> object:
                 return getattr(value, name)
         return [list(it) if isinstance(it, Iterator) else it for it in value.__reduce_ex__(4)]
     except Exception:  # noqa: BLE001 - open files and the like refuse to be pickled, each with its own error
-        return None
+        return OPAQUE
 
 
 def is_written(name: str, value: object) -> bool:
@@ -110,7 +117,7 @@ def words(code: object) -> set[str]:
     return set(re.findall(r"\{(\w+)", code)) if isinstance(code, str) else set()
 
 
-def describe(step: Any) -> dict[str, Any]:
+def values_of(step: Any) -> dict[str, object]:
     body = step.rule.run_func
     values = variables(body) | {"input": step.input, "output": step.output, "shell": step.rule.shellcmd}
     values |= {f"params[{number}]": it for number, it in enumerate(step.params)}
@@ -119,8 +126,18 @@ def describe(step: Any) -> dict[str, Any]:
             values[f"resources.{name}"] = amount
     if step.is_script or step.is_notebook or step.is_wrapper:
         values["config"] = body.__globals__["config"]
+    return values
+
+
+def is_comparable(value: object) -> bool:
+    skipped: list[object] = []
+    plain(value, skipped)
+    return not skipped
+
+
+def describe(step: Any) -> dict[str, Any]:
     # The values may come from files that the provider shouldn't see.
-    digests = {name: text for name, it in values.items() if (text := digest(plain(it))) != UNDETERMINED}
+    digests = {name: text for name, it in values_of(step).items() if (text := digest(plain(it))) != UNDETERMINED}
     return {"rule": step.rule.name, "wildcards": dict(step.wildcards_dict or {}), "values": digests}
 
 

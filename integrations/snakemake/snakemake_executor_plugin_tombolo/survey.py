@@ -2,7 +2,8 @@
 
 In the folders that a step gets, a broken link stands in for each file or folder that isn't sent. Patterns therefore
 match the same names as in a local run. Following a link changes its access time, even if the program ignores the error.
-Writing to a link creates its target, outside the working folder.
+Writing to a link creates its target, outside the working folder. A search such as `find -type f` skips the links, but
+changes the access time of their folder.
 """
 
 import os
@@ -27,6 +28,7 @@ NAMES_SHOWN = 5
 class Findings:
     reliable: bool
     followed: set[Path]
+    listed: set[Path]
 
 
 class Survey:
@@ -39,6 +41,7 @@ class Survey:
         with undeclared.LOCK:
             self.unsent = {it for folder in self.folders for it in self.unsent_in(folder)}
         self.empty = set(filter(is_empty_folder, self.unsent))
+        self.partial = {it.parent for it in self.unsent - self.empty}
         # Snakemake follows every link while it sets up a full shadow.
         self.possible = all(it.rule.shadow_depth != "full" for it in members(step))
 
@@ -54,9 +57,12 @@ class Survey:
                 yield path
 
     def write(self, bundle: Path) -> None:
-        shutil.copy(Path(__file__).with_suffix(".sh"), bundle)
+        for script in ("survey.sh", "outside.sh"):
+            shutil.copy(Path(__file__).with_name(script), bundle)
         names = "|".join(quote(f"./{it}") for it in self.products) or "''"
         function = f"is_declared() {{ case $1 in {names}) true ;; *) false ;; esac; }}\n"
+        folders = " ".join(quote(f"./{it}") for it in self.partial)
+        function += f'with_partial_folders() {{ "$@" {folders}; }}\n'
         (bundle / "declared.sh").write_text(function, errors="surrogateescape")
         with tarfile.open(bundle / "stand-ins.tar", "w", format=tarfile.GNU_FORMAT) as archive:
             for number, path in enumerate((*sorted(self.unsent), PROBE)) if self.possible else ():
@@ -72,7 +78,7 @@ class Survey:
         first, ended, second = os.fsdecode(report.read_bytes() if report.exists() else b"").partition("\nafter\n")
         before, after = access_times(first if ended else ""), access_times(second)
         followed = {it for it in before.keys() & after.keys() if before[it] != after[it]}
-        return Findings(PROBE in followed, followed & self.unsent)
+        return Findings(PROBE in followed, followed & self.unsent, followed & self.partial)
 
     def used(self, findings: Findings, changes: undeclared.Changes) -> set[Path]:
         deleted = {it for it in self.unsent - self.empty if not changes.deleted.isdisjoint((it, *it.parents))}

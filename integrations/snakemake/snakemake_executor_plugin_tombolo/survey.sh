@@ -12,8 +12,9 @@ each() {
 
 exists() { [ -L "$1" ] || [ -e "$1" ]; }
 is_folder() { [ ! -L "$1" ] && [ -d "$1" ]; }
-version() { stat -L -c '%i %a %s %y' "$1"; }
+version() { stat -L -c '%a %i %s %y' "$1"; }
 list_links() { find . -type l -exec stat -c '%X %n' {} + >>../survey 2>/dev/null || true; }
+list_folders() { with_partial_folders stat -c '%X %n' >>../survey 2>/dev/null || true; }
 
 remember() {
     if is_folder "$1"; then
@@ -36,7 +37,9 @@ collect_written() {
         [ -d "../before/$1" ] || mkdir -p "../changes/written/$1"
         each collect_written "$1"
     elif [ -f "$1" ]; then
-        [ "$(version "$1")" != "$old" ] || return 0
+        new=$(version "$1")
+        [ "$new" != "$old" ] || return 0
+        case $old in '' | absent | "${new%% *} "*) ;; *) note modes "$1" ;; esac
         mkdir -p "../changes/written/${1%/*}"
         ln -s "$PWD/$1" "../changes/written/$1"
     elif [ -L "$1" ] && { [ -n "$old" ] || [ -d "$1" ]; }; then
@@ -61,21 +64,29 @@ before)
     each remember .
     find . -type l -exec touch -h -t 200001010000 {} + 2>/dev/null || true
     list_links
+    with_partial_folders touch -t 200001010000 2>/dev/null || true
+    list_folders
+    # Its change time is exact. Its modification time is earlier, because busybox compares those in whole seconds.
+    : >../started
+    touch -d "@$(($(stat -c %Y ../started) - 1))" ../started 2>/dev/null || true
     ;;
 after)
     # Following this link shows whether the file system records access times.
     [ -e .snakemake/probe ] || true
     echo after >>../survey
+    list_folders
     list_links
     ;;
 changes)
-    mkdir -p ../changes/written ../changes/deleted ../changes/links
+    set -- written deleted links modes outside discarded
+    for kind; do mkdir -p "../changes/$kind"; done
     if [ -d ../before ]; then
         each collect_written .
         cd ../before
         each collect_deleted .
+        (cd .. && sh outside.sh)
     fi
     cd ../changes
-    tar -chf ../changes.tar written deleted links
+    tar -chf ../changes.tar "$@"
     ;;
 esac

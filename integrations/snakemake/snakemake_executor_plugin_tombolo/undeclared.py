@@ -5,7 +5,6 @@ import hashlib
 import json
 import os
 import shutil
-import stat
 import threading
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -14,7 +13,7 @@ from . import results
 from .steps import Step, members, products
 
 CHANGES = "changes.tar"
-KINDS = ("written", "deleted", "links")
+KINDS = ("written", "deleted", "links", "modes", "outside", "discarded")
 # Records the folders that have come back, and each step's files, to tell them from the user's own.
 RECEIPTS = Path(".snakemake/tombolo/receipts")
 # Snakemake or Python could run new files with these names on this machine.
@@ -29,6 +28,10 @@ class Changes:
     written: set[Path]
     deleted: set[Path]
     links: set[Path]
+    modes: set[Path]
+    # These two are relative to the container's root.
+    outside: set[Path]
+    discarded: set[Path]
     edited: set[Path] = field(default_factory=set)
     unsafe: set[Path] = field(default_factory=set)
     conflicting: set[Path] = field(default_factory=set)
@@ -61,10 +64,12 @@ def receive(folder: Path, inputs: set[Path], folders: set[Path], leftovers: Left
     if (folder / CHANGES).exists():
         results.unpack(folder / CHANGES, unpacked, set(map(Path, KINDS)), refused=set())
     changes = Changes(*(leaves(unpacked / it) for it in KINDS))
+    for path in changes.outside:
+        move(unpacked / "outside" / path, kept / "outside" / path)
     gone = {it for it in inputs | folders if not changes.deleted.isdisjoint((it, *it.parents))}
     with LOCK:
         own = leftovers.read()
-        changes.edited = (gone | changes.links) & (inputs - own)
+        changes.edited = (gone | changes.links | changes.modes) & (inputs - own)
         for path in sorted(gone, reverse=True):
             if path in own:
                 move(path, kept / path)
@@ -124,11 +129,7 @@ def leaves(root: Path) -> set[Path]:
 
 
 def is_same(path: Path, new: Path) -> bool:
-    return path.is_file() and is_executable(path) == is_executable(new) and filecmp.cmp(path, new, shallow=False)
-
-
-def is_executable(path: Path) -> bool:
-    return bool(path.stat().st_mode & stat.S_IXUSR)
+    return path.is_file() and filecmp.cmp(path, new, shallow=False)
 
 
 def is_unsafe(path: Path) -> bool:

@@ -133,7 +133,7 @@ def test_a_step_that_uses_an_unsent_file_fails(node, data, lines, path):
 def test_unsent_files_do_not_disturb_other_steps(node, data):
     Path("empty").mkdir()
     rule("input: 'data/a'", "output: 'out'", "shell: 'touch empty/x; rm empty/x; cat data/a* >out; echo data/* >>out'")
-    assert "warning" not in success()
+    assert success().count("warning") == 1
     assert Path("out").read_text() == "adata/a data/b\n"
 
 
@@ -142,7 +142,7 @@ def test_other_differences_from_a_local_run_cause_warnings(node, data, monkeypat
     command = "find data -type f >out; echo ${{SEED:-0}} >>out"
     rule("input: 'data/a'", "output: 'out'", f"shell: '{command}'\nos.environ['MODE'] = 'strict'")
     said = success()
-    assert "('MODE', 'SEED')" in said and "searches folders" in said
+    assert "('MODE', 'SEED')" in said and "sent in full ('" in said
 
 
 def kept(name):
@@ -159,6 +159,31 @@ def test_undeclared_files_come_back_as_in_a_local_run(node, data, folder, body):
     said = success()
     assert contents(folder) == contents(local)
     assert "warning" not in said
+
+
+@pytest.mark.parametrize("body", ["shell: {!r}", "run: shell({!r})"])
+def test_files_outside_the_working_folder_are_kept(node, body):
+    command = "mkdir /data; echo 1 >/data/a; touch -t 200001010000 /data/a /data; echo 2 >../b; echo 3 >/tmp/c"
+    rule("output: 'out'", body.format(f"{command}; mktemp; mkdir -p ~/.cache; touch out ~/.cache/x /etc/own"))
+    said = success()
+    assert "('/data/a', '/job/work/b', '/tmp/c')" in said and "('/etc/own')" in said
+    assert [kept(f"outside/{it}") for it in ("data/a", "job/work/b", "tmp/c")] == [["1\n"], ["2\n"], ["3\n"]]
+
+
+def test_a_search_by_any_program_causes_a_warning(node, data):
+    rule(
+        "input: 'data/a'",
+        "output: 'out'",
+        "run: Path('out').write_text(str([it.is_symlink() for it in os.scandir('data')]))",
+    )
+    assert re.search("warning: .* sent in full .*'data'", success())
+
+
+def test_variables_paths_and_values_that_stay_behind_are_named(node, data, monkeypatch):
+    monkeypatch.setenv("AAA_SEED", "1")
+    rule("output: 'out'", f"run: shell('[ -e {ROOT} ] || touch out'); list(numbers)\nnumbers = (it for it in [1])")
+    said = success()
+    assert "AAA_SEED" in said and f"('{ROOT}')" in said and "('numbers')" in said
 
 
 def test_undeclared_files_of_a_failed_step_come_back(node):
@@ -198,7 +223,12 @@ def test_steps_can_share_an_undeclared_folder_but_not_a_file(node, line):
 
 @pytest.mark.parametrize(
     "command, advice",
-    [("chmod +x data/a", "chmod yourself"), ("ln -s . loop", "('loop')"), ("cat data/b", "`output:` of any rule")],
+    [
+        ("chmod +x data/a", "chmod yourself"),
+        ("chmod a-w data/a", "chmod yourself"),
+        ("ln -s . loop", "('loop')"),
+        ("cat data/b", "`output:` of any rule"),
+    ],
 )
 def test_a_step_that_would_differ_fails_with_advice(node, data, command, advice):
     rule("input: 'data/a'", "output: 'out'", TOOLS, f"shell: '{command}; touch out'")
@@ -235,7 +265,7 @@ def test_variables_and_searches_in_scripts_cause_warnings(node, data, monkeypatc
     Path("scripts/a.py").write_text(code)
     rule("input: 'data/a'", "output: 'out'", body.replace("CODE", code))
     said = success()
-    assert "('SEED')" in said and "searches folders" in said
+    assert "('SEED')" in said and "sent in full ('" in said
 
 
 def test_paths_of_this_machine_are_translated(node, data):
