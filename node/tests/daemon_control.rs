@@ -133,7 +133,11 @@ async fn job_run_outlasts_a_restart_but_gives_up_on_a_stopped_daemon() {
         (BufReader::new(child.stderr.take().unwrap()).lines(), child)
     });
     let mut says = async |run: usize, part: &str| {
-        while !timeout(DEADLINE, runs[run].0.next_line()).await.expect(part).unwrap().expect(part).contains(part) {}
+        let mut line = String::new();
+        while !line.contains(part) {
+            let next = timeout(DEADLINE, runs[run].0.next_line()).await.expect(part).unwrap();
+            line = next.unwrap_or_else(|| panic!("expected '{part}', but the last line is '{line}'"));
+        }
     };
     says(0, "in the queue").await;
     says(1, "in the queue").await;

@@ -83,9 +83,9 @@ mod zones;
 
 use std::{convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
 
-use axum::{Router, extract::FromRequestParts, http::request, middleware};
+use axum::{Router, extract::FromRequestParts, http::request, middleware, response::Response};
 use daemon_channels::{bundles::Bundles, net::Net};
-use daemon_host::host::AgentHandle;
+use daemon_host::host::{AgentHandle, NodeStopping};
 use daemon_http::{
     partners::address::Gateway,
     problem::{Problem, described},
@@ -320,7 +320,16 @@ fn router(state: State) -> Router {
         .merge(ui::router())
         .fallback(routes::unknown)
         .layer(middleware::map_response(described))
+        .layer(middleware::map_response_with_state(state.clone(), blame_shutdown))
         .with_state(state)
+}
+
+/// A shutdown can make any step of a request fail. Clients need the real reason, so that they wait for the restart.
+async fn blame_shutdown(state: State, response: Response) -> Result<Response, Problem> {
+    if response.status().is_server_error() && state.0.stop.is_cancelled() {
+        return Err(NodeStopping.into());
+    }
+    Ok(response)
 }
 
 #[cfg(test)]

@@ -69,10 +69,14 @@ fn api(folder: &Path) -> (Router, [String; 2]) {
 }
 
 fn api_with(folder: &Path, tokens: Tokens) -> Router {
+    router(state_with(folder, tokens))
+}
+
+fn state_with(folder: &Path, tokens: Tokens) -> State {
     let (agent, _) = daemon_host::host::channel();
     let cache = Arc::new(Cache::open(folder.join("modules"), CacheLimits::default()).unwrap());
     let bundles = Arc::new(Bundles::new(folder.join("bundles")));
-    router(State::new(Parts { max_module: 1, ..Parts::bare(agent, cache, bundles, tokens) }))
+    State::new(Parts { max_module: 1, ..Parts::bare(agent, cache, bundles, tokens) })
 }
 
 /// Posts a body with one header, and returns the status.
@@ -164,5 +168,20 @@ async fn bodies_over_their_limits_are_refused() {
             let status = post(&router, path, ("Authorization", "Bearer admin"), "?".repeat(size)).await;
             assert_eq!(status == StatusCode::PAYLOAD_TOO_LARGE, size > most, "{path} with {size} bytes: {status}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_request_that_fails_during_shutdown_names_that_as_its_reason() {
+    let folder = tempfile::tempdir().unwrap();
+    let tokens = Tokens::open("admin".to_owned(), folder.path().join("tokens"), Arc::new(Time::default)).unwrap();
+    let state = state_with(folder.path(), tokens);
+    for expected in ["Unavailable", schema::STOPPING] {
+        let request = Request::delete(format!("/v1/intents/{}", kernel::IntentId([1; 16])));
+        let request = request.header("Authorization", "Bearer admin").body(Body::empty()).unwrap();
+        let body = router(state.clone()).oneshot(request).await.unwrap().into_body();
+        let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+        assert_eq!(serde_json::from_slice::<serde_json::Value>(&body).unwrap()["reason"], expected);
+        state.0.stop.cancel();
     }
 }

@@ -54,7 +54,9 @@ impl<'a> PatientClient<'a> {
                             self.limit.as_ref().map(|(limit, _)| format!(" for up to {limit}")).unwrap_or_default();
                         terminal::eprint_line(&format!("tombolo: the daemon isn't responding: waiting for it{limit}"));
                     }
-                    self.pause(&error).await?;
+                    let mut hung = error.downcast_ref();
+                    // Another program may take the port of a stopped daemon.
+                    while !self.pause(hung.take()).await? {}
                 }
                 answer => {
                     if is_away && answer.is_ok() {
@@ -72,13 +74,13 @@ impl<'a> PatientClient<'a> {
     pub(crate) async fn waits_after(&mut self, error: &anyhow::Error) -> Result<bool, NoDaemon> {
         let is_restarting = is_restarting(error);
         if is_restarting {
-            self.pause(error).await?;
+            self.pause(error.downcast_ref()).await?;
         }
         Ok(is_restarting)
     }
 
-    async fn pause(&mut self, error: &anyhow::Error) -> Result<(), NoDaemon> {
-        let hung = error.downcast_ref::<Unresponsive>();
+    /// Returns whether the daemon has an address afterwards.
+    async fn pause(&mut self, hung: Option<&Unresponsive>) -> Result<bool, NoDaemon> {
         self.waited += hung.map_or(PAUSE, |hung| hung.0);
         if let Some((limit, next_step)) = self.limit.as_ref().filter(|(limit, _)| self.waited > limit.to_std()) {
             let remedy = if self.global.api().is_some() || self.global.fallback_api().is_some() {
@@ -92,10 +94,7 @@ impl<'a> PatientClient<'a> {
         }
         tokio::time::sleep(PAUSE).await;
         // It may have another port now.
-        if let Ok(client) = Client::find(self.global) {
-            self.client = client;
-        }
-        Ok(())
+        Ok(Client::find(self.global).map(|client| self.client = client).is_ok())
     }
 }
 

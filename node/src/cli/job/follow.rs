@@ -116,18 +116,18 @@ impl Follow {
             let mut follower = Follower::new(self, global.json(), client, job, &signals)?;
             let mut has_reader = true;
             let stops = tokio::select! {
-                            followed = follower.follow() => match followed {
-                                _ if signals.has_come.load(Ordering::Relaxed) => signals.next().await,
-                                // A program here would die of that, too.
-                                Err(error) if interrupt == Interrupt::Stops && is_closed(&error) => {
-            has_reader = false;
-            Some(true)
-            }
-                                Err(error) => return Err(error),
-            Ok(()) => return follower.conclude().await,
-                            },
-                            stops = signals.next() => stops,
-                        };
+                followed = follower.follow() => match followed {
+                    _ if signals.has_come.load(Ordering::Relaxed) => signals.next().await,
+                    // A program here would die of that, too.
+                    Err(error) if interrupt == Interrupt::Stops && is_closed(&error) => {
+                        has_reader = false;
+                        Some(true)
+                    }
+                    Err(error) => return Err(error),
+                    Ok(()) => return follower.conclude().await,
+                },
+                stops = signals.next() => stops,
+            };
             follower.progress.clear();
             follower.write_table()?;
             let stops = if let Some(stops) = stops { stops } else { ask(&name).await };
