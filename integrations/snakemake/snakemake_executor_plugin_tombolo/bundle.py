@@ -2,6 +2,8 @@
 
 Inputs travel under numbers, and results in one archive. That way, `tombolo job run` never sees a name that it could
 take for a pattern or a placeholder, or leave out as hidden.
+
+The step sees this folder as `..`. The prefix `smk-` leaves common names such as `../tmp` free for its own files.
 """
 
 from pathlib import Path
@@ -19,11 +21,12 @@ for tool in tar stat find touch; do
     command -v $tool >/dev/null || {{ echo "the image has no $tool: install it there" >&2; exit 127; }}
 done
 # An interrupted step starts afresh.
-rm -rf work tmp before not-sent changes {changes} {archive}
+rm -rf smk-work smk-tmp smk-before not-sent smk-changes {changes} {archive}
 : >{report}
-mkdir work tmp
-export TMPDIR="$PWD/tmp" TMP="$PWD/tmp" TEMPDIR="$PWD/tmp" TEMP="$PWD/tmp"
-cd work
+mkdir smk-work
+mkdir -m 1777 smk-tmp
+export TMPDIR="$PWD/smk-tmp" TMP="$PWD/smk-tmp" TEMPDIR="$PWD/smk-tmp" TEMP="$PWD/smk-tmp"
+cd smk-work
 {unpack}
 {precommand}
 status=0
@@ -44,16 +47,16 @@ exit $status
 
 
 def write(folder: Path, step: Step, workflow: Workflow, inputs: list[Path], leftovers: set[Path]) -> None:
-    (folder / "files").mkdir(parents=True)
+    (folder / "smk-files").mkdir(parents=True)
     folders = {Path(it).parent for it in (*inputs, *outputs(step), *step.log)} | set(filter(Path.is_dir, inputs))
     unpack = [f"mkdir -p {literal(it)}" for it in sorted(folders)]
     for number, file in enumerate(filter(Path.is_file, inputs)):
-        (folder / f"files/{number}").symlink_to(file.resolve())
+        (folder / f"smk-files/{number}").symlink_to(file.resolve())
         if file in leftovers:
             # The original must survive an interruption, and an old index must not look newer than its data.
-            unpack.append(f"cp ../files/{number} {literal(file)}; touch -t 200001010000 {literal(file)}")
+            unpack.append(f"cp ../smk-files/{number} {literal(file)}; touch -t 200001010000 {literal(file)}")
         else:
-            unpack.append(f"ln ../files/{number} {literal(file)}")
+            unpack.append(f"ln ../smk-files/{number} {literal(file)}")
     script = TEMPLATE.format(
         archive=ARCHIVE,
         changes=CHANGES,

@@ -19,16 +19,17 @@ SESSION_VARIABLES = re.compile(
     r"DISPLAY|EDITOR|VISUAL|PAGER|LOGNAME|MAIL|SHLVL|LS_COLORS|COLORTERM|COLUMNS|LINES|PS\d"
 )
 OUTSIDE_PATHS = re.compile(r"""(?<![\w./:})*-])(?:~|\.\.|\$HOME)?/[\w.][\w./+-]*""")
-IMAGE_PATHS = re.compile(r"/(bin|dev|etc|lib|lib64|proc|sbin|sys|usr)(/.*)?|(/var)?/tmp/?")
+IMAGE_PATHS = re.compile(r"/(bin|dev|etc|lib|lib64|proc|sbin|sys|usr)(/.*)?|/opt|(/var)?/tmp/?")
 # How shells, Python, R, Perl and Julia read a variable.
 VARIABLES = re.compile(r"""(?:\$ENV\{|\$\{*|(?:environ(?:\.get)?|getenv|ENV)[\[(])["']?(\w+)""")
 SCRIPT_SUFFIXES = {".sh", ".bash", ".py", ".r", ".rmd", ".pl", ".jl"}
 
 
 def code(step: Step, inputs: set[Path]) -> Iterator[str]:
-    """Yields the body of a rule, and the scripts that it names."""
+    """Yields the body of a rule, its parameters, and the scripts that it names."""
     body = step.shellcmd or step.rule.run_func_src or ""
     yield body
+    yield from map(str, step.params)
     names = set(re.findall(r"[\w.+-]+", body))
     if step.is_script:
         names.add(Path(step.format_wildcards(str(step.rule.script))).name)
@@ -49,8 +50,12 @@ def at_start(workflow: Workflow) -> Iterator[str]:
         yield f"steps don't get these environment variables unless you list them in `envvars:`: {', '.join(names)}"
 
 
+def absolute(name: str) -> str:
+    return os.path.abspath(os.path.expanduser(os.path.expandvars(name)))
+
+
 def is_only_here(name: str) -> bool:
-    path = os.path.abspath(os.path.expanduser(os.path.expandvars(name)))
+    path = absolute(name)
     is_elsewhere = path != "/" and not Path(path).is_relative_to(Path.cwd())
     return is_elsewhere and not IMAGE_PATHS.fullmatch(path) and os.path.exists(path)
 
@@ -63,7 +68,9 @@ def before(step: Step, workflow: Workflow, survey: Survey) -> Iterator[str]:
     if missing := unsent_variables(wanted, workflow):
         yield f"some environment variables aren't sent ({some(missing)}): list those that the step needs in `envvars:`"
 
-    if paths := set(filter(is_only_here, OUTSIDE_PATHS.findall(command))):
+    # For a pattern, a prefix or a new file, only the folder exists.
+    named = (it if os.path.exists(absolute(it)) else os.path.dirname(it) for it in OUTSIDE_PATHS.findall(command))
+    if paths := set(filter(is_only_here, named)):
         yield f"paths outside the working folder aren't sent ({some(paths)}): link them into it, and add them to `input:`"
 
     values = [item for it in members(step) for item in remote.values_of(it).items()] if needs_snakemake(step) else []
@@ -78,10 +85,10 @@ def after(findings: Findings) -> Iterator[str]:
 
 def listings(findings: Findings) -> tuple[str, str]:
     """Returns a level and a text. Python lists the working folder to find modules, so that alone is rarely a mistake."""
-    return (
-        "note" if findings.listed == {Path()} else "warning",
+    level = "note" if findings.listed == {Path()} else "warning"
+    return level, (
         f"the step has listed folders that weren't sent in full ({some(findings.listed)}): "
-        "if it searches them, add the files that it should find to `input:`",
+        "if it searches them, add the files that it should find to `input:`"
     )
 
 

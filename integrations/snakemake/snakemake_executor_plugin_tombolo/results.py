@@ -8,7 +8,7 @@ from snakemake_interface_common.exceptions import WorkflowError
 
 from .steps import RUN_LOCALLY, Step, outputs
 
-ARCHIVE = "results.tar"
+ARCHIVE = "smk-results.tar"
 # Common tools run or trust these, so `tombolo job run` rejects them too.
 TRUSTED_NAMES = {
     ".git",

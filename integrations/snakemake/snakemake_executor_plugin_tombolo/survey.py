@@ -18,7 +18,7 @@ from shlex import quote
 from . import undeclared
 from .steps import Step, members, products
 
-REPORT = "survey"
+REPORT = "smk-survey"
 PROBE = Path(".snakemake/probe")
 BOOKKEEPING = {".snakemake", ".snakemake_timestamp", "__pycache__"}
 NAMES_SHOWN = 5

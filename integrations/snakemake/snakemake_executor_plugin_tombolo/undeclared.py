@@ -12,7 +12,7 @@ from pathlib import Path
 from . import results
 from .steps import Step, members, products
 
-CHANGES = "changes.tar"
+CHANGES = "smk-changes.tar"
 KINDS = ("written", "deleted", "links", "modes", "outside", "discarded")
 # Records the folders that have come back, and each step's files, to tell them from the user's own.
 RECEIPTS = Path(".snakemake/tombolo/receipts")
@@ -64,8 +64,11 @@ def receive(folder: Path, inputs: set[Path], folders: set[Path], leftovers: Left
     if (folder / CHANGES).exists():
         results.unpack(folder / CHANGES, unpacked, set(map(Path, KINDS)), refused=set())
     changes = Changes(*(leaves(unpacked / it) for it in KINDS))
-    for path in changes.outside:
-        move(unpacked / "outside" / path, kept / "outside" / path)
+    # Empty folders only matter alongside files, as in a database.
+    changes.outside = {it for it in changes.outside if (unpacked / "outside" / it).is_file()}
+    if changes.outside:
+        kept.mkdir(parents=True, exist_ok=True)
+        shutil.move(unpacked / "outside", kept)
     gone = {it for it in inputs | folders if not changes.deleted.isdisjoint((it, *it.parents))}
     with LOCK:
         own = leftovers.read()

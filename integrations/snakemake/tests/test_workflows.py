@@ -170,6 +170,40 @@ def test_files_outside_the_working_folder_are_kept(node, body):
     assert [kept(f"outside/{it}") for it in ("data/a", "job/work/b", "tmp/c")] == [["1\n"], ["2\n"], ["3\n"]]
 
 
+def test_common_names_beside_the_working_folder_are_kept(node):
+    names = ["tmp", "files", "work", "before", "changes", "survey", "started", "results.tar"]
+    command = f"for it in {' '.join(names)}; do mkdir ../$it; echo 1 >../$it/a; done"
+    rule("output: touch('out')", TOOLS, f"shell: '{command}'")
+    success()
+    assert kept("outside/job/work/*/a") == ["1\n"] * len(names)
+
+
+def test_a_kept_database_has_its_empty_folders(node):
+    rule("output: 'out'", TOOLS, "shell: 'mkdir -p /db/locks; touch out /db/table'")
+    assert "('/db/table')" in success()
+    assert list(Path().glob(".snakemake/tombolo/*.kept/outside/db/locks"))
+
+
+def test_a_file_that_is_overwritten_with_an_old_date_is_kept(node):
+    rule("output: 'out'", TOOLS, "shell: 'echo 1 >out; touch -t 200001010000 out; cp -p out /root/a'")
+    # Busybox's shell prefers its own tools to those in PATH.
+    use_gnu_find = 'rm /bin/find; ln -sf bash /bin/sh; sh() { bash "$@"; }'
+    success(f"--precommand={use_gnu_find}; touch -t 200001010000 /root/a /root /")
+    assert kept("outside/root/a") == ["1\n"]
+
+
+def test_every_user_can_write_temporary_files(node):
+    rule("output: 'out'", TOOLS, "shell: 'stat -c %a $TMPDIR >out'")
+    assert "warning" not in success()
+    assert Path("out").read_text() == "1777\n"
+
+
+@pytest.mark.parametrize("body", ["shell: 'echo {params}'", "run: print(params)"])
+def test_a_pattern_outside_the_working_folder_causes_a_warning(node, body):
+    rule("output: touch('out')", f"params: '{ROOT}/READ*'", body)
+    assert f"('{ROOT}')" in success()
+
+
 def test_a_search_by_any_program_causes_a_warning(node, data):
     rule(
         "input: 'data/a'",
