@@ -26,10 +26,12 @@ SCRIPT_SUFFIXES = {".sh", ".bash", ".py", ".r", ".rmd", ".pl", ".jl"}
 
 
 def code(step: Step, inputs: set[Path]) -> Iterator[str]:
-    """Yields the body of a rule, its parameters, and the scripts that it names."""
+    """Yields the body of a rule, its parameters and other values, and the scripts that it names."""
     body = step.shellcmd or step.rule.run_func_src or ""
     yield body
     yield from map(str, step.params)
+    if needs_snakemake(step):
+        yield from (str(remote.plain(it)) for it in remote.values_of(step).values())
     names = set(re.findall(r"[\w.+-]+", body))
     if step.is_script:
         names.add(Path(step.format_wildcards(str(step.rule.script))).name)
@@ -102,6 +104,6 @@ def about(changes: Changes, kept: Path) -> Iterator[str]:
         )
     if changes.discarded:
         yield (
-            f"changes to the image's software and settings ({some('/' / it for it in changes.discarded)}) are discarded: "
-            "build them into the image if other steps need them"
+            f"links, unreadable files and changes to the image's software ({some('/' / it for it in changes.discarded)}) are discarded: "
+            "write results inside the working folder, and build software into the image"
         )

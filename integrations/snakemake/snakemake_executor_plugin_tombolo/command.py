@@ -37,7 +37,7 @@ def in_snakemake(step: Step, workflow: Workflow, bundle: Path) -> str:
         f"--attempt={step.attempt}",
         f"--wrapper-prefix={workflow.workflow_settings.wrapper_prefix}",
         f"--local-groupid={step.jobid if step.is_group() else workflow.group_settings.local_groupid}",
-        *("--mode=remote", "--directory=.", "--configfile=../config.yaml", "--scheduler=greedy", "--retries=0"),
+        *("--mode=remote", "--directory=.", "--configfile=../smk-config.yaml", "--scheduler=greedy", "--retries=0"),
         *("--force", "--force-use-threads", "--notemp", "--no-hooks", "--nocolor", "--latency-wait=0"),
         *("--workflow-profile=none", "--quiet", "progress", "rules", "host", "--allowed-rules", *step.rules),
     ]
@@ -68,8 +68,8 @@ def in_snakemake(step: Step, workflow: Workflow, bundle: Path) -> str:
         "steps": [remote.describe(it) for it in members(step)],
         "checkpoints": checkpoints.consulted(step, workflow),
     }
-    (bundle / "plan.json").write_text(json.dumps(plan))
-    (bundle / "config.yaml").write_text(
+    (bundle / "smk-plan.json").write_text(json.dumps(plan))
+    (bundle / "smk-config.yaml").write_text(
         yaml.safe_dump(dict(workflow.config_settings.overwrite_config), sort_keys=False)
     )
     shutil.copyfile(remote.__file__, bundle / "remote.py")

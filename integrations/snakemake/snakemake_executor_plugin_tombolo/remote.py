@@ -170,7 +170,7 @@ def main() -> None:
     except ImportError as error:
         sys.exit(f"{NO_SNAKEMAKE} ({error})")
 
-    plan = json.loads(Path(__file__).with_name("plan.json").read_text())
+    plan = json.loads(Path(__file__).with_name("smk-plan.json").read_text())
     targets = [TargetSpec(it["rule"], it["wildcards"]) for it in plan["steps"]]
     run: Any = JobScheduler.run
     get: Any = Checkpoint.get

@@ -66,7 +66,7 @@ before)
     list_links
     with_partial_folders touch -t 200001010000 2>/dev/null || true
     list_folders
-    # Its change time is exact. Its modification time is earlier, because busybox compares those in whole seconds.
+    # Its change time is exact. Its modification time is earlier, because `find -cnewer` skips equal times.
     : >../smk-started
     touch -d "@$(($(stat -c %Y ../smk-started) - 1))" ../smk-started 2>/dev/null || true
     ;;

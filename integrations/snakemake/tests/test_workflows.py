@@ -184,12 +184,18 @@ def test_a_kept_database_has_its_empty_folders(node):
     assert list(Path().glob(".snakemake/tombolo/*.kept/outside/db/locks"))
 
 
-def test_a_file_that_is_overwritten_with_an_old_date_is_kept(node):
-    rule("output: 'out'", TOOLS, "shell: 'echo 1 >out; touch -t 200001010000 out; cp -p out /root/a'")
-    # Busybox's shell prefers its own tools to those in PATH.
-    use_gnu_find = 'rm /bin/find; ln -sf bash /bin/sh; sh() { bash "$@"; }'
-    success(f"--precommand={use_gnu_find}; touch -t 200001010000 /root/a /root /")
+# Busybox's shell prefers its own tools to those in PATH.
+@pytest.mark.parametrize("choose_find", ["true", 'rm /bin/find; ln -sf bash /bin/sh; sh() { bash "$@"; }'])
+def test_a_file_that_is_overwritten_with_an_old_date_is_kept(node, choose_find):
+    command = "echo 1 >out; touch -t 200001010000 out; /usr/bin/cp -p out /root/a; ln -s /root /tmp/link"
+    rule("output: 'out'", TOOLS, f"shell: '{command}'")
+    assert "('/tmp/link')" in success(f"--precommand={choose_find}; touch -t 200001010000 /root/a /root /")
     assert kept("outside/root/a") == ["1\n"]
+
+
+def test_an_outside_path_in_the_config_causes_a_warning(node):
+    rule("output: touch('out')", "run: print(config['data'])")
+    assert f"('{ROOT}')" in success("--config", f"data={ROOT}")
 
 
 def test_every_user_can_write_temporary_files(node):
