@@ -21,9 +21,8 @@ use crate::{
     error::During as _,
     folders::PROGRESS,
     pieces::Pieces,
-    prefix::Prefix,
     state::{KnownCopy, LastUse},
-    unfinished::{Progress, Stage, Transfer},
+    unfinished::{Stage, Transfer},
 };
 
 /// One caller's part in the copy of a blob. All callers that copy the same blob share its pieces.
@@ -45,7 +44,6 @@ struct Saved {
     front: u64,
     beyond: BTreeSet<u64>,
     last_progress: LastUse,
-    prefix: Prefix,
 }
 
 impl Store {
@@ -65,7 +63,7 @@ impl Store {
             }
             known.last_use = Some(now);
             let pieces = Pieces::new(size, self.piece, u64::MAX, BTreeSet::new());
-            return Ok(join(Arc::new(Transfer::new(blob, path, Stage::Stored, pieces, Prefix::default()))));
+            return Ok(join(Arc::new(Transfer::new(blob, path, Stage::Stored, pieces))));
         }
         if let Some(known) = state.copies.get_mut(&digest) {
             let known_size = known.transfer.blob.size;
@@ -94,7 +92,7 @@ impl Store {
             return Err(error);
         }
         let pieces = Pieces::new(size, self.piece, 0, BTreeSet::new());
-        let transfer = Arc::new(Transfer::new(blob, path, Stage::Running, pieces, Prefix::default()));
+        let transfer = Arc::new(Transfer::new(blob, path, Stage::Running, pieces));
         let known = KnownCopy { transfer: Arc::clone(&transfer), callers: 1, last_progress: Some(now) };
         state.copies.insert(digest, known);
         drop(state);
@@ -150,10 +148,10 @@ impl Store {
         let digest = transfer.blob.digest;
         let last_progress = self.state.lock().copies.get(&digest).and_then(|known| known.last_progress);
         let saved = {
-            let Progress { pieces, checkpoint } = &*transfer.progress.lock();
+            let pieces = transfer.pieces.lock();
             let (front, beyond) = pieces.complete();
             let (size, piece, beyond) = (transfer.blob.size, pieces.length(), beyond.clone());
-            Saved { size, piece, front, beyond, last_progress, prefix: checkpoint.clone() }
+            Saved { size, piece, front, beyond, last_progress }
         };
         let path = transfer.path.with_extension(PROGRESS);
         let write = || self.folders.replace(&path, &serde_json::to_vec(&saved)?);
@@ -175,7 +173,7 @@ impl Copy {
     /// Claims up to `most` pieces that are missing and that nobody has claimed, in the order of their offsets. None
     /// means that the copy is complete, or that others are fetching the rest: [`Self::finish`] tells.
     pub fn missing(&self, most: u64) -> Vec<Piece> {
-        self.transfer.progress.lock().pieces.claim(most, self.claimant)
+        self.transfer.pieces.lock().claim(most, self.claimant)
     }
 
     /// Writes bytes that continue a claimed piece, in blocks of any length. They may go on into the next piece, if that
@@ -189,7 +187,7 @@ impl Copy {
             }
             let mut write = || {
                 while !bytes.is_empty() {
-                    let room = self.transfer.progress.lock().pieces.begin_write(offset, self.claimant)?;
+                    let room = self.transfer.pieces.lock().begin_write(offset, self.claimant)?;
                     let (block, rest) = bytes.split_at(usize::try_from(room).unwrap_or(usize::MAX).min(bytes.len()));
                     self.write_block(offset, block)?;
                     offset += block.len() as u64;
@@ -204,7 +202,7 @@ impl Copy {
 
     /// Gives back a claimed piece after a failure. Its received bytes stay: the next claim returns the rest.
     pub fn release(&self, piece: Piece) {
-        self.transfer.progress.lock().pieces.release(piece.offset, self.claimant);
+        self.transfer.pieces.lock().release(piece.offset, self.claimant);
     }
 
     /// Ends the copy: checks the digest, and makes the content a blob. If the digest is another, the store removes the
@@ -216,7 +214,7 @@ impl Copy {
         if self.transfer.has_ended(&stage)? {
             return Ok(*blob);
         }
-        let missing = self.transfer.progress.lock().pieces.missing();
+        let missing = self.transfer.pieces.lock().missing();
         if missing > 0 {
             return Err(StoreError::Incomplete { digest, missing });
         }
@@ -247,13 +245,13 @@ impl Copy {
     }
 
     fn write_block(&self, offset: u64, block: &[u8]) -> Result<(), StoreError> {
-        let Transfer { blob, path, progress, .. } = &*self.transfer;
+        let Transfer { blob, path, pieces, .. } = &*self.transfer;
         let written = File::options().read(true).write(true).open(path).and_then(|file| {
             file.write_all_at(block, offset)?;
             Ok(file)
         });
         let length = if written.is_ok() { block.len() as u64 } else { 0 };
-        let completed = progress.lock().pieces.end_write(offset, length);
+        let completed = pieces.lock().end_write(offset, length);
         let file = written.during("write to the copy of a blob", path)?;
         if let Some(known) = self.store.state.lock().copies.get_mut(&blob.digest) {
             known.last_progress = None;
@@ -264,7 +262,7 @@ impl Copy {
                 tracing::warn!(%error, path = %path.display(), "cannot sync the copy of a blob");
                 return Err(StoreError::Damaged(blob.digest));
             }
-            progress.lock().pieces.finish(piece);
+            pieces.lock().finish(piece);
         }
         self.transfer.hash(&file, offset, block).during("check the copy of a blob", path)?;
         if completed.is_some() { self.store.save_copy(&self.transfer) } else { Ok(()) }
@@ -293,7 +291,7 @@ impl Copy {
 
 impl Drop for Copy {
     fn drop(&mut self) {
-        self.transfer.progress.lock().pieces.release_all(self.claimant);
+        self.transfer.pieces.lock().release_all(self.claimant);
         let mut state = self.store.state.lock();
         let known = state.copies.get_mut(&self.transfer.blob.digest);
         if let Some(known) = known.filter(|known| Arc::ptr_eq(&known.transfer, &self.transfer)) {
@@ -303,14 +301,13 @@ impl Drop for Copy {
 }
 
 impl Transfer {
-    fn new(blob: Blob, path: PathBuf, stage: Stage, pieces: Pieces, prefix: Prefix) -> Self {
-        let progress = Progress { pieces, checkpoint: prefix.clone() };
-        let (stage, progress, prefix) = (RwLock::new(stage), Mutex::new(progress), Mutex::new(prefix));
-        Self { blob, path, stage, progress, prefix, saving: Mutex::new(()) }
+    fn new(blob: Blob, path: PathBuf, stage: Stage, pieces: Pieces) -> Self {
+        let (stage, pieces) = (RwLock::new(stage), Mutex::new(pieces));
+        Self { blob, path, stage, pieces, prefix: Mutex::default(), saving: Mutex::new(()) }
     }
 
     pub(crate) fn received(&self) -> u64 {
-        self.blob.size - self.progress.lock().pieces.missing()
+        self.blob.size - self.pieces.lock().missing()
     }
 
     /// Returns whether the blob is stored, or the error with which the copy ended.
@@ -332,19 +329,11 @@ impl Transfer {
             prefix.update(block);
         }
         loop {
-            let (end, piece) = {
-                let mut progress = self.progress.lock();
-                let piece = progress.pieces.length();
-                if prefix.length().is_multiple_of(piece) && prefix.length() <= progress.pieces.safe() {
-                    progress.checkpoint = prefix.clone();
-                }
-                (progress.pieces.contiguous(), piece)
-            };
+            let end = self.pieces.lock().contiguous();
             if prefix.length() >= end {
                 return Ok(());
             }
-            let boundary = (prefix.length() / piece + 1).saturating_mul(piece);
-            prefix.read_until(file, end.min(boundary))?;
+            prefix.read_until(file, end)?;
         }
     }
 }
@@ -352,7 +341,7 @@ impl Transfer {
 /// Reads the progress of a copy that an earlier run began; `None` if its file and the note don't fit together.
 pub(crate) fn restore(path: &Path, digest: Digest, length: u64) -> Option<KnownCopy> {
     let saved: Saved = serde_json::from_slice(&fs::read(path.with_extension(PROGRESS)).ok()?).ok()?;
-    let Saved { size, piece, front, beyond, last_progress, prefix } = saved;
+    let Saved { size, piece, front, beyond, last_progress } = saved;
     if piece == 0 {
         return None;
     }
@@ -360,8 +349,7 @@ pub(crate) fn restore(path: &Path, digest: Digest, length: u64) -> Option<KnownC
     if pieces.end() > length {
         return None;
     }
-    let prefix = if prefix.length() <= pieces.safe() { prefix } else { Prefix::default() };
-    let transfer = Transfer::new(Blob { digest, size }, path.to_owned(), Stage::Running, pieces, prefix);
+    let transfer = Transfer::new(Blob { digest, size }, path.to_owned(), Stage::Running, pieces);
     Some(KnownCopy { transfer: Arc::new(transfer), callers: 0, last_progress })
 }
 

@@ -1,32 +1,25 @@
-//! The SHA-256 of a file's first bytes, which grows with the file and survives a restart.
+//! The SHA-256 of a file's first bytes, which grows with the file. After a restart, those bytes are read again.
+//!
+//! On processors without SHA instructions, `ring` is more than twice as fast as `sha2`.
 
 use std::{fs::File, io, os::unix::fs::FileExt as _};
 
 use kernel::Digest;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use sha2::{
-    Digest as _, Sha256,
-    digest::common::hazmat::{SerializableState as _, SerializedState},
-};
+use ring::digest::{Context, SHA256};
 
 /// Bytes per read: few calls, and little memory for each transfer.
 const BLOCK: usize = 256 << 10;
 
 /// The state of the hash function after the first `length` bytes.
-#[derive(Clone, Default)]
 pub(crate) struct Prefix {
     length: u64,
-    hash: Sha256,
-    /// Whether the state, or a part of it, comes from a file. Such a state proves that content is right, but not that
-    /// it is wrong.
-    restored: bool,
+    hash: Context,
 }
 
-/// The stored form.
-#[derive(Serialize, Deserialize)]
-struct Stored {
-    length: u64,
-    state: String,
+impl Default for Prefix {
+    fn default() -> Self {
+        Self { length: 0, hash: Context::new(&SHA256) }
+    }
 }
 
 impl Prefix {
@@ -53,7 +46,7 @@ impl Prefix {
     }
 
     /// Returns the digest of the whole file, which has `size` bytes, if it is the expected one; else the other digest.
-    /// Reads only the bytes that are missing here, except when a restored state leads to another digest.
+    /// Reads only the bytes that are missing here.
     pub(crate) fn check(
         &mut self,
         file: &File,
@@ -61,62 +54,8 @@ impl Prefix {
         expected: Option<Digest>,
     ) -> io::Result<Result<Digest, Digest>> {
         self.read_until(file, size)?;
-        let mut found = self.digest();
-        if self.restored && expected != Some(found) {
-            *self = Self::default();
-            self.read_until(file, size)?;
-            found = self.digest();
-        }
+        let mut found = Digest([0; 32]);
+        found.0.copy_from_slice(self.hash.clone().finish().as_ref());
         Ok(if expected.is_none_or(|expected| expected == found) { Ok(found) } else { Err(found) })
-    }
-
-    fn digest(&self) -> Digest {
-        Digest(self.hash.clone().finalize().into())
-    }
-}
-
-impl Serialize for Prefix {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        Stored { length: self.length, state: hex::encode(self.hash.serialize()) }.serialize(serializer)
-    }
-}
-
-impl<'de> Deserialize<'de> for Prefix {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let Stored { length, state } = Stored::deserialize(deserializer)?;
-        let mut bytes = SerializedState::<Sha256>::default();
-        hex::decode_to_slice(state, &mut bytes).map_err(de::Error::custom)?;
-        let hash = Sha256::deserialize(&bytes).map_err(de::Error::custom)?;
-        Ok(Self { length, hash, restored: true })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_restored_prefix_continues_with_the_same_digest() {
-        let mut prefix = Prefix::default();
-        prefix.update(b"a model of ");
-        let text = serde_json::to_string(&prefix).unwrap();
-        let mut restored: Prefix = serde_json::from_str(&text).unwrap();
-        restored.update(b"a heart");
-        assert_eq!((restored.length(), restored.digest()), (18, Digest::of(b"a model of a heart")));
-        assert!(serde_json::from_str::<Prefix>(&text.replace("\"state\":\"", "\"state\":\"zz")).is_err());
-    }
-
-    #[test]
-    fn a_damaged_state_causes_a_second_read_instead_of_a_refusal() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("file");
-        std::fs::write(&path, b"heart").unwrap();
-        let mut other = Prefix::default();
-        other.update(b"hea!");
-        let mut prefix: Prefix = serde_json::from_str(&serde_json::to_string(&other).unwrap()).unwrap();
-        let file = File::open(&path).unwrap();
-        let digest = Digest::of(b"heart");
-        assert_eq!(prefix.check(&file, 5, Some(digest)).unwrap(), Ok(digest));
-        assert_eq!(other.check(&file, 5, Some(digest)).unwrap(), Err(Digest::of(b"hea!t")));
     }
 }

@@ -54,8 +54,8 @@ pub(crate) struct Transfer {
     pub(crate) path: PathBuf,
     /// Locked for reading during each write, so that the end waits for them.
     pub(crate) stage: RwLock<Stage>,
-    pub(crate) progress: Mutex<Progress>,
-    /// The hash of the received bytes up to the first gap. Locked before `progress`.
+    pub(crate) pieces: Mutex<Pieces>,
+    /// The hash of the received bytes up to the first gap. Locked before `pieces`.
     pub(crate) prefix: Mutex<Prefix>,
     /// Held while the progress is written to the disk, so that a newer note follows an older one.
     pub(crate) saving: Mutex<()>,
@@ -69,11 +69,4 @@ pub(crate) enum Stage {
     Refused(Digest),
     /// The file was damaged.
     Damaged,
-}
-
-pub(crate) struct Progress {
-    pub(crate) pieces: Pieces,
-    /// The hash at the end of a piece, when this and all pieces before it were on the disk. After a restart, others
-    /// arrive again, maybe with other bytes.
-    pub(crate) checkpoint: Prefix,
 }

@@ -25,7 +25,6 @@ use crate::{
 #[derive(Serialize, Deserialize)]
 struct Saved {
     last_progress: LastUse,
-    prefix: Prefix,
 }
 
 impl Store {
@@ -153,7 +152,7 @@ impl Store {
             if upload.length - upload.saved >= self.piece {
                 self.sync(id, &file)?;
                 upload.saved = upload.length;
-                self.save_upload(&path, &upload.prefix, time)?;
+                self.save_upload(&path, time)?;
             }
             Ok(())
         };
@@ -161,8 +160,8 @@ impl Store {
     }
 
     /// Notes the progress of an upload beside its file.
-    fn save_upload(&self, path: &Path, prefix: &Prefix, last_progress: LastUse) -> io::Result<()> {
-        let saved = serde_json::to_vec(&Saved { last_progress, prefix: prefix.clone() })?;
+    fn save_upload(&self, path: &Path, last_progress: LastUse) -> io::Result<()> {
+        let saved = serde_json::to_vec(&Saved { last_progress })?;
         self.folders.replace(&path.with_extension(PROGRESS), &saved)
     }
 
@@ -182,18 +181,17 @@ impl Store {
     /// Notes the progress of an upload, and its time, so that it also expires if the program restarts every day.
     pub(crate) fn note_upload(&self, id: UploadId, last_progress: LastUse) -> Result<(), StoreError> {
         let Ok(upload) = self.upload(id) else { return Ok(()) };
-        let upload = upload.lock();
+        let _writing = upload.lock();
         let path = self.folders.upload(id);
-        self.save_upload(&path, &upload.prefix, last_progress).during("save the progress of an upload", &path)
+        self.save_upload(&path, last_progress).during("save the progress of an upload", &path)
     }
 }
 
-/// Reads the progress of an upload that an earlier run began. Without a valid note, its bytes are hashed again.
+/// Reads the progress of an upload that an earlier run began.
 pub(crate) fn restore(path: &Path, length: u64) -> KnownUpload {
     let saved = fs::read(path.with_extension(PROGRESS)).ok();
     let saved = saved.and_then(|bytes| serde_json::from_slice::<Saved>(&bytes).ok());
-    let saved = saved.filter(|saved| saved.prefix.length() <= length);
-    let Saved { last_progress, prefix } = saved.unwrap_or(Saved { last_progress: None, prefix: Prefix::default() });
-    let upload = Upload { length, saved: prefix.length(), prefix };
+    let last_progress = saved.and_then(|saved| saved.last_progress);
+    let upload = Upload { length, saved: 0, prefix: Prefix::default() };
     KnownUpload { upload: Arc::new(Mutex::new(upload)), reserved: length, last_progress, noted: last_progress }
 }
