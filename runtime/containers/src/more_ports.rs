@@ -9,6 +9,7 @@ use std::sync::Arc;
 use driver::datagrams::Senders;
 use driver::links::{Target, carry, serve};
 use driver::network::Network;
+use driver::outgoing::Outgoing;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
@@ -26,8 +27,8 @@ pub(super) struct Carriers {
     /// The id of the pod.
     id: String,
     network: Arc<dyn Network>,
-    /// Limits the TCP connections of the pod.
-    connections: Arc<Semaphore>,
+    /// The TCP connections of the pod.
+    outgoing: Outgoing,
     /// Limits the senders of datagrams apart from them, since a sender holds its slot long after its last datagram.
     senders: Arc<Semaphore>,
     /// The names that have all TCP ports, by address.
@@ -37,9 +38,9 @@ pub(super) struct Carriers {
 }
 
 impl Carriers {
-    pub(super) fn new(id: String, network: Arc<dyn Network>, connections: Arc<Semaphore>) -> Self {
+    pub(super) fn new(id: String, network: Arc<dyn Network>, outgoing: Outgoing) -> Self {
         let senders = Arc::new(Semaphore::new(MAX_SENDERS));
-        Self { id, network, connections, senders, names: Arc::default(), all_ports: None, udp: BTreeMap::new() }
+        Self { id, network, outgoing, senders, names: Arc::default(), all_ports: None, udp: BTreeMap::new() }
     }
 
     /// Carries only the traffic to these UDP ports, and to these addresses with all ports.
@@ -57,12 +58,14 @@ impl Carriers {
         }
         let listener = sockets::listen(folder, ALL_PORTS.0, ALL_PORTS.1).await?;
         let (id, network, names) = (self.id.clone(), Arc::clone(&self.network), Arc::clone(&self.names));
-        let accepting = serve(listener, Arc::clone(&self.connections), move |stream: TcpStream| {
+        let outgoing = self.outgoing.clone();
+        let accepting = serve(listener, Arc::clone(&outgoing.slots), move |stream: TcpStream| {
+            let outgoing = outgoing.clone();
             let (id, network, names) = (id.clone(), Arc::clone(&network), Arc::clone(&names));
             async move {
                 let to = system::sockets::original_destination(&stream)?;
                 let Some(name) = names.lock().get(to.ip()).cloned() else { return stream.set_zero_linger() };
-                carry(stream, &id, &*network, &Target::Workload(name), to.port()).await
+                carry(stream, &id, &*network, &Target::Workload(name), to.port(), &outgoing).await
             }
         });
         self.all_ports = Some(AbortOnDropHandle::new(tokio::spawn(accepting)));

@@ -11,12 +11,13 @@ use std::time::Duration;
 use std::{fs, io};
 
 use driver::dns::{MAX_QUERY, MissedHosts};
-use driver::links::{MAX_CONNECTIONS, MAX_UDP_PORTS, PortLimit, Target, carry, reachable, serve};
+use driver::links::{MAX_UDP_PORTS, PortLimit, Target, carry, reachable, serve};
 use driver::logs::Logs;
 use driver::network::{MorePorts, Name, NamedPort, Names, Neighbours, Network};
+use driver::outgoing::Outgoing;
 use driver::patterns::is_pattern;
 use driver::pod::{POD_ADDRESS, PodSpec};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::handshakes::Handshakes;
@@ -26,8 +27,6 @@ use super::sockets::{self, Command, Listed, MISSED_NAMES, MorePublished, Publish
 
 /// Pause before the program in the namespace is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// How long the connections of an ended pod may delay its result. Most servers close theirs as soon as they have read everything.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Files of the pod's folder that its containers have in `/etc`.
 pub(super) const NAME_FILES: [&str; 3] = ["hosts", "resolv.conf", "hostname"];
@@ -48,7 +47,7 @@ pub(super) struct PodNames {
     listed: Option<Listed>,
     /// The names and open ports that it has. A further replica behind a name changes none of them.
     published: Option<Command>,
-    connections: Arc<Semaphore>,
+    outgoing: Outgoing,
     carriers: Carriers,
     /// Whether the program in the namespace can open further ports; `None` until a name has some.
     knows_more_ports: Option<bool>,
@@ -58,20 +57,7 @@ pub(super) struct PodNames {
 /// Carries the outgoing connections of a pod until it is dropped.
 pub(super) struct Connections {
     _following: AbortOnDropHandle<()>,
-    slots: Arc<Semaphore>,
-    logs: Arc<Logs>,
-}
-
-impl Connections {
-    /// Lets the receivers read what an ended pod has sent.
-    pub(super) async fn drain(self) {
-        if tokio::time::timeout(DRAIN_TIMEOUT, self.slots.acquire_many(MAX_CONNECTIONS as u32)).await.is_err() {
-            self.logs.note(
-                "a connection was cut after this pod had ended, so its receiver may be missing data: let the program \
-                 wait for a response before it exits",
-            );
-        }
-    }
+    pub(super) outgoing: Outgoing,
 }
 
 impl PodNames {
@@ -85,9 +71,9 @@ impl PodNames {
     ) -> Self {
         let network = Arc::new(Handshakes::new(spec.id.clone(), network, neighbours));
         let names = network.names(&spec.id).await;
-        let connections = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        let outgoing = Outgoing::default();
         let (addresses, accepting) = (BTreeMap::new(), BTreeMap::new());
-        let carriers = Carriers::new(spec.id.clone(), Arc::clone(&network) as _, Arc::clone(&connections));
+        let carriers = Carriers::new(spec.id.clone(), Arc::clone(&network) as _, outgoing.clone());
         Self {
             spec,
             network,
@@ -98,7 +84,7 @@ impl PodNames {
             deciding: None,
             listed: None,
             published: None,
-            connections,
+            outgoing,
             carriers,
             knows_more_ports: None,
             logs,
@@ -106,8 +92,7 @@ impl PodNames {
     }
 
     pub(super) fn carry_on(self) -> Connections {
-        let (slots, logs) = (Arc::clone(&self.connections), Arc::clone(&self.logs));
-        Connections { _following: AbortOnDropHandle::new(tokio::spawn(self.follow())), slots, logs }
+        Connections { outgoing: self.outgoing.clone(), _following: AbortOnDropHandle::new(tokio::spawn(self.follow())) }
     }
 
     /// Publishes all later changes; never ends.
@@ -202,7 +187,7 @@ impl PodNames {
             return Ok(());
         }
         let serving = match sockets::hold_handshakes(&self.folder, own).await {
-            Ok(queue) => Some(Arc::clone(&self.network).serve(queue, Arc::clone(&self.connections))),
+            Ok(queue) => Some(Arc::clone(&self.network).serve(queue, Arc::clone(&self.outgoing.slots))),
             // The kernel can't queue packets, or an earlier version has started the pod.
             Err(error) if error.kind() == io::ErrorKind::Other => {
                 tracing::info!(
@@ -261,10 +246,11 @@ impl PodNames {
             return Ok(());
         }
         let listener = sockets::listen(&self.folder, address, port).await?;
-        let (id, network) = (self.spec.id.clone(), Arc::clone(&self.network));
-        let accepting = serve(listener, Arc::clone(&self.connections), move |stream| {
+        let (id, network, outgoing) = (self.spec.id.clone(), Arc::clone(&self.network), self.outgoing.clone());
+        let accepting = serve(listener, Arc::clone(&self.outgoing.slots), move |stream| {
             let (id, network, target) = (id.clone(), Arc::clone(&network), target.clone());
-            async move { carry(stream, &id, &*network, &target, port).await }
+            let outgoing = outgoing.clone();
+            async move { carry(stream, &id, &*network, &target, port, &outgoing).await }
         });
         self.accepting.insert((address, port), AbortOnDropHandle::new(tokio::spawn(accepting)));
         Ok(())
@@ -423,18 +409,6 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn ended_pod_waits_for_its_open_connections() {
-        let folder = tempfile::tempdir().unwrap();
-        let (_around, names) = Surroundings::start(folder.path()).await;
-        let (open, logs) = (Arc::clone(&names.connections).try_acquire_owned().unwrap(), Arc::clone(&names.logs));
-        let mut draining = Box::pin(names.carry_on().drain());
-        assert!(futures::FutureExt::now_or_never(&mut draining).is_none());
-        drop(open);
-        draining.await;
-        assert!(logs.tail().is_empty());
-    }
-
-    #[tokio::test]
     async fn sender_of_datagrams_takes_no_slot_of_connections() {
         let folder = tempfile::tempdir().unwrap();
         let (around, mut names) = Surroundings::start(folder.path()).await;
@@ -443,7 +417,7 @@ mod tests {
         let socket = around.udp_socket.lock().unwrap();
         UdpSocket::bind("127.0.0.1:0").unwrap().send_to(b"query", socket).unwrap();
         tokio::time::timeout(Duration::from_secs(60), around.has_sender.notified()).await.unwrap();
-        assert_eq!(names.connections.available_permits(), MAX_CONNECTIONS);
+        assert_eq!(names.outgoing.slots.available_permits(), driver::outgoing::MAX_CONNECTIONS);
     }
 
     #[tokio::test]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bollard::errors::Error;
 use bollard::models::ContainerCreateBody;
+use driver::clock::now;
 use driver::data::ContainerFiles;
 use driver::library::Library;
 use driver::lifecycle::{Backoff, Ended, Restarts, backing_off};
@@ -101,13 +102,10 @@ impl PodTask {
         PodNames::new(Arc::clone(spec), Arc::clone(&self.network), neighbours, folder.clone(), Arc::clone(logs)).await
     }
 
-    /// The contract, and with it every tunnel, may end as soon as the owner has the result.
-    async fn drain(&self) {
+    /// Closes the connections of a pod that has `used` this much of its grace period.
+    async fn drain(&self, used: Duration) {
         let Some(connections) = self.connections.lock().take() else { return };
-        tokio::select! {
-            () = connections.drain() => {}
-            () = self.workload.lifecycle.stop_requested() => {}
-        }
+        connections.outgoing.drain(&self.workload.lifecycle, self.workload.grace, used, &self.workload.logs).await;
     }
 
     /// Stops a pod that has `ended` by itself, or whose stop was requested.
@@ -118,13 +116,14 @@ impl PodTask {
             tokio::select! {
                 biased;
                 () = lifecycle.closing() => return,
-                () = self.workload.stop().then(|()| self.drain()) => lifecycle.report(status.clone()).await,
+                () = self.workload.stop().then(|()| self.drain(Duration::ZERO)) => lifecycle.report(status.clone()).await,
             }
         } else {
             pod_folder::forget_start(folder).await;
+            let since = now();
             Box::pin(self.workload.stop_with_output()).await;
+            self.drain(now() - since).await;
         }
-        self.connections.lock().take();
         self.workload.keep_written_files().await;
         // If the namespace is gone, the size from its start must not pass for the final one.
         self.workload.kept_bytes.send_replace(None);

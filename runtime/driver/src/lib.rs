@@ -11,7 +11,7 @@
 //! | `image.rs`, `image/` | the configuration of an image, its registry, and logins for that |
 //! | `program.rs` | this program in a container of any image |
 //! | `library.rs` | images and files from the libraries of customers |
-//! | `network.rs`, `links.rs`, `dns.rs` | the names that workloads can open, and connections to them |
+//! | `network.rs`, `links.rs`, `outgoing.rs`, `dns.rs` | the names that workloads can open, and connections to them |
 //! | `fair.rs` | fair shares of costly work |
 //! | `datagrams.rs` | UDP in streams |
 //! | `outside.rs`, `patterns.rs`, `tls.rs` | connections to hosts outside of this node |
@@ -28,6 +28,7 @@ pub mod lifecycle;
 pub mod links;
 pub mod logs;
 pub mod network;
+pub mod outgoing;
 pub mod outside;
 pub mod patterns;
 pub mod pod;

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -15,11 +14,10 @@ use tokio_util::sync::CancellationToken;
 use crate::Stream;
 use crate::logs::Logs;
 use crate::network::{Name, NamedPort, Names, Network};
+use crate::outgoing::{Outgoing, Sent};
 use crate::outside;
 use crate::patterns::{covering, is_pattern, read_host};
 
-/// Connections to names that one pod may have open.
-pub const MAX_CONNECTIONS: usize = 512;
 /// Listed TCP ports of all names of one pod. Each costs this node a socket, and customers and other domains choose them.
 const MAX_PORTS: usize = 512;
 /// The same for UDP ports.
@@ -151,6 +149,7 @@ pub fn carry<'a>(
     network: &'a dyn Network,
     target: &'a Target,
     port: u16,
+    outgoing: &'a Outgoing,
 ) -> BoxFuture<'a, io::Result<()>> {
     Box::pin(async move {
         near.set_nodelay(true)?;
@@ -166,7 +165,7 @@ pub fn carry<'a>(
                 return Err(error);
             }
         };
-        join(near, far).await
+        join(near, far, outgoing.counter()).await
     })
 }
 
@@ -180,13 +179,10 @@ async fn open_outside(near: &mut TcpStream, id: &str, host: &str, port: u16) -> 
 
 /// Copies in both directions. Ends after a while if the server has closed its side and the client sends nothing more: many
 /// clients notice that only at their next request, and must not occupy the connection until then.
-async fn join(near: TcpStream, far: Box<dyn Stream>) -> io::Result<()> {
-    let sent = AtomicU64::new(0);
+async fn join(near: TcpStream, far: Box<dyn Stream>, sent: Sent<'_>) -> io::Result<()> {
     let (near_in, mut near_out) = near.into_split();
     let (mut far_in, mut far_out) = tokio::io::split(far);
-    let counted = InspectReader::new(near_in, |bytes| {
-        sent.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-    });
+    let counted = InspectReader::new(near_in, |bytes| sent.add(bytes.len() as u64));
     let up = async {
         copy_buf(&mut BufReader::with_capacity(BUFFER, counted), &mut far_out).await?;
         far_out.shutdown().await
@@ -201,9 +197,9 @@ async fn join(near: TcpStream, far: Box<dyn Stream>) -> io::Result<()> {
     let silence = async {
         closed.cancelled().await;
         loop {
-            let before = sent.load(Ordering::Relaxed);
+            let before = sent.bytes();
             tokio::time::sleep(SILENCE_TIMEOUT).await;
-            if sent.load(Ordering::Relaxed) == before {
+            if sent.bytes() == before {
                 return;
             }
         }

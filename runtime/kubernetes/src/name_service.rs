@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use driver::outgoing::Outgoing;
 use k8s_openapi::api::core::v1::Pod;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
@@ -71,7 +72,9 @@ struct Clients(Mutex<BTreeMap<String, Client>>);
 pub(super) struct Client {
     pub(super) pod: watch::Receiver<Option<Arc<Pod>>>,
     /// Its connections to all names.
-    pub(super) connections: Arc<Semaphore>,
+    pub(super) outgoing: Outgoing,
+    /// Limits its senders of datagrams, each of which holds its slot long after its last datagram.
+    pub(super) senders: Arc<Semaphore>,
 }
 
 /// The use of a Service by a pod, until it is dropped.

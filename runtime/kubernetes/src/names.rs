@@ -12,9 +12,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::links::{MAX_CONNECTIONS, MAX_UDP_PORTS, PortLimit, Target, reachable};
+use driver::links::{MAX_UDP_PORTS, PortLimit, Target, reachable};
 use driver::logs::Logs;
 use driver::network::{Name, Names, Network};
+use driver::outgoing::{MAX_CONNECTIONS, Outgoing};
 use driver::patterns::is_pattern;
 use driver::pod::PodSpec;
 use k8s_openapi::api::core::v1::{EndpointPort, HostAlias, Pod, Service, ServicePort, ServiceSpec};
@@ -59,7 +60,7 @@ pub(super) struct PodNames {
     endpoint: watch::Receiver<Option<Endpoint>>,
     /// The Services of its names, by their own names.
     services: BTreeMap<String, Membership>,
-    client: Client,
+    pub(super) client: Client,
     addresses: Addresses,
     pub(super) neighbours: Arc<Neighbours>,
     /// The pods that its NetworkPolicy names.
@@ -89,8 +90,11 @@ impl PodNames {
     ) -> Self {
         let names = network.names(&spec.id).await;
         let endpoint = cluster.endpoint.subscribe();
-        let connections = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-        let client = Client { pod: cluster.pods.follow(&key), connections };
+        let client = Client {
+            pod: cluster.pods.follow(&key),
+            outgoing: Outgoing::default(),
+            senders: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
+        };
         let neighbours = Neighbours::new(spec.id.clone(), key.clone(), Arc::clone(&cluster), Arc::clone(&network));
         Self {
             spec,
@@ -113,7 +117,7 @@ impl PodNames {
 
     /// Publishes all later changes; never ends. A running pod keeps its hosts file, so only its name server
     /// knows new names.
-    pub(super) async fn follow(mut self) {
+    pub(super) async fn follow(&mut self) {
         let mut links = self.neighbours.changes();
         links.mark_changed();
         loop {

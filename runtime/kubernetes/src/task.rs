@@ -66,17 +66,23 @@ pub(super) struct PodTask {
 impl PodTask {
     /// Runs until the workload is stopped; then its pod is gone. If the node stops, the pod stays for the next run.
     pub(super) async fn run_until_stopped(self) {
-        let Workload { lifecycle, cluster, key, .. } = &*self.workload;
+        let Workload { lifecycle, cluster, key, grace, logs, .. } = &*self.workload;
+        // These outlive the run, because programs need them to shut down cleanly.
+        let mut names = None;
         let ended = tokio::select! {
             biased;
             () = lifecycle.stop_requested() => None,
-            status = self.run() => Some(status),
+            status = self.run(&mut names) => Some(status),
         };
         if lifecycle.is_closing() {
             return lifecycle.report(Status::Stopped).await;
         }
         Box::pin(self.measure_before_stop()).await;
+        let since = driver::clock::now();
         self.remove_pod().await;
+        if let Some(names) = names {
+            names.client.outgoing.drain(lifecycle, *grace, driver::clock::now() - since, logs).await;
+        }
         cluster.allowances.forget(key);
         if let Some(status) = ended {
             lifecycle.report(status).await;
@@ -92,12 +98,13 @@ impl PodTask {
     }
 
     /// Runs until the pod ends without a stop; returns the final status.
-    async fn run(&self) -> Status {
+    async fn run(&self, names: &mut Option<PodNames>) -> Status {
         let Workload { lifecycle, logs, .. } = &*self.workload;
         let mut restarts = Restarts::new(Restart::OnFailure, self.backoff);
         lifecycle.report(Status::Starting).await;
         loop {
-            let ended = match Box::pin(self.run_once()).await {
+            *names = None;
+            let ended = match Box::pin(self.run_once(names)).await {
                 Ok(Status::Starting) => continue,
                 Ok(status) => return status,
                 Err(ended) => ended,
@@ -114,7 +121,7 @@ impl PodTask {
     }
 
     /// Runs one pod. `Err` if it could not be created, or the cluster has ended it; `Starting` if another takes its place at once.
-    async fn run_once(&self) -> Result<Status, Ended> {
+    async fn run_once(&self, kept: &mut Option<PodNames>) -> Result<Status, Ended> {
         let Workload { spec, cluster, key, data, .. } = &*self.workload;
         let folders = library::folders(&spec.id, library::references(&spec.pod), &*self.library).await?;
         let images = PodImages::new(spec, &*self.library, self.images.as_ref()).await?;
@@ -134,7 +141,7 @@ impl PodTask {
         let logs = Arc::clone(&self.workload.logs);
         let names =
             PodNames::new(Arc::clone(spec), network, cluster, key.clone(), owner.clone(), shares_services, logs);
-        let mut names = names.await;
+        let names = kept.insert(names.await);
         let resolution = names.publish().await.map_err(|error| self.refusal(&error))?;
         let cluster = Arc::clone(&self.workload.cluster);
         let program = cluster.endpoint().await.pod.map(|pod| pod.image);

@@ -92,7 +92,7 @@ impl NameService {
                 let (clients, network, name) = (Arc::clone(&clients), Arc::clone(&network), name.clone());
                 open.spawn(async move {
                     let (id, client) = clients.find(from.ip()).await?;
-                    let _slot = client.connections.try_acquire().ok()?;
+                    let _slot = client.senders.try_acquire().ok()?;
                     let mut far = network.open_udp(&id, &name, port).await.ok()?;
                     tokio::io::copy_bidirectional(&mut near, &mut far).await.ok()
                 });
@@ -125,8 +125,8 @@ impl NameService {
                          service name, or to a machine that runs such a pod"
                     )));
                 };
-                let _slot = client.connections.acquire().await.map_err(io::Error::other)?;
-                carry(stream, &id, &*network, &target, port).await
+                let _slot = client.outgoing.slots.acquire().await.map_err(io::Error::other)?;
+                carry(stream, &id, &*network, &target, port, &client.outgoing).await
             }
         });
         let serving = AbortOnDropHandle::new(tokio::spawn(accepting));
