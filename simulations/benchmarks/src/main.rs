@@ -8,6 +8,7 @@
 //! | `world.rs` | two partner domains with real daemons |
 //! | `pair.rs` | a customer, and a provider with Docker |
 //! | `services.rs` | PostgreSQL and Redis between two services, beside Docker Compose |
+//! | `image.rs` | a large image from the library |
 //! | `jobs.rs`, `hyperqueue_tasks.py` | large input and short tasks; these tasks with HyperQueue |
 //! | `messages.rs` | LIST_FLAVOURS |
 //! | `stories.rs` | an intent whose workload runs in another domain |
@@ -28,6 +29,7 @@ mod bare;
 mod containers;
 mod distance;
 mod docker;
+mod image;
 mod jobs;
 mod large;
 mod library;
@@ -70,6 +72,7 @@ struct Args {
 enum Part {
     Services,
     Jobs,
+    Image,
     Messages,
     Stories,
     Market,
@@ -123,6 +126,7 @@ async fn main() -> anyhow::Result<()> {
         let rows = match part {
             Part::Services => services::measure(&program).await?,
             Part::Jobs => jobs::measure(&program).await?,
+            Part::Image => image::measure(&program).await?,
             Part::LargeJobs => jobs::measure_growth(&program).await?,
             Part::Messages => messages::measure(&program).await?,
             Part::Stories => stories::measure(&program).await?,
