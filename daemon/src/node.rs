@@ -213,16 +213,6 @@ impl RunningNode {
                 tasks.clone(),
             );
 
-            let jobs = Jobs::new(daemon_jobs::Parts {
-                folder: platform.results,
-                floor: config.storage.floor_mib.saturating_mul(MIB),
-                agent: agent_handle.clone(),
-                opener: Arc::new(tunnels.clone()),
-                clock: Arc::clone(&run.clock),
-                tasks: tasks.clone(),
-                stop: stop.child_token(),
-            });
-
             let gateway = GatewayIdentity::default();
             let library = platform.library.map(|store| {
                 let bundles = Box::new(move |digest: &_| platform.bundles.load(digest));
@@ -235,6 +225,17 @@ impl RunningNode {
                     bundles,
                 )
             });
+            let jobs = Jobs::new(daemon_jobs::Parts {
+                folder: platform.results,
+                floor: config.storage.floor_mib.saturating_mul(MIB),
+                agent: agent_handle.clone(),
+                library: library.clone(),
+                opener: Arc::new(tunnels.clone()),
+                clock: Arc::clone(&run.clock),
+                tasks: tasks.clone(),
+                stop: stop.child_token(),
+            });
+
             let executors = Executors {
                 net: net.clone(),
                 tunnels: tunnels.clone(),

@@ -77,6 +77,14 @@ pub struct Worker {
     /// Whether the values include several columns of one table.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub columns: bool,
+    /// Whether the input files that the values name are only sent to their own tasks.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub scatter: bool,
+}
+
+impl Worker {
+    /// The ending of the input's archives with scattered files. They stay at the customer, which sends each task its part.
+    pub const SCATTERED: &str = ".scattered";
 }
 
 /// The order of waiting intents: those with a higher priority start first.
@@ -137,7 +145,8 @@ impl Intent {
     /// Returns the runtime that offers need, if workers of the first version would misread the job.
     pub fn worker_word(&self) -> Option<&'static str> {
         let worker = self.job()?.1.worker.as_ref()?;
-        (worker.stdin || worker.columns || worker.out.iter().any(|out| out.kind == OutKind::File)).then_some(WORKERS_2)
+        let has_literal_names = worker.out.iter().any(|out| out.kind == OutKind::File);
+        (worker.stdin || worker.columns || worker.scatter || has_literal_names).then_some(WORKERS_2)
     }
 
     /// Returns the reference of the job's input.
@@ -294,7 +303,7 @@ impl Component {
     /// Returns the settings for its workers; `None` if it has none.
     pub fn brief(&self, intent: IntentId, lease: Span) -> Option<Brief> {
         let tasks = self.tasks.as_ref()?;
-        let Worker { out, setup, input: _, sources: _, shared_folder: _, stdin: _, columns: _ } =
+        let Worker { out, setup, input: _, sources: _, shared_folder: _, stdin: _, columns: _, scatter: _ } =
             tasks.worker.as_ref()?;
         let command = self.command();
         Some(Brief {

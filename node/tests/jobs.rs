@@ -100,6 +100,30 @@ async fn each_line_is_a_task_and_retry_runs_only_the_failed_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn scattered_files_only_reach_their_tasks_and_a_retry_replaces_them() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let long = "c".repeat(120);
+    fs::create_dir_all(lab.folder.join("data/b")).unwrap();
+    for (name, text) in [("a", "1"), ("b/x", "2"), ("b/y", "3"), ("b.txt", "bad"), (&long, "5"), ("all", "0")] {
+        lab.write(&format!("data/{name}"), text);
+    }
+    // It doesn't fit into the slot, which only its own task may notice.
+    fs::File::create(lab.folder.join("data/large")).unwrap().set_len(70 << 20).unwrap();
+    lab.write("list", &format!("./data/a\ndata/b/\ndata/b.txt\ndata/{long}\ndata/large\n"));
+    let script = "seen=$(cat $(busybox find data -type f | busybox sort)); [ $seen != 0bad ] && echo $seen";
+    let output = finish(lab.run("--in . --each list --scatter --at-once 1 --keep-order", script)).await;
+    assert_eq!((output.code, &*output.stdout), (Some(1), "10\n023\n05\n"), "{output:?}");
+    assert!(output.stderr.contains("retry with a larger --disk"), "{output:?}");
+
+    lab.write("data/b.txt", "4");
+    lab.write("data/large", "6");
+    let output = finish(lab.program(&["job", "retry", "batch", "--in", "."])).await;
+    assert_eq!((output.code, &*output.stdout), (Some(0), "04\n06\n"), "{output:?}");
+    let output = finish(lab.run("--in . --each x=1,2 --scatter --dry-run", "true")).await;
+    assert!(output.stderr.contains("nothing to scatter"), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn intent_file_has_the_same_files_and_tasks() {
     let Some(lab) = Lab::new(SETTINGS).await else { return };
     lab.write("a.csv", "1");

@@ -161,6 +161,14 @@ pub(crate) async fn stored(
     Ok(axum::Json(StoredResults { missing, checkpoints: checkpoints.collect() }))
 }
 
+pub(crate) async fn scattered(state: State, Path(id): Path<String>) -> Answer<Vec<String>> {
+    let paths = jobs(&state)?.scattered(resolve::intent(&state, &id).await?).await;
+    let paths = paths.map_err(|error| {
+        Refusal::new(Code::Storage, format!("cannot read the tasks' values ({error}): start a new job"))
+    })?;
+    Ok(axum::Json(paths.iter().map(|path| path.display().to_string()).collect()))
+}
+
 pub(crate) async fn checkpoint(state: State, Path((id, task)): Path<(String, String)>) -> Result<Body, Problem> {
     let (id, task) = (resolve::intent(&state, &id).await?, parsed::<u32>(&task)?);
     let absent = || Problem::not_found(format!("task {task} of intent {id} has no checkpoint"));

@@ -19,7 +19,7 @@ pub(crate) struct Cache(Mutex<VecDeque<(Digest, Arc<Values>)>>);
 impl Cache {
     /// Returns the values in an input; `None` if it has none, or they can't be read.
     pub(crate) async fn read(&self, library: &Library, input: &str) -> Option<Arc<Values>> {
-        let digest = library.input_file(&input.parse().ok()?, VALUES_FILE).await.ok()??;
+        let digest = library.input_files(&input.parse().ok()?).await.ok()?.remove(VALUES_FILE)?;
         if let Some((_, values)) = self.0.lock().iter().find(|(known, _)| *known == digest) {
             return Some(Arc::clone(values));
         }

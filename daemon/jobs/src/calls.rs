@@ -14,20 +14,24 @@ use rear_proto::tasks::WORKER_PORT;
 use runtime::Stream;
 use serde::de::DeserializeOwned;
 use tokio::{
-    io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufWriter},
+    io::{AsyncRead, AsyncReadExt as _, AsyncSeekExt as _, AsyncWriteExt as _, BufWriter},
     task::spawn_blocking,
     time::{sleep, timeout},
 };
 use vfabric::messages::Target;
 use worker::{
     archive::Hashing,
-    messages::{Call, MAX_MESSAGE, MAX_OUTPUT, Opening, OutputPart, Packed, encode},
+    messages::{Call, MAX_MESSAGE, MAX_OUTPUT, Opening, OutputPart, Packed, SUPPLY_BYTES, Supply, WINDOW, encode},
 };
+
+use crate::scattered::{self, Scattered};
 
 /// How long a connection may take, such as to a worker that is starting.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest pause within a response.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The longest wait for a worker's next request for files. On a slow line, the last ones may still be in buffers for minutes.
+const SUPPLY_TIMEOUT: Duration = Duration::from_secs(900);
 /// The pause before a broken transfer goes on.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The worker no longer has an archive when so many requests in a row bring no byte of it.
@@ -114,16 +118,58 @@ impl Worker {
 
     /// Sends the checkpoint of a task.
     pub(crate) async fn restore(&self, task: u32, checkpoint: &Path) -> io::Result<()> {
-        let mut file = tokio::fs::File::open(checkpoint).await?;
-        let mut stream = self.call(Call::Restore { task, size: file.metadata().await?.len() }).await?;
-        let mut piece = vec![0; PIECE];
-        while let count @ 1.. = file.read(&mut piece).await? {
-            timeout(PAUSE_TIMEOUT, stream.write_all(&piece[..count])).await??;
-        }
-        timeout(PAUSE_TIMEOUT, stream.flush()).await??;
+        let file = tokio::fs::File::open(checkpoint).await?;
+        let size = file.metadata().await?.len();
+        let mut stream = self.call(Call::Restore { task, size }).await?;
+        send(file, size, &mut stream).await?;
         let is_whole: bool = timeout(PAUSE_TIMEOUT, read(&mut stream)).await??;
         if is_whole { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
     }
+}
+
+/// Sends the next `size` bytes of a file.
+async fn send(file: impl AsyncRead + Unpin, size: u64, stream: &mut Box<dyn Stream>) -> io::Result<()> {
+    let (mut file, mut piece) = (file.take(size), vec![0; usize::try_from(size).unwrap_or(PIECE).min(PIECE)]);
+    while let count @ 1.. = file.read(&mut piece).await? {
+        // Many slots may share a slow line, so any progress counts.
+        let mut rest = &piece[..count];
+        while !rest.is_empty() {
+            if timeout(PAUSE_TIMEOUT, stream.write_buf(&mut rest)).await?? == 0 {
+                return Err(io::ErrorKind::WriteZero.into());
+            }
+        }
+    }
+    timeout(PAUSE_TIMEOUT, stream.flush()).await??;
+    if file.limit() == 0 { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
+}
+
+/// Responds to one request on a connection for [`Call::Supply`].
+pub(crate) async fn supply(
+    stream: &mut Box<dyn Stream>,
+    input: &io::Result<Arc<Scattered>>,
+    storage: u64,
+) -> io::Result<()> {
+    let (mut supplies, mut parts, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for task in timeout(SUPPLY_TIMEOUT, read::<Vec<u32>>(stream)).await??.into_iter().take(WINDOW) {
+        let own = match input {
+            Ok(input) => input.of(task, storage).await,
+            Err(error) => Err(scattered::unreadable(error)),
+        };
+        bytes += own.as_ref().map_or(0, scattered::size);
+        if bytes > SUPPLY_BYTES && !supplies.is_empty() {
+            break;
+        }
+        supplies.push(Supply { task, size: own.as_ref().map(scattered::size).map_err(String::clone) });
+        parts.extend(own.into_iter().flatten());
+    }
+    let list = encode(&supplies);
+    send(&list[..], list.len() as u64, stream).await?;
+    for (path, range) in parts {
+        let mut file = tokio::fs::File::open(path).await?;
+        file.seek(io::SeekFrom::Start(range.start)).await?;
+        send(file, range.end - range.start, stream).await?;
+    }
+    Ok(())
 }
 
 /// Moves a complete copy to its place on the disk, or removes a damaged one.

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `slot.rs`, `calls.rs` | the connection to one worker; single requests to it |
 //! | `job.rs` | stores the results of all slots in batches, and reports them |
+//! | `scattered.rs` | finds the input files that only single tasks get |
 //! | `hold.rs` | at the provider: keeps a worker from starting tasks |
 //! | `store.rs` | the folder of a job, with its journal |
 //! | `index.rs`, `tail.rs` | finds a task's latest result; reads the end of its output |
@@ -20,6 +21,7 @@ mod checksum;
 mod hold;
 mod index;
 mod job;
+mod scattered;
 mod slot;
 mod store;
 mod tail;
@@ -57,7 +59,7 @@ pub use self::{
     store::{Entry, Page},
     tail::Tail,
 };
-use self::{calls::Worker, index::Indexes, job::Job, slot::SlotSession, store::Folder};
+use self::{calls::Worker, index::Indexes, job::Job, scattered::Inputs, slot::SlotSession, store::Folder};
 
 /// The files of an input that define its tasks, as opposed to their working folder.
 pub const TASK_FILES: [&str; 2] = [VALUES_FILE, worker::values::STDIN_FILE];
@@ -72,6 +74,7 @@ pub struct Parts {
     /// Transfers pause while the disk has fewer free bytes.
     pub floor: u64,
     pub agent: AgentHandle,
+    pub library: Option<daemon_library::Library>,
     pub opener: Arc<dyn Opener>,
     pub clock: Arc<Clock>,
     pub tasks: TaskTracker,
@@ -87,6 +90,7 @@ struct Inner {
     jobs: Mutex<BTreeMap<IntentId, Arc<Job>>>,
     slots: Mutex<BTreeMap<RequestId, Served>>,
     indexes: Indexes,
+    inputs: Arc<Inputs>,
 }
 
 /// A slot whose worker this node follows.
@@ -101,7 +105,14 @@ struct Served {
 
 impl Jobs {
     pub fn new(parts: Parts) -> Self {
-        Self(Arc::new(Inner { parts, jobs: Mutex::default(), slots: Mutex::default(), indexes: Indexes::default() }))
+        let inputs = Arc::new(Inputs::new(parts.agent.clone(), parts.library.clone()));
+        Self(Arc::new(Inner {
+            parts,
+            inputs,
+            jobs: Mutex::default(),
+            slots: Mutex::default(),
+            indexes: Indexes::default(),
+        }))
     }
 
     /// Carries out an order of the agent, without waiting.
@@ -150,7 +161,10 @@ impl Jobs {
         let worker = Worker { opener: Arc::clone(&self.0.parts.opener), target, key: brief.key };
         let (plans, stop) = (watch::Sender::new(None), self.0.parts.stop.child_token());
         let slot = SlotSession::new(self.job(intent), request, node, worker.clone(), brief, plans.subscribe());
-        self.0.parts.tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(slot.follow())));
+        self.0
+            .parts
+            .tasks
+            .spawn(stop.clone().run_until_cancelled_owned(Box::pin(slot.follow(Arc::clone(&self.0.inputs), intent))));
         self.0.slots.lock().insert(request, Served { intent, workload, worker, plans, _task: stop.drop_guard() });
     }
 
@@ -207,6 +221,14 @@ impl Jobs {
             let ended = read_ended().await.map_err(io::Error::other)?;
             Ok(Some(ended.into_iter().map(|(task, _)| task).filter(|task| missing.contains(task)).collect()))
         })
+    }
+
+    /// Returns the files and folders of a job's input that only single tasks get.
+    ///
+    /// # Errors
+    /// If the values of its tasks can't be read.
+    pub fn scattered(&self, intent: IntentId) -> BoxFuture<'_, io::Result<BTreeSet<PathBuf>>> {
+        Box::pin(self.0.inputs.paths(intent))
     }
 
     /// Returns the path of each task's latest checkpoint.

@@ -2,10 +2,11 @@
 
 use std::{collections::BTreeSet, convert::Infallible, io, path::Path, pin::pin, sync::Arc, time::Duration};
 
-use kernel::{Digest, NodeId, RequestId};
+use kernel::{Digest, IntentId, NodeId, RequestId};
 use orchestrator::messages::{SlotNews, Transfer};
 use parking_lot::Mutex;
 use rear_proto::{
+    library::Reference,
     tasks::{Attempt, Brief},
     workload::Cause,
 };
@@ -22,9 +23,10 @@ use worker::{
 };
 
 use crate::{
-    calls::{Worker, read, read_bytes},
+    calls::{Worker, read, read_bytes, supply},
     checksum,
     job::{Job, News},
+    scattered::Inputs,
     store::Entry,
 };
 
@@ -102,9 +104,11 @@ impl SlotSession {
     }
 
     /// Stays connected until the agent gives up the slot.
-    pub(crate) async fn follow(self) {
+    pub(crate) async fn follow(self, inputs: Arc<Inputs>, intent: IntentId) {
+        // Fails only when the node is shutting down.
+        let Ok(scattered) = inputs.find(intent).await else { return };
         loop {
-            let Err(error) = self.connect().await;
+            let Err(error) = self.connect(&inputs, scattered.as_ref()).await;
             tracing::debug!(request = self.request.0, %error, "the connection to a worker has ended");
             sleep(RETRY_PAUSE).await;
         }
@@ -116,9 +120,9 @@ impl SlotSession {
         }
     }
 
-    async fn connect(&self) -> io::Result<Infallible> {
+    async fn connect(&self, inputs: &Inputs, scattered: Option<&Reference>) -> io::Result<Infallible> {
         self.job.folder.create()?;
-        let hello = Hello { brief: self.brief.clone(), version: VERSION };
+        let hello = Hello { brief: self.brief.clone(), version: VERSION, scatters: scattered.is_some() };
         let (reader, mut writer) = split(self.worker.call(Call::Control(hello)).await?);
         let mut reader = BufReader::new(reader);
         let Report::Progress(progress) = timeout(self.silence(), read(&mut reader)).await?? else {
@@ -134,6 +138,7 @@ impl SlotSession {
             end = self.receive(&mut reader, &confirm, want) => end,
             end = self.fetch(wanted, &confirm) => end,
             end = self.prepare(connection, plan) => end,
+            end = self.supply(inputs, scattered) => end,
             end = self.send(&mut writer, confirmed, planned) => end,
         };
         self.report(SlotNews::Disconnected, None).await;
@@ -316,6 +321,24 @@ impl SlotSession {
                     let _ = confirm.try_send(id);
                 }
             }
+        }
+    }
+
+    /// Sends the scattered files that the worker asks for.
+    async fn supply(&self, inputs: &Inputs, scattered: Option<&Reference>) -> Result<Infallible, End> {
+        let Some(reference) = scattered else { return std::future::pending().await };
+        let (input, mut has_stalled) = (inputs.open(reference).await, false);
+        loop {
+            if let Ok(mut stream) = self.worker.call(Call::Supply).await {
+                while supply(&mut stream, &input, self.brief.storage).await.is_ok() {
+                    if std::mem::take(&mut has_stalled) {
+                        self.end_wait().await;
+                    }
+                }
+            }
+            has_stalled = true;
+            self.report_transfer(Transfer::Stalls).await;
+            sleep(RETRY_PAUSE).await;
         }
     }
 

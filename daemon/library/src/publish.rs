@@ -83,14 +83,14 @@ impl Library {
         Ok(Reference { item: JOB_INPUT.parse()?, target: Target::Manifest(manifest) })
     }
 
-    /// Returns the digest of a file in the input of a job, if it has one of that name.
+    /// Returns the files of a job's input, by name.
     ///
     /// # Errors
     /// If the input is not stored here.
-    pub async fn input_file(&self, input: &Reference, name: &str) -> Result<Option<Digest>, Refusal> {
+    pub async fn input_files(&self, input: &Reference) -> Result<BTreeMap<String, Digest>, Refusal> {
         let digest = input.manifest().ok_or_else(|| malformed(format!("{input} is not the input of a job")))?;
-        let mut files = self.manifest_of(&input.item, digest).await?.files().into_iter();
-        Ok(files.find(|(file, _)| file.as_str() == name).map(|(_, digest)| digest))
+        let files = self.manifest_of(&input.item, digest).await?.files().into_iter();
+        Ok(files.map(|(name, digest)| (name.as_str().to_owned(), digest)).collect())
     }
 
     /// Returns the job input `new`, in which the files with the `kept` names are those of `old`.
@@ -100,10 +100,9 @@ impl Library {
     pub async fn merge_inputs(&self, new: &Reference, old: &Reference, kept: &[&str]) -> Result<Reference, Refusal> {
         let mut files = Vec::new();
         for (input, is_old) in [(new, false), (old, true)] {
-            let digest = input.manifest().ok_or_else(|| malformed(format!("{input} is not the input of a job")))?;
-            for (name, digest) in self.manifest_of(&input.item, digest).await?.files() {
+            for (name, digest) in self.input_files(input).await? {
                 if kept.contains(&name.as_str()) == is_old {
-                    files.push(PublishedFile { name: name.as_str().to_owned(), digest });
+                    files.push(PublishedFile { name, digest });
                 }
             }
         }

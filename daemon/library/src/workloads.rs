@@ -14,10 +14,11 @@ use blob_store::{
     manifest::{FileName, Kind, Manifest},
 };
 use kernel::{ContractId, Digest, Key};
+use orchestrator::intent::Worker;
 use parking_lot::Mutex;
 use rear_proto::{
     Code, Refusal,
-    library::{Blob, ItemName, Reference},
+    library::{Blob, ItemName, JOB_INPUT, Reference},
     local::Placement,
 };
 use runtime::{RegistryAccess, StoredImage, Stream};
@@ -150,6 +151,14 @@ pub(super) fn mounted_files(manifest: &Manifest) -> Result<BTreeMap<FileName, Di
     Ok(files)
 }
 
+/// Leaves out the parts of a job's input that its customer sends to single tasks.
+fn without_scattered(item: &ItemName, mut manifest: Manifest) -> Manifest {
+    if item.as_ref() == JOB_INPUT {
+        manifest.layers.retain(|layer| !layer.file.as_ref().is_some_and(|it| it.as_str().ends_with(Worker::SCATTERED)));
+    }
+    manifest
+}
+
 impl Parts {
     /// Returns the customer of an instance; `None` for this node's own.
     async fn customer(&self, instance: Instance) -> Result<Option<Customer<'_>>, Refusal> {
@@ -221,9 +230,11 @@ impl Parts {
         item: &ItemName,
         digest: Digest,
     ) -> Result<Manifest, Refusal> {
-        let Some(customer) = customer else { return self.library.manifest_of(item, digest).await };
+        let Some(customer) = customer else {
+            return Ok(without_scattered(item, self.library.manifest_of(item, digest).await?));
+        };
         let bytes = fetch_manifest(customer, item, digest).await?;
-        let manifest = parse(&bytes)?;
+        let manifest = without_scattered(item, parse(&bytes)?);
         // Of an index, only one manifest follows.
         let blobs = if manifest.kind == Kind::Index { BTreeMap::new() } else { manifest.blobs() };
         self.claim(

@@ -56,7 +56,7 @@ pub(super) fn read_tasks(
     }
     files.follows_links = fields.optional("followLinks").map_or(Ok(false), |at| at.boolean())?;
     if let Some(at) = fields.optional("tasks") {
-        let limits = at.map(&["count", "each", "atOnce", "retries", "maxFailures", "sharedFolder"])?;
+        let limits = at.map(&["count", "each", "atOnce", "retries", "maxFailures", "sharedFolder", "scatter"])?;
         if let Some(at) = limits.optional("sharedFolder") {
             worker.shared_folder = at.boolean()?;
         }
@@ -67,6 +67,12 @@ pub(super) fn read_tasks(
         files.each = one_or_more(&limits, "each", read_path)?;
         if limits.optional("count").is_some() != files.each.is_empty() {
             return Err(at.fail("tasks need either 'count' or 'each'"));
+        }
+        if let Some(at) = limits.optional("scatter") {
+            worker.scatter = at.boolean()?;
+            if worker.scatter && (files.each.is_empty() || files.sources.is_empty()) {
+                return Err(at.fail("there are no files to scatter: send them with 'in', and name them in 'each'"));
+            }
         }
         tasks.count = number("count", 1, MAX_TASKS)?.unwrap_or(1);
         tasks.max_failures = number("maxFailures", 0, MAX_TASKS)?;

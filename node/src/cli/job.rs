@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `run.rs`, `defaults.rs` | makes an intent of the arguments; its name and image, unless the user names them |
 //! | `input.rs`, `packing.rs`, `values.rs` | finds the files that travel; uploads them; reads the values of the tasks |
+//! | `scattering.rs` | the files that only single tasks get |
 //! | `retry.rs`, `preview.rs` | runs tasks again; shows what a job would run |
 //! | `amounts.rs`, `columns.rs`, `stdin.rs` | reads sizes and durations; tables of values; standard input |
 //! | `follow.rs`, `progress.rs`, `interrupts.rs` | follows a job to its end; tells the user about it; Ctrl-C |
@@ -33,6 +34,7 @@ mod remarks;
 mod results;
 mod retry;
 mod run;
+mod scattering;
 mod screen;
 mod staging;
 mod stdin;

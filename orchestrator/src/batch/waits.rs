@@ -39,7 +39,7 @@ impl Wait {
             Self::Start => "waiting for a provider to download and start the job",
             Self::Exit | Self::Results => "waiting for the output and files of the interrupted tasks",
             Self::Worker => "the job's container at a provider can't be reached",
-            Self::Transfer => "a transfer of results or checkpoints has stalled",
+            Self::Transfer => "a transfer of files, results or checkpoints has stalled",
             Self::Space => "results can't be downloaded because this node's disk is nearly full: free some space",
         }
     }

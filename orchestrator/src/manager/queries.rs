@@ -74,6 +74,12 @@ impl Manager {
         })
     }
 
+    /// Returns the input of a job that scatters files.
+    pub fn scattered_input(&self, id: &IntentId) -> Option<rear_proto::library::Reference> {
+        let intent = self.intents.get(id)?.intent();
+        intent.job()?.1.worker.as_ref().filter(|worker| worker.scatter).and_then(|_| intent.input())
+    }
+
     /// Returns the positions of the intents that wait in the queue.
     pub fn positions(&self) -> BTreeMap<IntentId, Position> {
         self.line.positions()

@@ -105,7 +105,7 @@ fn describe(word: &str) -> String {
         CONTAINERS => "run containers",
         COMPONENTS => "run WebAssembly",
         WORKERS => "run jobs with files or values",
-        WORKERS_2 => "run jobs with --stdin, --out-file or CSV columns",
+        WORKERS_2 => "run jobs with --scatter, --stdin, --out-file or CSV columns",
         COMPOSE => "run the services of compose files",
         ALL_PORTS => "connect services to each other on all ports",
         NO_VOLUMES => "keep persistent volumes",

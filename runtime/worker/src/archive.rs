@@ -4,11 +4,13 @@
 
 use std::{
     ffi::OsString,
-    fs::{self, File, Metadata},
-    io::{self, BufWriter, Read, Write},
-    os::unix::fs::MetadataExt as _,
-    path::Path,
+    fs::{self, File, Metadata, Permissions},
+    io::{self, BufWriter, Read, Seek as _, SeekFrom, Write},
+    ops::Range,
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
+    path::{Path, PathBuf},
     sync::Arc,
+    time::{Duration, UNIX_EPOCH},
 };
 
 use kernel::Digest;
@@ -25,6 +27,8 @@ pub const FILES: &str = "files";
 pub const MAX_FILES: usize = 100_000;
 /// Contents are padded to a multiple of this many bytes.
 const BLOCK: u64 = 512;
+/// `tar` would need dozens of system calls to copy this many bytes.
+const LARGE_FILE: u64 = 128 << 10;
 
 /// How much an archive says about its folders and links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -181,6 +185,27 @@ pub(crate) fn unpack(archive: File, into: &Path) -> io::Result<()> {
     tar::Archive::new(io::BufReader::with_capacity(256 << 10, archive)).unpack(into)
 }
 
+/// Unpacks an archive of input files, whose folders are all writable. The kernel copies large files without a detour through this process.
+pub(crate) fn unpack_input(archive: &Path, into: &Path) -> io::Result<()> {
+    let mut source = File::open(archive)?;
+    for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
+        let mut entry = entry?;
+        let (header, size, path) = (entry.header(), entry.size(), into.join(entry.path()?));
+        let is_large = header.entry_type().is_file() && size >= LARGE_FILE;
+        let Some(Ok(mut file)) = is_large.then(|| File::create_new(path)) else {
+            entry.unpack_in(into)?;
+            continue;
+        };
+        source.seek(SeekFrom::Start(entry.raw_file_position()))?;
+        if io::copy(&mut (&source).take(size), &mut file)? < size {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        file.set_modified(UNIX_EPOCH.checked_add(Duration::from_secs(header.mtime()?)).unwrap_or(UNIX_EPOCH))?;
+        file.set_permissions(Permissions::from_mode(header.mode()? & 0o777))?;
+    }
+    Ok(())
+}
+
 /// Returns where an archive has the contents of the files that it has put into a folder.
 pub(crate) fn extents(archive: &Path, folder: &Path) -> io::Result<Vec<(OsString, Extent)>> {
     let (file, mut found) = (Arc::<Path>::from(archive), Vec::new());
@@ -192,4 +217,43 @@ pub(crate) fn extents(archive: &Path, folder: &Path) -> io::Result<Vec<(OsString
         }
     }
     Ok(found)
+}
+
+/// Returns the name of each entry, and where its headers and contents are. Any of these ranges, joined together, form an archive.
+///
+/// # Errors
+/// If the archive can't be read.
+pub fn entries(archive: &Path) -> io::Result<Vec<(PathBuf, Range<u64>)>> {
+    let (mut start, mut found) = (0, Vec::new());
+    for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
+        let entry = entry?;
+        let end = entry.raw_file_position() + entry.size().next_multiple_of(BLOCK);
+        found.push((entry.path()?.into_owned(), std::mem::replace(&mut start, end)..end));
+    }
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_and_large_input_files_keep_their_contents_permissions_and_times() -> io::Result<()> {
+        let (from, to) = (tempfile::tempdir()?, tempfile::tempdir()?);
+        let files = [("large", LARGE_FILE + 1), ("small", 1)];
+        for (name, size) in files {
+            let mut file = File::create(from.path().join(name))?;
+            file.write_all(&Vec::from_iter((0..=250).cycle().take(size as usize)))?;
+            file.set_modified(UNIX_EPOCH + Duration::from_secs(size))?;
+            file.set_permissions(Permissions::from_mode(0o551))?;
+        }
+        let archive = from.path().join("archive");
+        write(files.map(|(name, _)| (from.path().join(name), name)), File::create(&archive)?)?;
+        unpack_input(&archive, to.path())?;
+        let facts = |path: PathBuf| path.metadata().and_then(|it| Ok((it.mode(), it.mtime(), fs::read(&path)?)));
+        for (name, _) in files {
+            assert!(facts(to.path().join(name))? == facts(from.path().join(name))?, "{name}");
+        }
+        Ok(())
+    }
 }

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ffi::OsString,
-    fs::{self, File, Metadata},
+    fs::{self, Metadata},
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     io,
     os::unix::fs::{MetadataExt as _, PermissionsExt as _},
@@ -118,6 +118,8 @@ impl Wanted {
 pub(crate) struct Folder {
     pub(crate) path: PathBuf,
     archives: Vec<PathBuf>,
+    /// The scattered files of the running task, whose archive is the last one.
+    own: Option<Vec<PathBuf>>,
     wanted: Vec<Wanted>,
     /// The folders that exist when a task starts.
     created: Vec<PathBuf>,
@@ -142,7 +144,7 @@ impl Folder {
         }
         empty(&path)?;
         archives.sort();
-        archives.iter().try_for_each(|archive| archive::unpack(File::open(archive)?, &path))?;
+        archives.iter().try_for_each(|archive| archive::unpack_input(archive, &path))?;
         let folder = Self { archives, ..Self::unlisted(path, out, command) };
         Ok(Some(Self { unpacked: contents(&folder.path), ..folder }))
     }
@@ -164,6 +166,7 @@ impl Folder {
         Self {
             path,
             archives: Vec::new(),
+            own: None,
             wanted,
             created,
             unpacked: Listing::new(),
@@ -186,8 +189,24 @@ impl Folder {
         Ok(all.collect::<io::Result<Vec<_>>>()?.into_iter().flatten().collect())
     }
 
-    /// Creates the wanted folders, and notes the files that are there before a task.
-    pub(crate) fn prepare(&mut self) -> io::Result<()> {
+    /// Adds scattered files to the input, until the folder is cleared.
+    fn add_own(&mut self, archive: &Path) -> io::Result<()> {
+        let names = self.own.insert(archive::entries(archive)?.into_iter().map(|(name, _)| name).collect());
+        self.archives.push(archive.to_owned());
+        self.originals = Arc::default();
+        archive::unpack_input(archive, &self.path)?;
+        for name in &*names {
+            let stamp = Stamp::of(&self.path.join(name).symlink_metadata()?);
+            for listing in self.initial.iter_mut().chain([&mut self.unpacked]) {
+                listing.insert(name.clone(), stamp);
+            }
+        }
+        Ok(())
+    }
+
+    /// Unpacks a task's `own` archive, creates the wanted folders, and notes the files that are there before the task.
+    pub(crate) fn prepare(&mut self, own: Option<&Path>) -> io::Result<()> {
+        own.map_or(Ok(()), |archive| self.add_own(archive))?;
         for folder in &self.created {
             if fs::symlink_metadata(self.path.join(folder)).is_err() {
                 fs::create_dir_all(self.path.join(folder))?;
@@ -311,8 +330,18 @@ impl Folder {
         written
     }
 
-    /// Removes the new ones of these files, once they are packed.
-    pub(crate) fn clear(&self, written: &Written) {
+    /// Removes the new ones of these files, once they are packed, and the task's scattered files.
+    pub(crate) fn clear(&mut self, written: &Written) {
+        if let Some(names) = self.own.take() {
+            self.archives.pop();
+            for name in names {
+                for listing in self.initial.iter_mut().chain([&mut self.unpacked]) {
+                    listing.remove(&name);
+                }
+                // The task may have deleted it. Any other failure shows when the folder is reset.
+                let _ = fs::remove_file(self.path.join(name));
+            }
+        }
         for relative in written.files.keys().rev().filter(|path| !self.before.contains_key(*path)) {
             let path = self.path.join(relative);
             // A folder stays if it has files that nobody wants.

@@ -12,6 +12,7 @@
 //! | `state.rs`, `journal.rs` | the plan and the waiting results; the file in which these survive a restart |
 //! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
 //! | `resuming.rs`, `scratch.rs` | the working folder in a checkpoint; what happens if it is too large |
+//! | `supplies.rs` | the input files that only single tasks get |
 //! | `originals.rs` | whether a retry has changed an input file |
 //! | `pause.rs`, `sqlite.rs` | pausing a task while its checkpoint is copied; databases that can be copied while they are open |
 //! | `ipc.rs` | the System V objects that a task leaves behind |
@@ -54,6 +55,7 @@ mod sqlite;
 mod state;
 mod streams;
 mod sudo;
+mod supplies;
 #[cfg(test)]
 mod tests;
 pub mod values;

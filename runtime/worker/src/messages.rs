@@ -22,6 +22,8 @@ pub const MAX_INLINE: u64 = 64 << 10;
 pub const WINDOW: usize = 1024;
 /// The most bytes of one stream in an [`OutputPart`].
 pub const MAX_OUTPUT: u64 = 256 << 10;
+/// A worker asks for the files of further tasks until it has this many bytes in advance, and gets about as many at once.
+pub const SUPPLY_BYTES: u64 = 16 << 20;
 /// The longest wait for new output.
 pub const OUTPUT_WAIT: Duration = Duration::from_secs(1);
 
@@ -49,6 +51,9 @@ pub enum Call {
     Output { task: u32, run: Option<u64>, from: [u64; 2] },
     /// The customer sends so many bytes of a checkpoint, and the worker `true` once it has them.
     Restore { task: u32, size: u64 },
+    /// The worker repeatedly sends a list of the tasks whose scattered files it needs, which may be empty. The customer responds
+    /// with a list of [`Supply`] for the first few, followed by their archives.
+    Supply,
     /// The provider keeps the worker from starting tasks until this connection closes. The worker sends `true` once it is idle.
     /// If the provider then stops the worker, a running task gets `grace` to exit.
     Hold { grace: Span },
@@ -61,6 +66,17 @@ pub struct Hello {
     pub brief: Brief,
     #[serde(default)]
     pub version: u32,
+    /// Whether each task must wait for its [`Supply`].
+    #[serde(default)]
+    pub scatters: bool,
+}
+
+/// The scattered files of a task.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Supply {
+    pub task: u32,
+    /// The size of their archive, or why the task must fail without them.
+    pub size: Result<u64, String>,
 }
 
 /// A plan, and the fate of a running task that it lacks.

@@ -1,6 +1,12 @@
 //! The loop over the tasks: prepares the working folder, runs each task, and packs its result.
 
-use std::{fs, io, path::PathBuf, sync::Arc, thread, time::Duration};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    thread,
+    time::Duration,
+};
 
 use kernel::Span;
 use rear_proto::{
@@ -116,7 +122,9 @@ fn next(shared: &Shared) -> Option<(Running, Brief)> {
 impl Runner<'_> {
     fn run(&mut self, Running { attempt, run, .. }: Running) -> io::Result<()> {
         let (shared, output) = (self.shared, self.shared.path("output"));
-        let prepared = self.prepare();
+        let supply = shared.state.lock().supply.take().transpose();
+        let archive = supply.as_ref().map(|it| it.as_ref().map(|archive| &*archive.path));
+        let prepared = archive.map_err(|reason| io::Error::other(reason.clone())).and_then(|it| self.prepare(it));
         let is_prepared = matches!(prepared, Ok(None));
         let (started, began) = (clock::time(), clock::now());
         let task = Task { number: attempt.task, values: self.values.of(attempt.task) };
@@ -149,7 +157,7 @@ impl Runner<'_> {
             state.finish(outcome).map(|()| halt)
         })?;
         ["output", "checkpoint"].iter().try_for_each(|name| folder::empty(&shared.path(name)))?;
-        self.folder.iter().for_each(|folder| folder.clear(&written));
+        self.folder.iter_mut().for_each(|folder| Arc::make_mut(folder).clear(&written));
         if matches!(halt, Some(Halt::DiskLimit | Halt::Cancel)) {
             // Its temporary files must not wait for the next task, which reports it if they can't be removed.
             let _ = self.baseline.as_mut().map(Baseline::reset);
@@ -188,8 +196,8 @@ impl Runner<'_> {
         last.inspect_err(|error| checkpoints::warn_of(self.shared, error)).unwrap_or_default()
     }
 
-    /// Creates the state in which a task starts. Returns how the setup ended if it fails.
-    fn prepare(&mut self) -> io::Result<Option<Ended>> {
+    /// Creates the state in which a task starts, with the archive of its `own` files. Returns how the setup ended if it fails.
+    fn prepare(&mut self, own: Option<&Path>) -> io::Result<Option<Ended>> {
         let output = self.shared.path("output");
         self.survivors.as_ref().map_or(Ok(()), Family::ensure_gone)?;
         self.survivors = None;
@@ -218,7 +226,7 @@ impl Runner<'_> {
             }
         }
         self.is_set_up = true;
-        self.folder.as_mut().map(Arc::make_mut).map_or(Ok(()), Folder::prepare).map(|()| None)
+        self.folder.as_mut().map(Arc::make_mut).map_or(Ok(()), |folder| folder.prepare(own)).map(|()| None)
     }
 
     /// Creates the working folder, and records it unless the tasks share it.

@@ -16,8 +16,11 @@ use rear_proto::tasks::STOP_GRACE;
 use crate::{
     archive::STREAMS,
     clock,
-    messages::{self, Call, Hello, MAX_OUTPUT, OUTPUT_WAIT, Opening, Order, OutputPart, Report, WINDOW, heartbeat},
+    messages::{
+        self, Call, Hello, MAX_OUTPUT, OUTPUT_WAIT, Opening, Order, OutputPart, Report, Supply, WINDOW, heartbeat,
+    },
     state::Shared,
+    supplies::Archive,
 };
 
 /// The longest pause within a request or a transfer.
@@ -58,6 +61,7 @@ fn serve(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
             shared.change(|state| state.transfers -= 1);
             sent
         }
+        Call::Supply => ask_for_supplies(shared, &mut stream),
         Call::Hold { grace } => hold(shared, &mut stream, grace),
         Call::Output { task, run, from } => output(shared, &mut stream, task, run, from),
         Call::Restore { task, size } => {
@@ -69,6 +73,26 @@ fn serve(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
                 fs::remove_file(part)?
             }
             messages::write(&mut stream, &is_whole)
+        }
+    }
+}
+
+/// Fetches scattered files as the tasks need them, until the connection breaks.
+fn ask_for_supplies(shared: &Shared, stream: &mut TcpStream) -> io::Result<()> {
+    loop {
+        let (mut state, since) = (shared.state.lock(), clock::now());
+        let wanted = loop {
+            let wanted = state.wanted_supplies();
+            match heartbeat(state.lease()).checked_sub(clock::now() - since) {
+                Some(left) if wanted.is_empty() => shared.wait(&mut state, left),
+                _ => break wanted,
+            }
+        };
+        drop(state);
+        messages::write(stream, &wanted)?;
+        for supply in messages::read::<Vec<Supply>>(stream)? {
+            let (task, archive) = (supply.task, Archive::receive(supply, stream, &shared.path("supplies"))?);
+            shared.change(|state| state.supplies.get_or_insert_default().insert(task, archive));
         }
     }
 }

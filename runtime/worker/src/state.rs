@@ -23,6 +23,7 @@ use crate::{
     process::Halt,
     scratch::Scratch,
     streams::Streams,
+    supplies::{Archive, Supplies},
 };
 
 /// The lease before the customer has named its own.
@@ -70,6 +71,10 @@ pub(crate) struct State {
     pub(crate) customer_version: u32,
     queue: VecDeque<Attempt>,
     share: Share,
+    /// `None` unless the job scatters files.
+    pub(crate) supplies: Option<Supplies>,
+    /// The scattered files of the task that is about to start.
+    pub(crate) supply: Option<Result<Archive, String>>,
     pub(crate) running: Option<Running>,
     /// The archive of its checkpoint.
     pub(crate) checkpoint: Option<Arc<File>>,
@@ -119,6 +124,8 @@ impl Shared {
             customer_version: 0,
             queue: VecDeque::new(),
             share: Share::default(),
+            supplies: None,
+            supply: None,
             running: None,
             checkpoint: None,
             saved: Default::default(),
@@ -150,7 +157,7 @@ impl Shared {
         };
         let shared = Self { settings, state: Mutex::new(state), pause: Pause::default(), changed: Condvar::new() };
         // A worker that has filled the disk must not start with a full one.
-        ["work", "output", "checkpoint", "restored", "copies"]
+        ["work", "output", "checkpoint", "restored", "copies", "supplies"]
             .iter()
             .try_for_each(|name| folder::empty(&shared.path(name)))?;
         Ok(shared)
@@ -270,6 +277,11 @@ impl State {
         if self.shortage_at.is_some_and(|at| clock::now() - at < SHORTAGE_PAUSE) {
             return None;
         }
+        if let Some(supplies) = &mut self.supplies {
+            self.queue.retain(|attempt| !self.done.contains(attempt));
+            self.supply = Some(supplies.take(self.queue.front()?.task)?);
+            return self.queue.pop_front();
+        }
         // A customer that closes the slot disconnects a moment before.
         let is_away = self.alone_for() >= heartbeat(self.lease());
         loop {
@@ -279,6 +291,12 @@ impl State {
                 return Some(attempt);
             }
         }
+    }
+
+    /// Returns the tasks whose scattered files the customer should send now.
+    pub(crate) fn wanted_supplies(&mut self) -> Vec<u32> {
+        let queued = self.queue.iter().filter(|attempt| !self.done.contains(attempt)).map(|attempt| attempt.task);
+        self.supplies.as_mut().map(|supplies| supplies.wanted(queued.collect())).unwrap_or_default()
     }
 
     fn add(&mut self, outcome: Outcome) -> io::Result<()> {
@@ -321,7 +339,8 @@ impl State {
     }
 
     /// Forgets the ends that the customer has confirmed: a new connection may ask for those tasks again.
-    pub(crate) fn begin_connection(&mut self, Hello { brief, version }: Hello) -> u64 {
+    pub(crate) fn begin_connection(&mut self, Hello { brief, version, scatters }: Hello) -> u64 {
+        self.supplies = scatters.then(|| self.supplies.take().unwrap_or_default());
         self.customer_version = version;
         self.done = self.results.iter().filter_map(ended).collect();
         (self.brief, self.reported, self.alone_since) = (Some(brief), 0, None);

@@ -83,7 +83,7 @@ impl Worker {
 
     /// Returns a connection for plans, and the first report.
     fn connect(&self, brief: Brief) -> (Customer, Progress) {
-        let mut stream = self.call(KEY, Call::Control(Hello { brief, version: VERSION }));
+        let mut stream = self.call(KEY, Call::Control(Hello { brief, version: VERSION, scatters: false }));
         let Report::Progress(progress) = read(&mut stream).unwrap() else {
             panic!("the first report must be of progress")
         };

@@ -1,5 +1,10 @@
 //! The values of a job's tasks. They travel in the job's input, beside the archives of the working folder.
 
+use std::{
+    collections::BTreeSet,
+    path::{Component, Path, PathBuf},
+};
+
 use serde::{Deserialize, Serialize};
 
 /// The name of the file with the values, as JSON.
@@ -36,6 +41,19 @@ impl Values {
             .fold(1, |count, list| count.saturating_mul(list.values.len() as u64))
     }
 
+    /// Returns the paths in the working folder that a task's values could name, none of them inside another.
+    pub fn paths(&self, task: u32) -> Vec<PathBuf> {
+        let mut paths: Vec<_> = self.of(task).into_iter().filter_map(|(_, value)| as_path(value)).collect();
+        paths.sort();
+        paths.dedup_by(|inner, outer| inner.starts_with(outer));
+        paths
+    }
+
+    /// Returns the [paths](Self::paths) of all tasks.
+    pub fn all_paths(&self) -> BTreeSet<PathBuf> {
+        self.lists.iter().flat_map(|list| &list.values).filter_map(|value| as_path(value)).collect()
+    }
+
     /// Returns the value of each list for a task, with the name of the list.
     pub fn of(&self, task: u32) -> Vec<(Option<&str>, &str)> {
         let mut rest = task.saturating_sub(1) as usize;
@@ -48,4 +66,9 @@ impl Values {
         }
         values
     }
+}
+
+fn as_path(value: &str) -> Option<PathBuf> {
+    let path: PathBuf = Path::new(value).components().filter(|it| *it != Component::CurDir).collect();
+    (!path.as_os_str().is_empty()).then_some(path)
 }

@@ -9,8 +9,12 @@ use std::{
 };
 
 use daemon::api::schema::{InputBody, JobInput, LibraryFile, Uploaded};
+use futures::{StreamExt as _, stream};
 use kernel::{Digest, Quantity};
-use orchestrator::{intent::Intent, parse::JobFiles};
+use orchestrator::{
+    intent::{Intent, Worker},
+    parse::JobFiles,
+};
 use tokio::task::spawn_blocking;
 use worker::{
     archive,
@@ -20,7 +24,7 @@ use worker::{
 use super::{
     digest_cache::{self, Entry, Recall},
     input::{File, Listing, Sources},
-    preview, stdin, values,
+    preview, scattering, stdin, values,
 };
 use crate::cli::{
     api_path::ApiPath,
@@ -35,6 +39,8 @@ use crate::cli::{
 const ARCHIVE_BYTES: u64 = 16 << 20;
 /// The most archives: a manifest has 256 files.
 const MAX_ARCHIVES: usize = 250;
+/// The archives that are packed at once. The node hashes each one on a single core.
+const UPLOADS: usize = 3;
 /// The bytes that a file takes in an archive besides its content, at least.
 const ENTRY_BYTES: u64 = 512;
 /// The most names in the line about the files that stay.
@@ -44,6 +50,8 @@ const LISTED: usize = 6;
 #[derive(Default)]
 pub(super) struct Input {
     pub(super) listing: Option<Listing>,
+    /// The files that only single tasks get, which the listing lacks.
+    pub(super) scattered: Vec<File>,
     pub(super) values: Values,
     pub(super) has_stdin: bool,
     /// What the user may not expect.
@@ -78,7 +86,7 @@ impl Input {
         };
         let (command, tasks) = (component.command(), component.tasks.get_or_insert_default());
         let Some(worker) = &mut tasks.worker else { return Ok(Self::default()) };
-        let listing = sources.list(base, &worker.out)?;
+        let mut listing = sources.list(base, &worker.out)?;
         let (values, mut notes) = values::read(base, each, listing.as_ref().map(|listing| &*listing.files), &command)?;
         let names: Vec<_> = values.lists.iter().filter_map(|list| list.name.as_deref()).collect();
         worker
@@ -91,6 +99,13 @@ impl Input {
         }
         worker.columns = values.lists.iter().any(|list| list.is_column);
         let has_stdin = worker.stdin;
+        let scattered = listing.as_mut().filter(|_| worker.scatter).map(|it| scattering::take(it, &values.all_paths()));
+        anyhow::ensure!(
+            !scattered.as_ref().is_some_and(Vec::is_empty),
+            "there is nothing to scatter, because no task's value is the path of an input file: use a pattern such as \
+             'data/*.bin', or list paths relative to the working folder"
+        );
+        let own_storage = scattered.as_ref().map(|files| scattering::storage(files, &values));
         if !values.lists.is_empty() {
             tasks.count = u32::try_from(values.count())?;
             component.replicas = component.replicas.min(u16::try_from(tasks.count).unwrap_or(u16::MAX));
@@ -100,18 +115,21 @@ impl Input {
         }
         if let Some(listing) = listing.as_ref().filter(|_| needs_storage) {
             // In whole steps, so that jobs with small folders have the same need, and wait in one queue.
-            let bytes = listing.bytes() / ARCHIVE_BYTES * ARCHIVE_BYTES;
+            let bytes = (listing.bytes() + own_storage.unwrap_or(0)) / ARCHIVE_BYTES * ARCHIVE_BYTES;
             let storage = &mut component.workload.resources.storage;
             *storage = Quantity::bytes(storage.to_units().saturating_add(bytes));
         }
-        Ok(Self { listing, values, has_stdin, notes })
+        Ok(Self { listing, scattered: scattered.unwrap_or_default(), values, has_stdin, notes })
     }
 
     /// Returns the notes, after a line about the files that starts with `verb`.
     pub(super) fn summary(&self, verb: &str) -> Vec<String> {
         let files =
             self.listing.iter().flat_map(|it| [format!("{verb} {}", contents(it))].into_iter().chain(it.notes.clone()));
-        files.chain(self.notes.clone()).collect()
+        let (number, bytes) = (self.scattered.len(), size(bytes_of(&self.scattered)));
+        let scattered = (number > 0)
+            .then(|| format!("{verb} {}, {bytes}, only to the tasks that name them", count(number, "more file")));
+        files.chain(scattered).chain(self.notes.clone()).collect()
     }
 
     /// Uploads it as the input of the intent's job.
@@ -125,7 +143,7 @@ impl Input {
     /// Uploads it, and returns its reference; `None` if it is empty.
     pub(super) async fn upload(self, client: &Client, job: &str) -> anyhow::Result<Option<String>> {
         self.summary("sending").iter().for_each(|line| preview::note(job, line));
-        let Self { listing, values, has_stdin, .. } = self;
+        let Self { listing, scattered, values, has_stdin, .. } = self;
         let mut files = Vec::new();
         if has_stdin {
             let mut file = spawn_blocking(stdin::save).await??;
@@ -134,11 +152,23 @@ impl Input {
         }
         if let Some(listing) = &listing {
             let cache = digest_cache::open();
-            let bar = terminal::transfer("packing", listing.bytes());
-            for (number, part) in parts(&listing.files).into_iter().enumerate() {
-                let digest = upload_archive(client, part, cache.clone()).await?;
-                files.push(LibraryFile { name: format!("{number:03}{ARCHIVE_ENDING}"), digest });
-                bar.inc(part.iter().map(|file| file.size).sum());
+            let bar = terminal::transfer("packing", listing.bytes() + bytes_of(&scattered));
+            let own = if scattered.is_empty() { Vec::new() } else { parts(&scattered, MAX_ARCHIVES / 2) };
+            let common = parts(&listing.files, MAX_ARCHIVES - own.len());
+            let mut uploads = Vec::new();
+            for (parts, ending) in [(common, ARCHIVE_ENDING), (own, Worker::SCATTERED)] {
+                for (number, part) in parts.into_iter().enumerate() {
+                    let (cache, bar) = (cache.clone(), &bar);
+                    uploads.push(async move {
+                        let digest = upload_archive(client, part, cache).await?;
+                        bar.inc(bytes_of(part));
+                        anyhow::Ok(LibraryFile { name: format!("{number:03}{ending}"), digest })
+                    });
+                }
+            }
+            let mut uploads = stream::iter(uploads).buffer_unordered(UPLOADS);
+            while let Some(file) = uploads.next().await {
+                files.push(file?);
             }
             bar.finish_and_clear();
         }
@@ -164,8 +194,12 @@ fn contents(listing: &Listing) -> String {
     format!("{}, {}{left_out}", count(files, "file"), size(listing.bytes()))
 }
 
-/// Divides the files among archives. An empty folder has one, too.
-fn parts(files: &[File]) -> Vec<&[File]> {
+fn bytes_of(files: &[File]) -> u64 {
+    files.iter().map(|file| file.size).sum()
+}
+
+/// Divides the files among up to `most` archives. An empty folder has one, too.
+fn parts(files: &[File], most: usize) -> Vec<&[File]> {
     let mut mean = ARCHIVE_BYTES;
     loop {
         // The chance that an archive ends with a file grows with its size; a large one has an archive of its own.
@@ -174,7 +208,7 @@ fn parts(files: &[File]) -> Vec<&[File]> {
             u64::from_le_bytes([a, b, c, d, e, f, 0, 0]) % mean < file.size + ENTRY_BYTES
         };
         let parts: Vec<_> = files.chunk_by(|one, next| !ends(one) && next.size < mean).collect();
-        if parts.len() <= MAX_ARCHIVES {
+        if parts.len() <= most {
             return if parts.is_empty() { vec![files] } else { parts };
         }
         mean *= 2;
@@ -248,12 +282,18 @@ mod tests {
             is_folder: false,
         };
         let names = |files: &[File]| -> BTreeSet<Vec<_>> {
-            parts(files).into_iter().map(|part| part.iter().map(|file| file.name.clone()).collect()).collect()
+            parts(files, MAX_ARCHIVES)
+                .into_iter()
+                .map(|part| part.iter().map(|file| file.name.clone()).collect())
+                .collect()
         };
         let mut files: Vec<_> = (0..10_000).map(|number| file(2 * number, 100_000)).collect();
         let before = names(&files);
         files.insert(5001, file(10_001, 3_000_000));
         assert!(before.len() > 30 && names(&files).difference(&before).count() <= 2);
-        assert!(parts(&(0..3000).map(|number| file(number, 1 << 30)).collect::<Vec<_>>()).len() <= MAX_ARCHIVES);
+        assert!(
+            parts(&(0..3000).map(|number| file(number, 1 << 30)).collect::<Vec<_>>(), MAX_ARCHIVES).len()
+                <= MAX_ARCHIVES
+        );
     }
 }

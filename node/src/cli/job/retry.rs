@@ -15,7 +15,7 @@ use super::{
     interrupts::Interrupt,
     packing::Input,
     preview::note,
-    stored,
+    scattering, stored,
 };
 use crate::cli::{Global, client::Client, complete, intents, logins::LoginArgs, terminal};
 
@@ -57,7 +57,7 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     let job: Intent = client.read(intents::path(name)?).await?;
     let (id, tasks) = (job.id.to_string(), job.tasks.with_context(|| format!("{name} has no tasks to retry"))?);
     let out: Vec<_> = tasks.out.iter().filter_map(|out| out.parse().ok()).collect();
-    let listing = args.sources.list(Path::new(""), &out)?;
+    let mut listing = args.sources.list(Path::new(""), &out)?;
     ensure!(
         listing.is_none() || tasks.ended,
         "cannot change the files of {name} while it is running: run `tombolo job stop {name}` first"
@@ -68,7 +68,11 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
         Vec::from_iter(tasks.sources.iter().map(|it| worker::command::quoted(it))).join(" --in ")
     );
     let checkpoints = stored::parse(client.get(stored::path(&id, None)?).await)?.checkpoints;
-    let input = Input { listing, ..Input::default() }.upload(&client, name).await?;
+    let scattered = match &mut listing {
+        Some(listing) => scattering::take(listing, &scattering::paths_of(&client, &id).await?),
+        None => Vec::new(),
+    };
+    let input = Input { listing, scattered, ..Input::default() }.upload(&client, name).await?;
     let mut body = RetryBody {
         input,
         memory: args.memory,

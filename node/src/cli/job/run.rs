@@ -74,6 +74,10 @@ pub(crate) struct RunArgs {
     /// as a table, with one task per row
     #[arg(long, value_name = "FILE|'PATTERN'|NAME=A,B")]
     each: Vec<String>,
+    /// Send each file or folder of --in that --each names only to its own tasks, instead of to all of them. This node must stay
+    /// online to send them
+    #[arg(long, requires_all = ["each", "in"])]
+    scatter: bool,
     /// Run this number of tasks
     #[arg(long, value_name = "NUMBER", conflicts_with = "each", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_TASKS)))]
     tasks: Option<u32>,
@@ -279,6 +283,7 @@ impl RunArgs {
             setup: self.setup.clone(),
             shared_folder: self.shared_folder,
             stdin: self.stdin,
+            scatter: self.scatter,
             ..Worker::default()
         });
         let tasks = Tasks { count, max_failures: self.max_failures, worker, ..Tasks::default() };

@@ -63,7 +63,8 @@ fn customer_of_version_0_gets_the_last_checkpoint_but_no_result() {
 fn preempt_version_0(share: Share) -> Report {
     let worker =
         Worker::start("trap 'echo saved >$TOMBOLO_CHECKPOINT/state; exit' TERM; echo ready; while :; do sleep 1; done");
-    let mut customer = Customer(worker.call(KEY, Call::Control(Hello { brief: brief(&[]), version: 0 })));
+    let mut customer =
+        Customer(worker.call(KEY, Call::Control(Hello { brief: brief(&[]), version: 0, scatters: false })));
     customer.plan(&[1], share);
     worker.wait_for_output(1);
     let _held = hold(&worker, Span::secs(600));

@@ -133,7 +133,7 @@ fn run_slot(folder: PathBuf, input: &Path, script: &str, count: u32, tasks: &[u3
         storage: 1 << 30,
         lease: Span::secs(60),
     };
-    let mut control = call(Call::Control(Hello { brief, version: VERSION }));
+    let mut control = call(Call::Control(Hello { brief, version: VERSION, scatters: false }));
     let plan = Plan { tasks: tasks.iter().copied().map(Attempt::first).collect(), ..Plan::default() };
     control.write_all(&encode(&Order::Plan(Assignment { plan, interrupts: false }))).unwrap();
     let mut results = Vec::new();

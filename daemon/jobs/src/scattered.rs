@@ -1,0 +1,134 @@
+//! Finds the scattered files of each task in the archives of its job's input.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, io,
+    ops::Range,
+    path::{Path, PathBuf},
+    sync::{Arc, Weak},
+};
+
+use daemon_host::host::AgentHandle;
+use daemon_library::Library;
+use kernel::{Digest, IntentId, Quantity};
+use orchestrator::intent::Worker;
+use rear_proto::library::Reference;
+use tokio::sync::Mutex;
+use worker::{
+    archive,
+    values::{VALUES_FILE, Values},
+};
+
+/// The inputs that are in use, so that all slots of a job share one index.
+pub(crate) struct Inputs {
+    agent: AgentHandle,
+    library: Option<Library>,
+    open: Mutex<BTreeMap<String, Weak<Scattered>>>,
+}
+
+/// The scattered files of one input.
+pub(crate) struct Scattered {
+    library: Library,
+    values: Values,
+    files: BTreeMap<PathBuf, (Digest, Range<u64>)>,
+}
+
+/// Parts of files, which together form the archive for a task.
+pub(crate) type Parts = Vec<(PathBuf, Range<u64>)>;
+
+impl Inputs {
+    pub(crate) fn new(agent: AgentHandle, library: Option<Library>) -> Self {
+        Self { agent, library, open: Mutex::default() }
+    }
+
+    /// Returns the input of a job, if that scatters files.
+    pub(crate) async fn find(&self, intent: IntentId) -> io::Result<Option<Reference>> {
+        self.agent
+            .read(move |managers, _| managers.orchestrator.scattered_input(&intent))
+            .await
+            .map_err(io::Error::other)
+    }
+
+    pub(crate) async fn open(&self, input: &Reference) -> io::Result<Arc<Scattered>> {
+        let mut open = self.open.lock().await;
+        open.retain(|_, known| known.strong_count() > 0);
+        if let Some(known) = open.get(&input.to_string()).and_then(Weak::upgrade) {
+            return Ok(known);
+        }
+        let library = self.library.clone().ok_or(io::ErrorKind::NotFound)?;
+        let (mut values, mut files) = (Values::default(), BTreeMap::new());
+        for (name, digest) in list(&library, input).await? {
+            if name == VALUES_FILE {
+                values = read(&library, digest, parse_values).await?;
+            } else if name.ends_with(Worker::SCATTERED) {
+                let entries = read(&library, digest, archive::entries).await?;
+                files.extend(entries.into_iter().map(|(name, range)| (name, (digest, range))));
+            }
+        }
+        let scattered = Arc::new(Scattered { library, values, files });
+        open.insert(input.to_string(), Arc::downgrade(&scattered));
+        Ok(scattered)
+    }
+
+    /// Returns the files and folders that a job's tasks get for themselves. This works even if their archives are lost.
+    pub(crate) async fn paths(&self, intent: IntentId) -> io::Result<BTreeSet<PathBuf>> {
+        let Some((input, library)) = self.find(intent).await?.zip(self.library.as_ref()) else {
+            return Ok(BTreeSet::new());
+        };
+        let digest = list(library, &input).await?.remove(VALUES_FILE);
+        read(library, digest.ok_or(io::ErrorKind::NotFound)?, |path| Ok(parse_values(path)?.all_paths())).await
+    }
+}
+
+impl Scattered {
+    /// Returns the archive of a task in a slot with so much `storage`, or the reason why the task must fail.
+    pub(crate) async fn of(&self, task: u32, storage: u64) -> Result<Parts, String> {
+        let mut parts = Parts::new();
+        for path in self.values.paths(task) {
+            for (name, (digest, range)) in self.files.range(path.clone()..) {
+                if !name.starts_with(&path) {
+                    break;
+                }
+                parts.push((intact(&self.library, *digest).await.map_err(|error| unreadable(&error))?, range.clone()));
+            }
+        }
+        // The worker keeps the archive beside the files.
+        let needed = 2 * size(&parts);
+        if needed > storage {
+            let needed = Quantity::bytes(needed.next_multiple_of(1 << 20));
+            return Err(format!("the task's input files need {needed} of disk space: retry with a larger --disk"));
+        }
+        Ok(parts)
+    }
+}
+
+pub(crate) fn size(parts: &Parts) -> u64 {
+    parts.iter().map(|(_, range)| range.end - range.start).sum()
+}
+
+pub(crate) fn unreadable(error: &io::Error) -> String {
+    format!("your node can't read its copy of the task's input files ({error}): retry with --in to send them again")
+}
+
+async fn list(library: &Library, input: &Reference) -> io::Result<BTreeMap<String, Digest>> {
+    library.input_files(input).await.map_err(|refusal| io::Error::other(refusal.text()))
+}
+
+/// Returns the path of a blob, which is verified first if its file has changed.
+async fn intact(library: &Library, digest: Digest) -> io::Result<PathBuf> {
+    library.check_blob(digest).await;
+    library.store().file(digest).ok_or_else(|| io::Error::other("it is damaged or missing"))
+}
+
+async fn read<T: Send + 'static>(
+    library: &Library,
+    digest: Digest,
+    parse: fn(&Path) -> io::Result<T>,
+) -> io::Result<T> {
+    let path = intact(library, digest).await?;
+    tokio::task::spawn_blocking(move || parse(&path)).await?
+}
+
+fn parse_values(path: &Path) -> io::Result<Values> {
+    Ok(serde_json::from_slice(&fs::read(path)?)?)
+}
