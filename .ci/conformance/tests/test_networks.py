@@ -41,6 +41,18 @@ def test_services_reach_each_other_by_name(mira):
     assert eventually(lambda: page(mira, "web")) == "welcome"
 
 
+def test_a_service_that_is_stopping_can_still_reach_others(mira):
+    mira.write("client.sh", "trap 'echo bye | nc sink 7000; exit' TERM; touch /tmp/ready; idle & wait")
+    mira.submit("""
+        services:
+          sink: {image: @tools, command: "nc -ll -p 7000 -e tee -a /tmp/got", init: true}
+          client: {image: @tools, command: sh /client.sh, volumes: [./client.sh:/client.sh:ro]}
+    """)
+    eventually(lambda: mira.sh("client", "test -e /tmp/ready && echo hello | nc sink 7000"))
+    mira("stop", "app", "client")
+    eventually(lambda: "bye" in mira.sh("sink", "cat /tmp/got"))
+
+
 def test_a_port_needs_no_declaration(mira):
     mira.submit("services: {web: {image: @tools}, client: {image: @tools}}")
     mira.sh("web", "httpd -p 43210 -h /srv")

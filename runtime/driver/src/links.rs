@@ -2,13 +2,14 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tokio::io::{AsyncWriteExt as _, BufReader, copy_buf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
-use tokio_util::io::InspectReader;
+use tokio_util::io::{InspectReader, InspectWriter};
 use tokio_util::sync::CancellationToken;
 
 use crate::Stream;
@@ -181,7 +182,11 @@ async fn open_outside(near: &mut TcpStream, id: &str, host: &str, port: u16) -> 
 /// clients notice that only at their next request, and must not occupy the connection until then.
 async fn join(near: TcpStream, far: Box<dyn Stream>, sent: Sent<'_>) -> io::Result<()> {
     let (near_in, mut near_out) = near.into_split();
-    let (mut far_in, mut far_out) = tokio::io::split(far);
+    let (mut far_in, far_out) = tokio::io::split(far);
+    let passed_on = AtomicU64::new(0);
+    let mut far_out = InspectWriter::new(far_out, |bytes| {
+        passed_on.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+    });
     let counted = InspectReader::new(near_in, |bytes| sent.add(bytes.len() as u64));
     let up = async {
         copy_buf(&mut BufReader::with_capacity(BUFFER, counted), &mut far_out).await?;
@@ -197,7 +202,8 @@ async fn join(near: TcpStream, far: Box<dyn Stream>, sent: Sent<'_>) -> io::Resu
     let silence = async {
         closed.cancelled().await;
         loop {
-            let before = sent.bytes();
+            // A client that waits for a slow server isn't silent.
+            let before = passed_on.load(Ordering::Relaxed);
             tokio::time::sleep(SILENCE_TIMEOUT).await;
             if sent.bytes() == before {
                 return;
@@ -257,6 +263,21 @@ mod tests {
         let [all, _] = [(); 2].map(|()| reachable(&names, &["example.org".to_owned()], &logs));
         assert!(matches!(&logs.tail()[..], [note] if note.text.contains("512 listed TCP ports, so a.alpha:510 and")));
         assert_eq!(all.iter().map(|(name, _)| name.ports.len()).collect::<Vec<_>>(), [1, MAX_PORTS - 3, 0, 2]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_server_that_has_closed_its_own_side_still_gets_everything() -> io::Result<()> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        TcpStream::connect(listener.local_addr()?).await?.write_all(b"a long text").await?;
+        let (near, (far, mut server)) = (listener.accept().await?.0, tokio::io::duplex(1));
+        near.readable().await?;
+        server.shutdown().await?;
+        let (outgoing, mut text) = (Outgoing::default(), Vec::new());
+        let mut joining = Box::pin(join(near, Box::new(far), outgoing.counter()));
+        assert!(tokio::time::timeout(SILENCE_TIMEOUT * 10, &mut joining).await.is_err());
+        tokio::try_join!(joining, tokio::io::copy(&mut server, &mut text))?;
+        assert_eq!(text, b"a long text");
+        Ok(())
     }
 
     #[tokio::test]

@@ -52,7 +52,7 @@ impl Outgoing {
     /// Lets the receivers read what an ended pod has sent. A stop leaves them the part of its `grace` that it hasn't `used`.
     pub async fn drain(&self, lifecycle: &Lifecycle, grace: Duration, used: Duration, logs: &Logs) {
         let order = lifecycle.stop_order();
-        if !self.until_closed(|| order.borrow().map(|ordered| ordered.min(grace).saturating_sub(used))).await {
+        if !self.until_closed(|| order.borrow().map(|ordered| ordered.min(grace).saturating_sub(used)), logs).await {
             logs.note(
                 "a connection was still open when this pod ended, so its receiver may be missing data: let the program \
                  wait for a response before it exits",
@@ -61,10 +61,18 @@ impl Outgoing {
     }
 
     /// Returns whether all connections have closed in time.
-    async fn until_closed(&self, grace: impl Fn() -> Option<Duration>) -> bool {
-        let mut waited = Duration::ZERO;
+    async fn until_closed(&self, grace: impl Fn() -> Option<Duration>, logs: &Logs) -> bool {
+        let (mut waited, mut is_stopped) = (Duration::ZERO, false);
         while timeout(STEP, self.slots.acquire_many(MAX_CONNECTIONS as u32)).await.is_err() {
+            if !is_stopped && grace().is_some() {
+                (waited, is_stopped) = (Duration::ZERO, true);
+            }
             waited += STEP;
+            if waited > AFTER_EXIT {
+                logs.note_once(
+                    "the program has exited: waiting for a receiver to read its data and close the connection",
+                );
+            }
             let reading = Duration::from_secs(self.sent.load(Ordering::Relaxed).min(MAX_BUFFERED) / BYTES_PER_SECOND);
             if waited >= grace().map_or(AFTER_EXIT + reading, |grace| grace.min(AFTER_STOP + reading)) {
                 return false;
@@ -106,11 +114,11 @@ mod tests {
             (2 << 20, Some(10), 5, true),
             (2 << 20, Some(10), 20, false),
         ] {
-            let outgoing = Outgoing::default();
+            let (outgoing, logs) = (Outgoing::default(), Logs::new(1024, None));
             outgoing.counter().add(MAX_BUFFERED);
             let (slot, sent) = (outgoing.slots.try_acquire(), outgoing.counter());
             sent.add(bytes);
-            let mut draining = Box::pin(outgoing.until_closed(|| grace.map(Duration::from_secs)));
+            let mut draining = Box::pin(outgoing.until_closed(|| grace.map(Duration::from_secs), &logs));
             let early = timeout(Duration::from_secs(closes_after), &mut draining).await;
             drop(slot);
             let closed = if let Ok(closed) = early { closed } else { draining.await };
