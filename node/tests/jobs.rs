@@ -1,6 +1,11 @@
 //! `tombolo job` with real daemons and a real engine. Without Docker and a static busybox, these tests only say so.
 
-use std::{fs, path::PathBuf, process::Stdio};
+use std::{
+    fs,
+    os::unix::fs::{FileExt as _, PermissionsExt as _},
+    path::PathBuf,
+    process::Stdio,
+};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -107,20 +112,34 @@ async fn scattered_files_only_reach_their_tasks_and_a_retry_replaces_them() {
     for (name, text) in [("a", "1"), ("b/x", "2"), ("b/y", "3"), ("b.txt", "bad"), (&long, "5"), ("all", "0")] {
         lab.write(&format!("data/{name}"), text);
     }
-    // It doesn't fit into the slot, which only its own task may notice.
-    fs::File::create(lab.folder.join("data/large")).unwrap().set_len(70 << 20).unwrap();
-    lab.write("list", &format!("./data/a\ndata/b/\ndata/b.txt\ndata/{long}\ndata/large\n"));
-    let script = "seen=$(cat $(busybox find data -type f | busybox sort)); [ $seen != 0bad ] && echo $seen";
-    let output = finish(lab.run("--in . --each list --scatter --at-once 1 --keep-order", script)).await;
+    lab.write("list", &format!("./data/a\ndata/b/\ndata/b.txt\ndata/{long}\n"));
+    let options = "--in . --each list --scatter --at-once 1 --keep-order";
+    let script = ": {}; seen=$(cat $(busybox find data -type f | busybox sort)); [ $seen != 0bad ] && echo $seen";
+    let output = finish(lab.run(options, script)).await;
     assert_eq!((output.code, &*output.stdout), (Some(1), "10\n023\n05\n"), "{output:?}");
-    assert!(output.stderr.contains("retry with a larger --disk"), "{output:?}");
 
+    let fails = async |command, reason| {
+        let output = finish(command).await;
+        assert!(output.code != Some(0) && output.stderr.contains(reason), "{output:?}");
+    };
+    let retry = |source| lab.program(&["job", "retry", "batch", "--in", source]);
+    fails(retry("data"), "nothing to scatter").await;
+    fs::File::create(lab.folder.join("data/b.txt")).unwrap().set_len(30 << 20).unwrap();
+    fails(lab.run(options, script), "raise --disk").await;
+    fails(retry("."), "retry with a larger --disk").await;
+    // As after bit rot, the file's size and time stay the same.
+    let blobs = ignore::WalkBuilder::new(lab.pair.consumer.dir().join("library")).standard_filters(false).build();
+    let blob = blobs.flatten().find(|it| it.metadata().unwrap().len() > 30 << 20).unwrap();
+    let stored_at = blob.metadata().unwrap().modified().unwrap();
+    fs::set_permissions(blob.path(), fs::Permissions::from_mode(0o644)).unwrap();
+    let file = fs::File::options().write(true).open(blob.path()).unwrap();
+    file.write_all_at(b"x", 1 << 20).and_then(|()| file.set_modified(stored_at)).unwrap();
+    fails(lab.program(&["job", "retry", "batch"]), "damaged or missing").await;
     lab.write("data/b.txt", "4");
-    lab.write("data/large", "6");
-    let output = finish(lab.program(&["job", "retry", "batch", "--in", "."])).await;
-    assert_eq!((output.code, &*output.stdout), (Some(0), "04\n06\n"), "{output:?}");
-    let output = finish(lab.run("--in . --each x=1,2 --scatter --dry-run", "true")).await;
-    assert!(output.stderr.contains("nothing to scatter"), "{output:?}");
+    let output = finish(retry(".")).await;
+    assert_eq!((output.code, &*output.stdout), (Some(0), "04\n"), "{output:?}");
+    std::os::unix::fs::symlink("data/b", lab.folder.join("latest")).unwrap();
+    fails(lab.run(options, script), "pass --follow-links").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -24,6 +24,13 @@ def test_a_job_gets_files_and_returns_results(mira):
     assert mira.read("results/sum") == "6"
 
 
+def test_each_task_gets_only_its_own_scattered_file(mira):
+    for name in "abc":
+        mira.write(f"data/{name}", f"{name}\n")
+    options = ["--in", "data", "--each", "*", "--scatter", "--at-once", "2", "--keep-order"]
+    assert output_of(mira.job(*options, "--", "test -f {} && cat *", image="dev")).split() == ["a", "b", "c"]
+
+
 def test_a_job_runs_as_the_user_of_its_image(mira):
     output_of(mira.job("--out", "results", "--", "id -un >results/user", image="dev"))
     assert mira.read("results/user") == "dev"

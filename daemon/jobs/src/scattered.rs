@@ -16,6 +16,7 @@ use rear_proto::library::Reference;
 use tokio::sync::Mutex;
 use worker::{
     archive,
+    messages::SUPPLY_COPIES,
     values::{VALUES_FILE, Values},
 };
 
@@ -92,11 +93,12 @@ impl Scattered {
                 parts.push((intact(&self.library, *digest).await.map_err(|error| unreadable(&error))?, range.clone()));
             }
         }
-        // The worker keeps the archive beside the files.
-        let needed = 2 * size(&parts);
+        let needed = SUPPLY_COPIES * size(&parts);
         if needed > storage {
             let needed = Quantity::bytes(needed.next_multiple_of(1 << 20));
-            return Err(format!("the task's input files need {needed} of disk space: retry with a larger --disk"));
+            return Err(format!(
+                "the task's input files need {needed} of disk space, apart from all other files: retry with a larger --disk"
+            ));
         }
         Ok(parts)
     }
@@ -120,11 +122,14 @@ async fn intact(library: &Library, digest: Digest) -> io::Result<PathBuf> {
     library.store().file(digest).ok_or_else(|| io::Error::other("it is damaged or missing"))
 }
 
+/// Verifies a blob in full before parsing it, because no provider checks its digest.
 async fn read<T: Send + 'static>(
     library: &Library,
     digest: Digest,
     parse: fn(&Path) -> io::Result<T>,
 ) -> io::Result<T> {
+    let store = library.store().clone();
+    tokio::task::spawn_blocking(move || store.verify(digest)).await??;
     let path = intact(library, digest).await?;
     tokio::task::spawn_blocking(move || parse(&path)).await?
 }

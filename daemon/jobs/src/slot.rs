@@ -43,6 +43,9 @@ const FILE_OVERHEAD: u64 = 2 << 10;
 /// The time between two reports on a long transfer; well below the agent's deadlines.
 const TRANSFER_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The number of broken connections in a row from which the agent limits the time for sending scattered files.
+const STALLED_AFTER: u32 = 3;
+
 /// An archive that needs a request of its own.
 enum Wanted {
     Result(Box<Outcome>, Packed),
@@ -327,17 +330,19 @@ impl SlotSession {
     /// Sends the scattered files that the worker asks for.
     async fn supply(&self, inputs: &Inputs, scattered: Option<&Reference>) -> Result<Infallible, End> {
         let Some(reference) = scattered else { return std::future::pending().await };
-        let (input, mut has_stalled) = (inputs.open(reference).await, false);
+        let (input, mut failures) = (inputs.open(reference).await, 0);
         loop {
             if let Ok(mut stream) = self.worker.call(Call::Supply).await {
                 while supply(&mut stream, &input, self.brief.storage).await.is_ok() {
-                    if std::mem::take(&mut has_stalled) {
+                    if std::mem::take(&mut failures) >= STALLED_AFTER {
                         self.end_wait().await;
                     }
                 }
             }
-            has_stalled = true;
-            self.report_transfer(Transfer::Stalls).await;
+            failures += 1;
+            if failures >= STALLED_AFTER {
+                self.report_transfer(Transfer::Stalls).await;
+            }
             sleep(RETRY_PAUSE).await;
         }
     }

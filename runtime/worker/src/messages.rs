@@ -24,6 +24,8 @@ pub const WINDOW: usize = 1024;
 pub const MAX_OUTPUT: u64 = 256 << 10;
 /// A worker asks for the files of further tasks until it has this many bytes in advance, and gets about as many at once.
 pub const SUPPLY_BYTES: u64 = 16 << 20;
+/// A slot needs room for the scattered files of its running task, their archive, and the archive for its next task.
+pub const SUPPLY_COPIES: u64 = 3;
 /// The longest wait for new output.
 pub const OUTPUT_WAIT: Duration = Duration::from_secs(1);
 

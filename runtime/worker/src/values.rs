@@ -49,9 +49,10 @@ impl Values {
         paths
     }
 
-    /// Returns the [paths](Self::paths) of all tasks.
+    /// Returns the [paths](Self::paths) of all tasks, except the working folder itself.
     pub fn all_paths(&self) -> BTreeSet<PathBuf> {
-        self.lists.iter().flat_map(|list| &list.values).filter_map(|value| as_path(value)).collect()
+        let paths = self.lists.iter().flat_map(|list| &list.values).filter_map(|value| as_path(value));
+        paths.filter(|path| !path.as_os_str().is_empty()).collect()
     }
 
     /// Returns the value of each list for a task, with the name of the list.
@@ -68,7 +69,8 @@ impl Values {
     }
 }
 
-fn as_path(value: &str) -> Option<PathBuf> {
+/// Returns the path that a value could name, which is empty for the working folder.
+pub fn as_path(value: &str) -> Option<PathBuf> {
     let path: PathBuf = Path::new(value).components().filter(|it| *it != Component::CurDir).collect();
-    (!path.as_os_str().is_empty()).then_some(path)
+    (!value.is_empty()).then_some(path)
 }

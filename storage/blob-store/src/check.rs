@@ -37,10 +37,12 @@ impl Store {
         }
         let is_large = self.size(digest).is_some_and(|size| size >= LARGE);
         let _turn = is_large.then(|| self.checking.lock());
+        if self.needs_check(digest) { self.verify(digest) } else { Ok(()) }
+    }
+
+    /// Reads a blob even if its file seems unchanged, and removes it if it is damaged.
+    pub fn verify(&self, digest: Digest) -> io::Result<()> {
         let path = self.folders.blob(digest);
-        if !self.needs_check(digest) {
-            return Ok(());
-        }
         let read = fs::metadata(&path)?.modified()?;
         let is_whole = seal::has_digest(&path, digest)?;
         let mut state = self.state.lock();

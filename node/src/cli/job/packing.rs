@@ -100,12 +100,17 @@ impl Input {
         worker.columns = values.lists.iter().any(|list| list.is_column);
         let has_stdin = worker.stdin;
         let scattered = listing.as_mut().filter(|_| worker.scatter).map(|it| scattering::take(it, &values.all_paths()));
-        anyhow::ensure!(
-            !scattered.as_ref().is_some_and(Vec::is_empty),
-            "there is nothing to scatter, because no task's value is the path of an input file: use a pattern such as \
-             'data/*.bin', or list paths relative to the working folder"
-        );
-        let own_storage = scattered.as_ref().map(|files| scattering::storage(files, &values));
+        let scattered = scattered.transpose()?.unwrap_or_default();
+        let mut bytes = listing.as_ref().map_or(0, Listing::bytes);
+        if !scattered.is_empty() {
+            bytes += scattering::storage(&scattered, &values);
+            notes.extend(values.lists.iter().filter_map(|list| scattering::mismatch(&scattered, list)));
+            anyhow::ensure!(
+                needs_storage || bytes < component.workload.resources.storage.to_units(),
+                "each slot needs {} of disk space for its input alone: raise --disk, or omit it",
+                size(bytes)
+            );
+        }
         if !values.lists.is_empty() {
             tasks.count = u32::try_from(values.count())?;
             component.replicas = component.replicas.min(u16::try_from(tasks.count).unwrap_or(u16::MAX));
@@ -113,23 +118,21 @@ impl Input {
         if tasks.count > 1 || !values.lists.is_empty() {
             notes.extend(preview::unreplaced(component, &values));
         }
-        if let Some(listing) = listing.as_ref().filter(|_| needs_storage) {
+        if needs_storage {
             // In whole steps, so that jobs with small folders have the same need, and wait in one queue.
-            let bytes = (listing.bytes() + own_storage.unwrap_or(0)) / ARCHIVE_BYTES * ARCHIVE_BYTES;
+            let bytes = bytes / ARCHIVE_BYTES * ARCHIVE_BYTES;
             let storage = &mut component.workload.resources.storage;
             *storage = Quantity::bytes(storage.to_units().saturating_add(bytes));
         }
-        Ok(Self { listing, scattered: scattered.unwrap_or_default(), values, has_stdin, notes })
+        Ok(Self { listing, scattered, values, has_stdin, notes })
     }
 
     /// Returns the notes, after a line about the files that starts with `verb`.
     pub(super) fn summary(&self, verb: &str) -> Vec<String> {
-        let files =
-            self.listing.iter().flat_map(|it| [format!("{verb} {}", contents(it))].into_iter().chain(it.notes.clone()));
-        let (number, bytes) = (self.scattered.len(), size(bytes_of(&self.scattered)));
-        let scattered = (number > 0)
-            .then(|| format!("{verb} {}, {bytes}, only to the tasks that name them", count(number, "more file")));
-        files.chain(scattered).chain(self.notes.clone()).collect()
+        let describe = |listing: &Listing| {
+            [format!("{verb} {}", contents(listing, &self.scattered))].into_iter().chain(listing.notes.clone())
+        };
+        self.listing.iter().flat_map(describe).chain(self.notes.clone()).collect()
     }
 
     /// Uploads it as the input of the intent's job.
@@ -185,13 +188,14 @@ impl Input {
     }
 }
 
-fn contents(listing: &Listing) -> String {
-    let files = listing.files.iter().filter(|file| !file.is_folder).count();
+fn contents(listing: &Listing, scattered: &[File]) -> String {
+    let files = listing.files.iter().chain(scattered).filter(|file| !file.is_folder).count();
+    let part = if scattered.is_empty() { String::new() } else { format!(" ({} scattered)", scattered.len()) };
     let mut names: Vec<_> = listing.left_out.iter().take(LISTED).map(|name| name.display().to_string()).collect();
     names
         .extend(listing.left_out.len().checked_sub(LISTED).filter(|more| *more > 0).map(|more| format!("{more} more")));
     let left_out = if names.is_empty() { String::new() } else { format!("; left out: {}", names.join(", ")) };
-    format!("{}, {}{left_out}", count(files, "file"), size(listing.bytes()))
+    format!("{}{part}, {}{left_out}", count(files, "file"), size(listing.bytes() + bytes_of(scattered)))
 }
 
 fn bytes_of(files: &[File]) -> u64 {

@@ -68,10 +68,13 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
         Vec::from_iter(tasks.sources.iter().map(|it| worker::command::quoted(it))).join(" --in ")
     );
     let checkpoints = stored::parse(client.get(stored::path(&id, None)?).await)?.checkpoints;
-    let scattered = match &mut listing {
-        Some(listing) => scattering::take(listing, &scattering::paths_of(&client, &id).await?),
-        None => Vec::new(),
-    };
+    let mut scattered = Vec::new();
+    if let Some(listing) = &mut listing {
+        let paths = scattering::paths_of(&client, &id).await?;
+        if !paths.is_empty() {
+            scattered = scattering::take(listing, &paths)?;
+        }
+    }
     let input = Input { listing, scattered, ..Input::default() }.upload(&client, name).await?;
     let mut body = RetryBody {
         input,

@@ -1,29 +1,61 @@
 //! Separates the input files that only single tasks get from those that every slot gets.
 
-use std::{collections::BTreeSet, path::PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
+use anyhow::ensure;
 use daemon::api::schema::ApiError;
-use worker::values::Values;
+use worker::{
+    messages::SUPPLY_COPIES,
+    values::{List, Values, as_path},
+};
 
 use super::input::{File, Listing};
 use crate::cli::{client::Client, intents};
 
-/// A slot has the files of its running task, their archive, and the archive for its next task.
-const COPIES: u64 = 3;
-
-/// Removes and returns the files at or below these paths. Their folders stay.
-pub(super) fn take(listing: &mut Listing, paths: &BTreeSet<PathBuf>) -> Vec<File> {
-    listing.files.extract_if(.., |file| !file.is_folder && file.name.ancestors().any(|it| paths.contains(it))).collect()
+/// Removes and returns the files at or below these paths, sorted by name. Their folders stay.
+pub(super) fn take(listing: &mut Listing, paths: &BTreeSet<PathBuf>) -> anyhow::Result<Vec<File>> {
+    let is_named = |file: &File| !file.is_folder && file.name.ancestors().any(|it| paths.contains(it));
+    let affected: BTreeSet<_> =
+        listing.files.iter().filter(|it| is_named(it)).flat_map(|it| it.path.ancestors()).collect();
+    ensure!(
+        !affected.is_empty(),
+        "there is nothing to scatter, because no task's value is the path of an input file: make sure that --in has the \
+         files, and that their paths are relative to the working folder"
+    );
+    for link in listing.files.iter().filter(|file| file.path.is_symlink()) {
+        ensure!(
+            !link.path.canonicalize().is_ok_and(|target| is_named(link) || affected.contains(&*target)),
+            "scattering could separate the link {} from its target: pass --follow-links, or list it in .tomboloignore",
+            link.name.display()
+        );
+    }
+    Ok(listing.files.extract_if(.., |file| is_named(file)).collect())
 }
 
-/// Returns the disk space that a slot needs for these files, which are sorted by name.
+fn below<'a>(files: &'a [File], path: &Path) -> &'a [File] {
+    let rest = &files[files.partition_point(|file| file.name.as_path() < path)..];
+    &rest[..rest.partition_point(|file| file.name.starts_with(path))]
+}
+
+/// Returns the disk space that a slot needs for these files.
 pub(super) fn storage(files: &[File], values: &Values) -> u64 {
-    let tasks = u32::try_from(values.count()).unwrap_or(u32::MAX);
-    let size = |path: &PathBuf| -> u64 {
-        let rest = files[files.partition_point(|file| file.name < *path)..].iter();
-        rest.take_while(|file| file.name.starts_with(path)).map(|file| file.size).sum()
+    let size = |task| values.paths(task).iter().flat_map(|path| below(files, path)).map(|file| file.size).sum::<u64>();
+    SUPPLY_COPIES * (1..=u32::try_from(values.count()).unwrap_or(u32::MAX)).map(size).max().unwrap_or(0)
+}
+
+/// Returns a note if only some values of a list are paths, which suggests a typing error or a coincidence.
+pub(super) fn mismatch(files: &[File], list: &List) -> Option<String> {
+    let first = |is_path: bool| {
+        list.values.iter().find(|value| as_path(value).is_some_and(|path| below(files, &path).is_empty() != is_path))
     };
-    COPIES * (1..=tasks).map(|task| values.paths(task).iter().map(size).sum::<u64>()).max().unwrap_or(0)
+    Some(format!(
+        "only the tasks with the value '{}' get the files at that path, and '{}' names no files",
+        first(true)?,
+        first(false)?
+    ))
 }
 
 /// Returns the paths that an existing job scatters.
