@@ -31,8 +31,8 @@ use super::{
     resolve,
     routes::MAX_WAIT,
     schema::{
-        Checkpoint, Failure, InputBody, JobInput, LibraryFile, ResultArchive, Results, RetryBody, StoredResults,
-        Submitted, TaskOutput, TaskResult,
+        Checkpoint, Failure, InputBody, JobInput, LibraryFile, ResultArchive, Results, RetryBody, ScatteredInput,
+        StoredResults, Submitted, TaskOutput, TaskResult,
     },
 };
 
@@ -161,12 +161,12 @@ pub(crate) async fn stored(
     Ok(axum::Json(StoredResults { missing, checkpoints: checkpoints.collect() }))
 }
 
-pub(crate) async fn scattered(state: State, Path(id): Path<String>) -> Answer<Vec<String>> {
+pub(crate) async fn scattered(state: State, Path(id): Path<String>) -> Answer<ScatteredInput> {
     let paths = jobs(&state)?.scattered(resolve::intent(&state, &id).await?).await;
     let paths = paths.map_err(|error| {
         Refusal::new(Code::Storage, format!("cannot read the tasks' values ({error}): start a new job"))
     })?;
-    Ok(axum::Json(paths.iter().map(|path| path.display().to_string()).collect()))
+    Ok(axum::Json(ScatteredInput { paths: paths.iter().map(|path| path.display().to_string()).collect() }))
 }
 
 pub(crate) async fn checkpoint(state: State, Path((id, task)): Path<(String, String)>) -> Result<Body, Problem> {

@@ -149,6 +149,13 @@ pub struct TaskResult {
     pub notes: Vec<String>,
 }
 
+/// The parts of a job's input that are only sent to their own tasks.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+pub struct ScatteredInput {
+    /// The tasks' values, as paths in the working folder; empty unless the job scatters files.
+    pub paths: Vec<String>,
+}
+
 /// The state of a job's results and checkpoints on this node's disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct StoredResults {

@@ -5,7 +5,7 @@ use std::{fs, io};
 use durable::{SmallFile, seal};
 use kernel::Digest;
 
-use crate::{Store, state::State};
+use crate::{Store, prefix::Prefix, state::State};
 
 /// Size from which blobs are read one at a time, so that many readers of the same blob cause one check.
 const LARGE: u64 = 16 << 20;
@@ -44,7 +44,13 @@ impl Store {
     pub fn verify(&self, digest: Digest) -> io::Result<()> {
         let path = self.folders.blob(digest);
         let read = fs::metadata(&path)?.modified()?;
-        let is_whole = seal::has_digest(&path, digest)?;
+        let file = fs::File::open(&path)?;
+        let found = file.metadata()?;
+        let is_whole = found.is_file() && Prefix::default().check(&file, found.len(), Some(digest))?.is_ok();
+        if is_whole && !seal::is_sealed(&found, digest) {
+            // Without a seal, the next start reads it again.
+            let _ = seal::seal(&file, digest);
+        }
         let mut state = self.state.lock();
         // Otherwise it has got its seal, or has been replaced meanwhile.
         if fs::metadata(&path)?.modified()? == read {

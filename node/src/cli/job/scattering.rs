@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::ensure;
-use daemon::api::schema::ApiError;
+use daemon::api::schema::{ApiError, ScatteredInput};
 use worker::{
     messages::SUPPLY_COPIES,
     values::{List, Values, as_path},
@@ -63,6 +63,6 @@ pub(super) async fn paths_of(client: &Client, job: &str) -> anyhow::Result<BTree
     match client.read(intents::path(job)?.push("scattered")).await {
         // The daemon is too old to scatter files.
         Err(error) if error.downcast_ref::<ApiError>().is_some_and(|it| it.status == 404) => Ok(BTreeSet::new()),
-        paths => paths,
+        found => found.map(|ScatteredInput { paths }| paths.into_iter().map(PathBuf::from).collect()),
     }
 }

@@ -142,7 +142,7 @@ fn a_copy_that_does_not_fit_is_refused_before_it_starts() {
 }
 
 #[test]
-fn a_continued_copy_does_not_read_its_first_pieces_again() {
+fn a_continued_copy_notices_damage_to_its_first_pieces() {
     let folder = Folder::new();
     let store = folder.open(100);
     let copy = begin(&store);
@@ -152,13 +152,12 @@ fn a_continued_copy_does_not_read_its_first_pieces_again() {
         write(&copy, piece);
     }
     drop((copy, store));
-    // A second read would find another digest.
     let file = fs::File::options().write(true).open(folder.path(&format!("partial/{}.copy", Digest::of(MODEL))));
     file.unwrap().write_all_at(b"other", 0).unwrap();
     let store = folder.open(100);
     let copy = begin(&store);
     copy.missing(9).into_iter().for_each(|piece| write(&copy, piece));
-    copy.finish().unwrap();
+    assert!(matches!(copy.finish(), Err(StoreError::OtherContent { .. })));
 }
 
 #[test]

@@ -49,18 +49,18 @@ fn an_upload_continues_after_a_restart() {
 }
 
 #[test]
-fn a_continued_upload_does_not_read_its_first_bytes_again() {
+fn a_continued_upload_notices_damage_to_its_first_bytes() {
     let folder = Folder::new();
     let store = folder.open(100);
     let id = store.begin_upload(hours(1)).unwrap();
     store.append(id, None, b"a model of the", hours(1)).unwrap();
     drop(store);
-    // A second read would find another digest.
     let file = fs::File::options().write(true).open(folder.path(&format!("partial/{id}.upload"))).unwrap();
     std::os::unix::fs::FileExt::write_all_at(&file, b"other", 0).unwrap();
     let store = folder.open(100);
     store.append(id, None, b" heart", hours(1)).unwrap();
-    store.finish_upload(id, Digest::of(b"a model of the heart"), hours(1)).unwrap();
+    let finished = store.finish_upload(id, Digest::of(b"a model of the heart"), hours(1));
+    assert!(matches!(finished, Err(StoreError::OtherContent { .. })));
 }
 
 #[test]
