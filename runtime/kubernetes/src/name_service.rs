@@ -73,6 +73,8 @@ pub(super) struct Client {
     pub(super) pod: watch::Receiver<Option<Arc<Pod>>>,
     /// Its connections to all names.
     pub(super) outgoing: Outgoing,
+    /// Those that come from its machine's address. They may be another pod's, so its end doesn't wait for them.
+    pub(super) masqueraded: Outgoing,
     /// Limits its senders of datagrams, each of which holds its slot long after its last datagram.
     pub(super) senders: Arc<Semaphore>,
 }
@@ -116,7 +118,9 @@ impl Clients {
                 address.and_then(|address| address.parse().ok()) == Some(from.to_canonical())
             };
             let of = |is_pod| all.iter().find(|(_, client)| has(client, is_pod));
-            of(true).or_else(|| of(false)).map(|(id, client)| (id.clone(), client.clone()))
+            let (id, client) = of(true).or_else(|| of(false))?;
+            let outgoing = if has(client, true) { &client.outgoing } else { &client.masqueraded };
+            Some((id.clone(), Client { outgoing: outgoing.clone(), ..client.clone() }))
         };
         let finding = async {
             loop {

@@ -93,6 +93,7 @@ impl PodNames {
         let client = Client {
             pod: cluster.pods.follow(&key),
             outgoing: Outgoing::default(),
+            masqueraded: Outgoing::default(),
             senders: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
         };
         let neighbours = Neighbours::new(spec.id.clone(), key.clone(), Arc::clone(&cluster), Arc::clone(&network));

@@ -74,13 +74,18 @@ impl PodTask {
             () = lifecycle.stop_requested() => None,
             status = self.run(&mut names) => Some(status),
         };
+        // The pod stays meanwhile, so that the node still finds its result after a restart.
+        let has_exited = ended.is_some() && cluster.pods.find(key).is_some_and(|pod| status::has_ended(&pod));
+        if let Some(names) = names.take_if(|_| has_exited) {
+            names.client.outgoing.drain(lifecycle, *grace, Duration::ZERO, logs).await;
+        }
         if lifecycle.is_closing() {
             return lifecycle.report(Status::Stopped).await;
         }
         Box::pin(self.measure_before_stop()).await;
         let since = driver::clock::now();
         self.remove_pod().await;
-        if let Some(names) = names {
+        if let Some(names) = names.filter(|_| ended.is_none()) {
             names.client.outgoing.drain(lifecycle, *grace, driver::clock::now() - since, logs).await;
         }
         cluster.allowances.forget(key);
