@@ -3,9 +3,10 @@
 import os
 import re
 from collections.abc import Iterable, Iterator
+from itertools import chain
 from pathlib import Path
 
-from . import remote
+from . import outside_paths, remote
 from .steps import Step, Workflow, members, needs_snakemake
 from .survey import Findings, Survey, some
 from .undeclared import Changes
@@ -18,8 +19,6 @@ SESSION_VARIABLES = re.compile(
     r"_.*|(XDG|SSH|DBUS|GNOME|GTK|QT|KDE|VSCODE|CONDA|MAMBA|SUDO|DOCKER|VIRTUAL|WAYLAND|LESS|TERM|TMUX|HIST)\w*|"
     r"DISPLAY|EDITOR|VISUAL|PAGER|LOGNAME|MAIL|SHLVL|LS_COLORS|COLORTERM|COLUMNS|LINES|PS\d"
 )
-OUTSIDE_PATHS = re.compile(r"""(?<![\w./:})*-])(?:~|\.\.|\$HOME)?/[\w.][\w./+-]*""")
-IMAGE_PATHS = re.compile(r"/(bin|dev|etc|lib|lib64|proc|sbin|sys|usr)(/.*)?|/opt|(/var)?/tmp/?")
 # How shells, Python, R, Perl and Julia read a variable.
 VARIABLES = re.compile(r"""(?:\$ENV\{|\$\{*|(?:environ(?:\.get)?|getenv|ENV)[\[(])["']?(\w+)""")
 SCRIPT_SUFFIXES = {".sh", ".bash", ".py", ".r", ".rmd", ".pl", ".jl"}
@@ -40,26 +39,21 @@ def code(step: Step, inputs: set[Path]) -> Iterator[str]:
             yield file.read_text(errors="replace")
 
 
+def sent_variables(workflow: Workflow) -> set[str]:
+    return {*workflow.envvars, *workflow.remote_execution_settings.envvars}
+
+
 def unsent_variables(names: Iterable[str], workflow: Workflow) -> list[str]:
     """They may hold secrets, so only the user can decide to send them."""
-    sent = {*workflow.envvars, *workflow.remote_execution_settings.envvars}
+    sent = sent_variables(workflow)
     return sorted(it for it in names if it not in sent and not MACHINE_VARIABLES.fullmatch(it))
 
 
 def at_start(workflow: Workflow) -> Iterator[str]:
-    """Any program may read a variable, and nothing shows that it has."""
+    """Any program may read a variable or have a built-in path, and nothing shows that it does."""
+    yield "outside the working folder, steps see only the files of their image: link other data into that folder, and add it to `input:`"
     if names := unsent_variables((it for it in os.environ if not SESSION_VARIABLES.fullmatch(it)), workflow):
         yield f"steps don't get these environment variables unless you list them in `envvars:`: {', '.join(names)}"
-
-
-def absolute(name: str) -> str:
-    return os.path.abspath(os.path.expanduser(os.path.expandvars(name)))
-
-
-def is_only_here(name: str) -> bool:
-    path = absolute(name)
-    is_elsewhere = path != "/" and not Path(path).is_relative_to(Path.cwd())
-    return is_elsewhere and not IMAGE_PATHS.fullmatch(path) and os.path.exists(path)
 
 
 def before(step: Step, workflow: Workflow, survey: Survey) -> Iterator[str]:
@@ -70,9 +64,12 @@ def before(step: Step, workflow: Workflow, survey: Survey) -> Iterator[str]:
     if missing := unsent_variables(wanted, workflow):
         yield f"some environment variables aren't sent ({some(missing)}): list those that the step needs in `envvars:`"
 
-    # For a pattern, a prefix or a new file, only the folder exists.
-    named = (it if os.path.exists(absolute(it)) else os.path.dirname(it) for it in OUTSIDE_PATHS.findall(command))
-    if paths := set(filter(is_only_here, named)):
+    # Every step gets the workflow's source code, most of which belongs to other steps.
+    data = (
+        it for it in survey.inputs if it.suffix.lower() not in {*SCRIPT_SUFFIXES, ".smk"} and it.name != "Snakefile"
+    )
+    variables = (os.environ.get(it, "") for it in sent_variables(workflow))
+    if paths := outside_paths.find(chain([command], variables, outside_paths.heads(data))):
         yield f"paths outside the working folder aren't sent ({some(paths)}): link them into it, and add them to `input:`"
 
     values = [item for it in members(step) for item in remote.values_of(it).items()] if needs_snakemake(step) else []

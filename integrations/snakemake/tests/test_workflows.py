@@ -198,6 +198,25 @@ def test_an_outside_path_in_the_config_causes_a_warning(node):
     assert f"('{ROOT}')" in success("--config", f"data={ROOT}")
 
 
+@pytest.mark.parametrize("sheet", ["sample,folder\r\na,{}\r\n", '{{"a":"{}/READ*"}}'])
+def test_an_outside_path_in_a_sample_sheet_causes_a_warning(node, sheet):
+    Path("samples").write_text(sheet.format(ROOT))
+    rule("input: 'samples'", "output: 'out'", "shell: 'cat {input} >out'")
+    assert f"('{ROOT}')" in success()
+
+
+def test_an_outside_path_in_a_sent_variable_causes_a_warning(node, monkeypatch):
+    monkeypatch.setenv("GENOMES", f"/missing:{ROOT}")
+    rule("output: 'out'", "shell: 'env >out'")
+    assert f"('{ROOT}')" in success("--envvars", "GENOMES")
+
+
+def test_an_outside_path_with_a_computed_part_causes_a_warning(node):
+    rule("output: 'out'", f"shell: 'printf {ROOT}/runs/2026/%s a >out'")
+    said = success()
+    assert f"('{ROOT}')" in said and "see only the files of their image" in said
+
+
 def test_every_user_can_write_temporary_files(node):
     rule("output: 'out'", TOOLS, "shell: 'stat -c %a $TMPDIR >out'")
     assert "warning" not in success()
