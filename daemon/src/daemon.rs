@@ -185,7 +185,9 @@ fn open_tokens(data: &DataDir, api: SocketAddr, clock: Arc<Clock>) -> anyhow::Re
             Ok(token) => system::share(&folder.join(system::TOKEN), &token),
             // A node also starts on a full disk.
             Err(problem) => {
-                tracing::warn!("members of the node's group have no API token until the next start: {problem}");
+                tracing::warn!(
+                    "members of the node's Unix group have no API token until the daemon restarts: {problem}"
+                );
                 Ok(())
             }
         }

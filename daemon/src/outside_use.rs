@@ -18,7 +18,7 @@ pub(crate) async fn report(meter: OutsideMeter, always_lent: Quantity, agent: Ag
     while let Ok(has_notice) = agent.read(|managers, _| managers.rear.lending().notice.is_some()).await {
         let report = if has_notice {
             let reading = running.get_or_insert_with(|| meter.clone()).read().await;
-            tracing::debug!(?reading, "measured the use by other programs");
+            tracing::debug!(?reading, "measured the resource usage of programs outside Tombolo");
             reading.map(|reading| report_of(reading, always_lent))
         } else {
             running.take().map(|_| OutsideUse::default())

@@ -108,7 +108,7 @@ async fn pods_without_a_request_share_the_storage_of_their_contract() {
         let args = ["submit", file.to_str().unwrap(), "--contract", text(&contract, "contract")];
         ids.push(text(&consumer.json(&args).await.unwrap(), "id").to_owned());
     }
-    let is_ended = |intent: &Value| intent.to_string().contains("exceeded their storage limit of 600Mi");
+    let is_ended = |intent: &Value| intent.to_string().contains("combined storage limit of 600Mi");
     consumer.until("/v1/intents", |all| rows(all).iter().any(is_ended)).await.unwrap();
     running(consumer, &ids[0]).await;
     // The order of their measurements decides which of the large ones ends.

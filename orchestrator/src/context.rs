@@ -38,15 +38,15 @@ impl TimerKey for Timer {
             TimerKind::EndOfWait => "end of the wait for capacity",
             TimerKind::Replica(_) => "next search for a place",
             TimerKind::Stable(_) => "check whether a replica is stable",
-            TimerKind::IdleData => "expiry of kept data, or next order to keep it",
+            TimerKind::IdleData => "expiry of kept data, or next request to keep it",
             TimerKind::Move => "next step of a move",
-            TimerKind::Visits => "next order for access to volumes",
+            TimerKind::Visits => "next request for access to volumes",
             TimerKind::Proposal => "end of the wait for providers to agree to a change",
             TimerKind::Schedules => "next run of a schedule",
             TimerKind::Drained => "stop of removed replicas",
             TimerKind::Accounts => "next request for an account",
             TimerKind::Job => "next check of a job",
-            TimerKind::Slots => "check of the slots that wait",
+            TimerKind::Slots => "check of a job's waiting task slots",
             TimerKind::Starts => "check whether providers have started the replicas",
         }
     }

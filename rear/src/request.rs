@@ -437,8 +437,10 @@ fn explained(refusal: Refusal, need: &Resources, ordered: &Resources) -> Refusal
     });
     let Some(resource) = rounded.filter(|_| !refusal.is_eviction()) else { return refusal };
     let (needed, amount) = (need.of(resource), ordered.of(resource));
-    let text =
-        format!("{text} ({resource} {needed} is needed, and {amount} is the smallest part on offer that covers it)");
+    let text = format!(
+        "{text} (the request for {resource} {needed} was rounded up to {amount}, the next size that the offer \
+         allows)"
+    );
     let mut explained = Refusal::new(refusal.code(), text);
     explained.retry_after = refusal.retry_after;
     explained

@@ -172,7 +172,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
              its most recent finished attempt")
         .get(Operate, "/v1/intents/{id}/results", jobs::results, "The result of each finished attempt to run a job's tasks")
         .get(Operate, "/v1/intents/{id}/results/{digest}", jobs::archive, "Downloads a task's result archive")
-        .get(Operate, "/v1/intents/{id}/scattered", jobs::scattered, "The paths in a job's input that are only sent to their own tasks")
+        .get(Operate, "/v1/intents/{id}/scattered", jobs::scattered, "A job's scattered input paths, each of which is only sent to the tasks whose value names it")
         .get(Operate, "/v1/intents/{id}/stored", jobs::stored, "Lists a job's checkpoints, and any missing or damaged results")
         .get(Operate, "/v1/intents/{id}/checkpoints/{task}", jobs::checkpoint, "A task's latest checkpoint, as tar")
         .get(

@@ -80,7 +80,10 @@ pub(crate) async fn list(state: State) -> Result<Page<Vec<Revision>>, Problem> {
 
 /// Returns where container tools find the library, and how they log in.
 pub(crate) async fn login(state: State) -> Answer<LibraryLogin> {
-    let login = state.library()?.login().ok_or_else(|| Problem::not_found("the library has no registry yet"))?;
+    let login = state
+        .library()?
+        .login()
+        .ok_or_else(|| Problem::not_found("the library's container registry hasn't started yet"))?;
     let hub_token = Some(login.hub_token());
     let Login { address, user, token } = login.clone();
     Ok(axum::Json(LibraryLogin { registry: address.to_string(), user: user.to_owned(), token, hub_token }))

@@ -42,7 +42,10 @@ pub(super) async fn restart(state: State) -> Answer<DaemonProcess> {
 }
 
 fn control(state: &State) -> Result<&ProcessControl, Problem> {
-    let here =
-        state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no process of its own"))?;
+    let here = state
+        .0
+        .surroundings
+        .as_ref()
+        .ok_or_else(|| Problem::not_found("this node isn't running as a separate daemon process"))?;
     Ok(&here.control)
 }

@@ -185,7 +185,8 @@ pub(crate) async fn share(state: State, Path(zone): Path<String>, Json(body): Js
 pub(crate) async fn share_all(state: State, Json(body): Json<ShareBody>) -> Answer<Done> {
     if body.guaranteed.is_some() {
         return Err(Problem::malformed(
-            "capacity can only be guaranteed in a single zone: share that zone by name, and set the guarantee in that command",
+            "capacity can only be guaranteed for one zone at a time: share a zone by name, and set the guarantee in \
+             that command",
         ));
     }
     let limit = body.limit.as_ref().map(|limit| limit.or(Quota::UNLIMITED));

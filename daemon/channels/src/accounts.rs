@@ -89,7 +89,7 @@ impl Accounts {
                     Event::AccountOpened { request, ports }
                 }
                 Err(error) => {
-                    tracing::debug!(?on, service = workload, %error, "cannot get the account at a service");
+                    tracing::debug!(?on, service = workload, %error, "cannot get the credentials for a purchased service");
                     Event::AccountFailed { request }
                 }
             };

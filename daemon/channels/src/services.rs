@@ -171,7 +171,7 @@ impl ServiceNetwork {
         };
         let (ended, has_learned) = tokio::join!(receiving, for_latest(latest, store));
         if let Err(refusal) = ended {
-            tracing::debug!(%contract, workload, %refusal, "cannot follow the services of a workload");
+            tracing::debug!(%contract, workload, %refusal, "cannot get updates about the services that a workload can reach");
         }
         has_learned
     }

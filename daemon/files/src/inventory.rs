@@ -84,7 +84,8 @@ pub const ENTRIES: &[Entry] = {
             "authorities.pem",
             Credential,
             Felt(
-                "partners' renewed certificates from the authorities that this file listed are no longer accepted automatically",
+                "renewed partner certificates are no longer accepted automatically from the certificate authorities \
+                 listed in this file",
             ),
         ),
         entry(ledger::store::TABLES, Own, Rebuilt),

@@ -240,7 +240,9 @@ impl Book {
 
     fn entry(&self, id: &IntentId) -> Result<&Entry, Failure> {
         self.open.get(id).ok_or_else(|| match self.ended.contains(id) {
-            true => Failure::Ended(format!("transaction {id} has expired, failed or lost its node: reserve again")),
+            true => {
+                Failure::Ended(format!("transaction {id} has expired, failed or lost its virtual node: reserve again"))
+            }
             false => unknown_transaction(),
         })
     }

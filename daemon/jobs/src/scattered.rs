@@ -97,7 +97,8 @@ impl Scattered {
         if needed > storage {
             let needed = Quantity::bytes(needed.next_multiple_of(1 << 20));
             return Err(format!(
-                "the task's input files need {needed} of disk space, apart from all other files: retry with a larger --disk"
+                "the task's input files need {needed} of disk space, not counting any other files: retry with a \
+                 larger --disk"
             ));
         }
         Ok(parts)

@@ -55,7 +55,7 @@ impl Library {
                 Ok(Err(error)) => Err(error),
             };
             if let Err(error) = result {
-                return tracing::debug!(?reader, %error, "a stream to the library broke");
+                return tracing::debug!(?reader, %error, "a client's connection to the library failed");
             }
         }
     }

@@ -163,7 +163,7 @@ pub struct Properties {
     pub additional: BTreeMap<String, String>,
 }
 
-/// A location.
+/// The geographical location of an offer's capacity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Location {
     /// Degrees north, as a decimal string.

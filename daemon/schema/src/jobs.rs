@@ -54,7 +54,7 @@ pub struct Tasks {
     pub shares_logins: bool,
 }
 
-/// A task that runs.
+/// A task that is currently running.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RunningTask {
     /// The task's number.
@@ -149,7 +149,7 @@ pub struct TaskResult {
     pub notes: Vec<String>,
 }
 
-/// The parts of a job's input that are only sent to their own tasks.
+/// A job's scattered input paths, each of which is only sent to the tasks whose value names it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ScatteredInput {
     /// The tasks' values, as paths in the working folder; empty unless the job scatters files.

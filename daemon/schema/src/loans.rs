@@ -41,7 +41,7 @@ impl LoanBody {
     }
 }
 
-/// A borrower of a machine.
+/// The loan of a machine to one borrower or pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Loan {

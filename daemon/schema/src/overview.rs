@@ -15,7 +15,7 @@ pub struct Map {
     pub domains: Vec<MapDomain>,
 }
 
-/// A node on the map.
+/// A node, as returned by `GET /v1/map`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MapNode {
@@ -36,7 +36,7 @@ pub struct MapNode {
     pub free_millicores: u64,
 }
 
-/// A partner on the map.
+/// A partner domain, as returned by `GET /v1/map`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MapDomain {
     /// Your name for the partner.

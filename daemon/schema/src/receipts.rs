@@ -69,7 +69,7 @@ pub struct SignedUse {
     pub borrowed: SignedHours,
 }
 
-/// Reserved capacity multiplied by time, and its price.
+/// The usage recorded in a receipt (reserved capacity multiplied by time), and its price.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SignedHours {

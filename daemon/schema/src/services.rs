@@ -17,7 +17,7 @@ pub struct IntentServices {
     pub ports: Vec<PublishedPort>,
 }
 
-/// A service.
+/// One of an intent's services, such as a service in a compose file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct IntentService {
     /// The service's name.

@@ -156,7 +156,7 @@ pub struct PeerSupernode {
     pub connected: bool,
 }
 
-/// A federation of the node's domain.
+/// A federation that involves this node's domain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FederationState {
     /// The federation's name.

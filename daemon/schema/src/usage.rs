@@ -60,7 +60,7 @@ pub struct ReplicaUsage {
     pub reserved_memory_bytes: u64,
 }
 
-/// The resource usage of an intent at one time.
+/// The resource usage of an intent at one point in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UsagePoint {
@@ -72,7 +72,7 @@ pub struct UsagePoint {
     pub memory_bytes: u64,
 }
 
-/// The allocated capacity of this node at one time.
+/// The allocated capacity of this node at one point in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct NodePoint {
     /// The time, in milliseconds since 1970.

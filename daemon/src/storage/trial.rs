@@ -40,7 +40,10 @@ impl Trial {
         // In the daemon's group, the signals of a terminal would end it like a crash.
         command.process_group(0);
         let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
-        child.inspect_err(|error| tracing::debug!(%error, "cannot start a reader of the tables")).ok().map(Self)
+        child
+            .inspect_err(|error| tracing::debug!(%error, "cannot start the process that checks the database tables"))
+            .ok()
+            .map(Self)
     }
 
     /// Waits for the process, and returns the checksums that it has found.

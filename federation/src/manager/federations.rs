@@ -105,12 +105,12 @@ impl Manager {
             let is_valid =
                 |former: Option<&FormerMember>| is_valid(former.filter(|it| it.at_once || !membership.is_pool));
             if is_member && is_valid(membership.former_members.get(partner)) {
-                Some("it is no longer a member of this domain's federation")
+                Some("the partner is no longer a member of this domain's federation")
             } else if !is_member
                 && membership.members.contains_key(partner)
                 && is_valid(membership.former_members.get(&me))
             {
-                Some("this domain is no longer a member of its federation")
+                Some("this domain is no longer a member of the partner's federation")
             } else if is_member && membership.statute.closed {
                 Some("this domain's federation allows new contracts only between its members")
             } else {

@@ -117,7 +117,10 @@ impl Ports {
         if self.0.iter().skip(MAX_PORTS).any(|port| port.is_served && port.protocol.is_tcp()) {
             at.refuse(format!("Services target more than {MAX_PORTS} of its ports: remove some"));
         }
-        at.note(format!("left out: the ports {}, since a workload has at most {MAX_PORTS}", left_out.join(", ")));
+        at.note(format!(
+            "left out: the ports {}, since a workload can have at most {MAX_PORTS} ports",
+            left_out.join(", ")
+        ));
         self.0.truncate(MAX_PORTS);
     }
 

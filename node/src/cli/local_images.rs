@@ -173,8 +173,8 @@ impl Plan {
         }
         for name in pinned.keys() {
             terminal::eprint_line(&format!(
-                "note: this build of your local image {0} will only run on this node; to allow other nodes, name \
-                 the image as docker-daemon:{0}",
+                "note: this build of your local image {0} will only run on this node; to run it on other nodes too, \
+                 specify the image as docker-daemon:{0}",
                 name.cell()
             ));
         }

@@ -110,8 +110,8 @@ pub(crate) enum NodeCommand {
     Drain(DrainArgs),
     /// Permanently remove this node, with its containers, volumes, images, service and files
     ///
-    /// Lists whose data would be deleted, and asks first. Anything that the node didn't create is left alone. If the
-    /// command is interrupted, run it again.
+    /// Lists the owners whose data would be deleted, and asks for confirmation. Anything that the node didn't create
+    /// is left alone. If the command is interrupted, run it again.
     Remove(RemoveArgs),
 }
 

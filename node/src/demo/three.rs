@@ -16,7 +16,7 @@ partners = ["alpha"]
 pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcome> {
     printer.title(
         "Story 3: two domains",
-        "Supernodes SC and SP stand between the domains. Each hop has its own contract.",
+        "Supernodes SC and SP link the two domains. Each hop from consumer to provider has its own contract.",
     )?;
     let consumer_supernode = sandbox.create_domain_as("sc", "alpha", "supernode", "").await?;
     let provider_supernode = sandbox.create_domain_as("sp", "beta", "supernode", EXPOSE).await?;

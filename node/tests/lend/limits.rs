@@ -23,7 +23,7 @@ async fn each_option_changes_one_amount_and_a_whole_limit_names_what_it_lifts() 
     assert_eq!(limit(&["--cpu", "unlimited"]).await, json!({ "memory": "1Gi", "gpu": "0" }));
     assert_eq!(limit(&["--storage", "all"]).await, json!({ "memory": "1Gi", "gpu": "0" }));
     let replaced = ben.0.command(&["lend", "--limit", "gpu=1"]).await.unwrap();
-    assert!(replaced.stderr.contains("lifts memory 1Gi\n"), "{replaced:?}");
+    assert!(replaced.stderr.contains("removes the limit of memory 1Gi\n"), "{replaced:?}");
     assert_eq!(limit(&[]).await, json!({ "gpu": "1" }));
 }
 

@@ -170,7 +170,7 @@ pub(crate) fn key(intent: IntentId, number: u32) -> Vec<u8> {
 /// If it names no row of a job.
 pub(crate) fn task_row_of(key: &[u8]) -> Result<(IntentId, u32), RecordError> {
     let parts = key.split_first_chunk().and_then(|(id, number)| Some((*id, <[u8; 4]>::try_from(number).ok()?)));
-    let why = || format!("a key of {} bytes does not name a row of a job", key.len());
+    let why = || format!("the stored key has the wrong length ({} bytes) for a job's record", key.len());
     let (id, number) = parts.ok_or_else(|| RecordError { table: Table::Tasks.name(), why: why() })?;
     Ok((IntentId(id), u32::from_be_bytes(number)))
 }

@@ -69,8 +69,8 @@ impl Rollout {
         if set.intent().within.is_some() || set.buys_capacity() || intent.within.is_some() {
             return Err(Refusal::new(
                 Code::Malformed,
-                "an intent that buys capacity for others, or uses such capacity, can't be changed: submit a new \
-                 one",
+                "an intent that buys capacity for other intents, or uses such capacity, can't be changed: submit a \
+                 new one",
             ));
         }
         check_undivided(set, intent)?;

@@ -44,7 +44,8 @@ impl Unmet {
                 return ability(format!("can't {}", describe(word)), remedy(word, offer).to_owned());
             }
             _ if Home::is_filter(filter) => {
-                let problem = "can't reach the application's other services, which must all run in one cluster or all on machines";
+                let problem = "can't reach the application's other services, which must all run in one cluster or all \
+                    on standalone machines";
                 return ability(problem.to_owned(), "use `tombolo move` to move them together".to_owned());
             }
             // This filter comes from the image, and the next one from `where`.
@@ -104,12 +105,12 @@ fn describe(word: &str) -> String {
     let known = match word {
         CONTAINERS => "run containers",
         COMPONENTS => "run WebAssembly",
-        WORKERS => "run jobs with files or values",
+        WORKERS => "run jobs with files or --each values",
         WORKERS_2 => "run jobs with --scatter, --stdin, --out-file or CSV columns",
         COMPOSE => "run the services of compose files",
         ALL_PORTS => "connect services to each other on all ports",
         NO_VOLUMES => "keep persistent volumes",
-        NO_ROOT => "fill the volumes of compose services",
+        NO_ROOT => "copy initial files into the volumes of compose services",
         UDP => "forward UDP ports",
         library::IMAGES => "pull images from your library",
         library::FILES => "fetch files from your library",

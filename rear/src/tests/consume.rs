@@ -168,8 +168,7 @@ fn refusal_explains_a_rounded_amount() {
     n.handle(refused(order.key, Code::Unavailable, "cpu: 1500m wanted, 1 available"));
     n.handle(discovered());
     let text = refusal_text(&n.handle(found(vec![])));
-    let why =
-        "cpu: 1500m wanted, 1 available (cpu 1200m is needed, and 1500m is the smallest part on offer that covers it)";
+    let why = "cpu: 1500m wanted, 1 available (the request for cpu 1200m was rounded up to 1500m, the next size that the offer allows)";
     assert!(text.ends_with(why), "{text}");
 }
 

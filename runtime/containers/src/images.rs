@@ -211,7 +211,7 @@ impl Images {
     async fn remove_former(&self, image: &str, ids: &BTreeSet<String>, present: Option<&String>) {
         for id in ids.iter().filter(|id| present != Some(id)) {
             if let Err(error) = self.docker.remove_image(id, None::<RemoveImageOptions>, None).await {
-                tracing::debug!(image, id, %error, "cannot remove a former image of a tag");
+                tracing::debug!(image, id, %error, "cannot remove an old image whose tag now points to another image");
             }
         }
     }

@@ -74,7 +74,7 @@ impl Routes {
             Ok(address) => Some(address),
             Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => return Err(error),
             Err(error) => {
-                tracing::info!(from = self.id, to = id, %error, "cannot link two pods, so the daemon forwards their connections");
+                tracing::info!(from = self.id, to = id, %error, "cannot connect two pods directly, so the daemon forwards their connections");
                 None
             }
         };

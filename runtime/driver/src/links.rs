@@ -133,7 +133,7 @@ where
             }
             Err(error) => {
                 // Usually too many files are open, which lasts a while.
-                tracing::debug!(%error, "cannot accept a connection of a pod");
+                tracing::debug!(%error, "cannot accept a connection from a pod");
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
         }

@@ -32,7 +32,7 @@ pub(super) async fn follow(cluster: Arc<Cluster>, name: String, addresses: watch
             Ok(Some(_)) => continue,
             Ok(None) => return,
             Err(error) => {
-                tracing::debug!(%error, "the watch of this node's Service was interrupted");
+                tracing::debug!(%error, "the cluster's updates about this node's Service were interrupted");
                 continue;
             }
         };

@@ -50,7 +50,7 @@ impl Cluster {
         let uri = format!("/api/v1/namespaces/{namespace}/pods/{name}/{part}?{query}");
         let request = request(uri, call.upgrade).map_err(|_| CallError::Invalid)?;
         let response = self.client.send(request).await.map_err(|error| {
-            tracing::debug!(name, part, error = message(&error), "cannot pass on a call to a pod");
+            tracing::debug!(name, part, error = message(&error), "cannot forward a request to a pod");
             CallError::Unavailable
         })?;
         let status = response.status();

@@ -71,7 +71,7 @@ pub(super) async fn follow(cluster: Arc<Cluster>, mut devices: watch::Receiver<O
                 },
                 Ok(Some(Event::Delete(pod))) => drop(requests.remove(&key(&pod))),
                 Ok(None) => return,
-                Err(error) => tracing::debug!(%error, "the watch of requests was interrupted"),
+                Err(error) => tracing::debug!(%error, "the cluster's updates about pods' resource requests were interrupted"),
             },
             event = nodes.try_next() => match event {
                 Ok(Some(Event::Init)) => listed.clear(),
@@ -83,7 +83,7 @@ pub(super) async fn follow(cluster: Arc<Cluster>, mut devices: watch::Receiver<O
                 }
                 Ok(Some(Event::Delete(node))) => drop(known.remove(&node.name_any())),
                 Ok(None) => return,
-                Err(error) => tracing::debug!(%error, "the watch of machines was interrupted"),
+                Err(error) => tracing::debug!(%error, "the cluster's updates about its machines were interrupted"),
             },
             Ok(()) = devices.changed() => {}
             Ok(()) = liqo.changed() => {}

@@ -31,7 +31,11 @@ impl Cluster {
         let path = format!("/apis/metrics.k8s.io/v1beta1/namespaces/{namespace}/pods/{name}");
         let request = Request::get(path).body(Vec::new()).map_err(|_| CallError::Invalid)?;
         let metrics = self.client.request::<PodMetrics>(request).await.map_err(|error| {
-            tracing::debug!(name, error = message(&error), "the cluster doesn't tell the usage of a pod");
+            tracing::debug!(
+                name,
+                error = message(&error),
+                "cannot get a pod's resource usage from the cluster's metrics API"
+            );
             CallError::Unavailable
         })?;
         let usage = serde_json::to_vec(&of(metrics)).map_err(|_| CallError::Invalid)?;

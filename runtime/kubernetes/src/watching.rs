@@ -111,7 +111,7 @@ impl Pods {
                 Ok(Some(Event::Delete(pod))) => self.set(&key_of(&pod), None),
                 Ok(None) => return,
                 // The stream goes on after a pause.
-                Err(error) => tracing::debug!(%error, "the watch of pods was interrupted"),
+                Err(error) => tracing::debug!(%error, "the cluster's updates about pods were interrupted"),
             }
         }
     }

@@ -83,7 +83,7 @@ where
     let mut connection = Connection::start(stream, accepted, Purpose::Command, &[]).await;
     let expected = expected(wanted, accepted);
     let Ok(Some(streams)) = tokio::time::timeout(OPEN_TIMEOUT, opened(&mut connection, &expected)).await else {
-        tracing::debug!("a client has not opened the streams of its command");
+        tracing::debug!("a client did not open its command's input and output streams in time");
         return;
     };
     let id = |role: &str| streams.get(role).copied();

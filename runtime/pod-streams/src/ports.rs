@@ -64,7 +64,11 @@ where
                 let written = match writing.as_mut().now_or_never() {
                     Some(written) => written,
                     // Nobody reads these bytes before the client opens the other stream, which would have to wait behind them.
-                    None if is_half => return tracing::debug!("a client has not opened both streams of a connection"),
+                    None if is_half => {
+                        return tracing::debug!(
+                            "a client opened only one of the two streams that port forwarding needs"
+                        );
+                    }
                     None => writing.await,
                 };
                 if written.is_err() {

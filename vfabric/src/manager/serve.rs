@@ -355,7 +355,8 @@ impl Manager {
     /// Handles the remote party's Close, on either side; the contract itself ends by RELEASE.
     fn handle_close(&mut self, cx: &mut Context<'_>, ticket: Ticket, contract: ContractId) {
         if self.peerings.contains_key(&contract) {
-            let refusal = Refusal::new(Code::Closed, "the provider has closed the peering");
+            let refusal =
+                Refusal::new(Code::Closed, "the provider has closed the connection (peering) for this contract");
             self.give_up(cx, contract, refusal);
         } else if let Ok(allocation) = self.open_allocation(contract) {
             self.stop_all(cx, allocation, Keep::Wanted);

@@ -136,7 +136,7 @@ impl Networks {
     /// Sends a request on a new stream. Returns the response and the stream, unless the node refuses.
     async fn send(&self, hop: &Hop) -> Result<(Response, Box<dyn Stream>), Refusal> {
         let sent = timeout(hop.timeout.to_std(), self.exchange(hop)).await.unwrap_or(Err(Failure::Timeout));
-        Ok(sent.inspect_err(|failure| tracing::debug!(to = %hop.to, %failure, "a request in a network failed"))?)
+        Ok(sent.inspect_err(|failure| tracing::debug!(to = %hop.to, %failure, "a request to another node in a federation's network failed"))?)
     }
 
     async fn exchange(&self, hop: &Hop) -> Result<(Response, Box<dyn Stream>), Failure> {

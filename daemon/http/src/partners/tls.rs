@@ -134,9 +134,9 @@ async fn report_caller(partners: &Recognition, refused: Unrecognised) {
         move |managers: &Managers, _: Time| Some(managers.federation.interconnect().link(&partner)?.name().to_owned());
     let Ok(Some(name)) = partners.agent.read(name).await else { return };
     let text = format!(
-        "a caller using this partner's names was refused: its certificate is not the expected one, and {}. Anybody can \
-         put those names in a certificate, so if the partner has a new certificate, get the fingerprint from its \
-         operator, and run 'tombolo partner certificate {name} FINGERPRINT'",
+        "a caller claiming to be this partner was refused: its certificate is not the expected one, \
+         and {}. Anybody can put any name in a certificate, so if the partner has a new certificate, get the \
+         fingerprint from its operator, and run 'tombolo partner certificate {name} FINGERPRINT'",
         refused.why
     );
     partners.report(partner, GatewayReport::RefusedCaller(text)).await;

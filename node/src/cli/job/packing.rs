@@ -107,7 +107,7 @@ impl Input {
             notes.extend(values.lists.iter().filter_map(|list| scattering::mismatch(&scattered, list)));
             anyhow::ensure!(
                 needs_storage || bytes < component.workload.resources.storage.to_units(),
-                "each slot needs {} of disk space for its input alone: raise --disk, or omit it",
+                "the input files alone need {} of disk space wherever a task runs: raise --disk, or omit it",
                 size(bytes)
             );
         }

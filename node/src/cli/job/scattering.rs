@@ -28,7 +28,8 @@ pub(super) fn take(listing: &mut Listing, paths: &BTreeSet<PathBuf>) -> anyhow::
     for link in listing.files.iter().filter(|file| file.path.is_symlink()) {
         ensure!(
             !link.path.canonicalize().is_ok_and(|target| is_named(link) || affected.contains(&*target)),
-            "scattering could separate the link {} from its target: pass --follow-links, or list it in .tomboloignore",
+            "scattering could separate the link {} from its target: pass --follow-links, or list the link in \
+             .tomboloignore",
             link.name.display()
         );
     }
@@ -52,7 +53,8 @@ pub(super) fn mismatch(files: &[File], list: &List) -> Option<String> {
         list.values.iter().find(|value| as_path(value).is_some_and(|path| below(files, &path).is_empty() != is_path))
     };
     Some(format!(
-        "only the tasks with the value '{}' get the files at that path, and '{}' names no files",
+        "the task value '{}' is an input path, so its files are only sent to tasks with that value; the value '{}' \
+         matches no input files",
         first(true)?,
         first(false)?
     ))

@@ -83,8 +83,9 @@ impl AvailabilityArgs {
         }
         if is_first && self.notice.is_none() && !node.can_be_supernode() {
             terminal::eprint_line(&format!(
-                "note: borrowers now get {DEFAULT_NOTICE} to shut down their workloads when you need this machine, \
-                 even if your supernode has already lent the machine: pass --notice none to never preempt borrowers"
+                "note: borrowers now get {DEFAULT_NOTICE} to shut down their workloads when you need this machine. \
+                 This also applies if your supernode has already lent the machine. Pass --notice none to never \
+                 preempt borrowers"
             ));
         }
         Ok(())

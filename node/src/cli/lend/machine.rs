@@ -115,8 +115,8 @@ pub(super) async fn offer_machine(settings: &mut Settings, data: &DataDir, clien
     }
     if settings.is_read_only {
         terminal::eprint_line(&format!(
-            "note: borrowers can't run containers, because {} is read-only. To allow them, add \"{RUNTIME}\" to \
-             `runtimes` in [vfabric] and in each offer wherever that file is managed, and restart the node",
+            "note: borrowers can't run containers, because {} is read-only. To allow them, edit that file wherever it \
+             is managed: add \"{RUNTIME}\" to `runtimes` in [vfabric] and in each offer, and restart the node",
             settings.path.display()
         ));
         return Ok(());

@@ -42,8 +42,8 @@ pub(super) fn one(all: &[Volume], name: &str) -> anyhow::Result<Volume> {
     match own.into_iter().filter(|it| wanted.is_none_or(|wanted| it.names().1 == wanted)).collect::<Vec<_>>()[..] {
         [volume] => Ok(volume.clone()),
         [] => bail!(
-            "there is no volume '{name}': {application} has {names}; a volume that you have just added or deleted only appears once \
-             its service starts"
+            "there is no volume '{name}': {application} has {names}; if you have just added or deleted this volume, \
+             start its service to create it"
         ),
         _ => bail!("{application} has several volumes: choose one of {names}"),
     }

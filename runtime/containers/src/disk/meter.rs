@@ -36,7 +36,7 @@ impl Excess {
                 (
                     Cause::DiskLimit,
                     format!(
-                        "the pods of its contract together exceeded their storage limit of {storage}: request more \
+                        "the pods under its contract exceeded their combined storage limit of {storage}: request more \
                          storage"
                     ),
                 )

@@ -98,7 +98,7 @@ impl PodTask {
             }
         };
         if timeout(LAST_MEASURE_TIMEOUT, measuring).await.is_err() {
-            tracing::debug!(id = spec.id, "the volumes were not measured in time for a stop");
+            tracing::debug!(id = spec.id, "timed out measuring a pod's volumes before stopping the pod");
         }
     }
 
