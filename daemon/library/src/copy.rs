@@ -13,7 +13,7 @@ use rear_proto::{
     library::{Blob, ItemName, LibraryAnswer, LibraryRequest, MAX_PIECE},
 };
 use runtime::Stream;
-use tokio::{io::AsyncReadExt as _, time::timeout};
+use tokio::{io::AsyncReadExt as _, sync::SemaphorePermit, time::timeout};
 
 use super::{
     Library,
@@ -22,7 +22,7 @@ use super::{
 };
 
 /// The most pieces under way at once.
-const STREAMS: usize = 8;
+pub(super) const STREAMS: usize = 8;
 /// More pieces are under way if each arrives within this time, and fewer if it takes longer than `SLOW_PIECE`. After a crash,
 /// unfinished pieces arrive again, which then takes seconds on any line.
 const QUICK_PIECE: Span = Span::secs(2);
@@ -45,6 +45,11 @@ pub(super) trait Source: Send + Sync {
     /// # Errors
     /// If the node can't be reached, or has no library.
     async fn open(&self) -> Result<Box<dyn Stream>, Refusal>;
+
+    /// Waits until another piece may be requested, if the copies of several blobs share a limit.
+    async fn turn(&self) -> Option<SemaphorePermit<'_>> {
+        None
+    }
 }
 
 /// A supernode of a partner, or of this domain.
@@ -101,6 +106,8 @@ impl Library {
             let free = streams.saturating_sub(running.len()) as u64;
             running.extend(copy.missing(free).into_iter().map(|piece| self.copy_piece(source, item, &copy, piece)));
             match running.next().await {
+                // On a fast link, more streams only take CPU time from the hashing, which would then finish long after the transfer.
+                Some(Ok(_)) if streams > 1 && copy.is_hashing() => streams = (streams - 1).max(2),
                 Some(duration) => streams = next_streams(streams, duration?),
                 // The last write of an interrupted copy keeps its pieces until it ends.
                 None if copy.received() < blob.size => tokio::time::sleep(WRITE_PAUSE).await,
@@ -118,6 +125,7 @@ impl Library {
         copy: &Arc<Copy>,
         piece: Piece,
     ) -> Result<Span, Refusal> {
+        let _turn = source.turn().await;
         let began = self.0.clock.read();
         let result = self.receive_piece(source, item, copy, piece).await;
         if result.is_err() {

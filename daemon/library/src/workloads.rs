@@ -13,6 +13,7 @@ use blob_store::{
     Store,
     manifest::{FileName, Kind, Manifest},
 };
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kernel::{ContractId, Digest, Key};
 use orchestrator::intent::Worker;
 use parking_lot::Mutex;
@@ -22,16 +23,19 @@ use rear_proto::{
     local::Placement,
 };
 use runtime::{RegistryAccess, StoredImage, Stream};
-use tokio::sync::SetOnce;
+use tokio::sync::{Semaphore, SemaphorePermit, SetOnce};
 use vfabric::messages::Instance;
 
 use super::{
     Library,
     allowances::{Blobs, Claimant, Claims, FileLimits},
-    copy::{Source, fetch_manifest, parse},
+    copy::{STREAMS, Source, fetch_manifest, parse},
     logins, on_disk, platforms,
     proofs::Holders,
 };
+
+/// The layers or archives that a workload gets at once. Each is hashed on one core, and starts with a single stream.
+const BLOBS_AT_ONCE: usize = 3;
 
 /// The libraries of the customers whose workloads run here.
 #[async_trait::async_trait]
@@ -66,12 +70,18 @@ struct Customer<'a> {
     claimant: Claimant,
     /// The same for all its contracts; `None` if it can't be told from the other customers of a relay.
     id: Option<Key>,
+    /// Leaves most of the contract's streams for other requests.
+    pieces: Semaphore,
 }
 
 #[async_trait::async_trait]
 impl Source for Customer<'_> {
     async fn open(&self) -> Result<Box<dyn Stream>, Refusal> {
         self.customers.open_library(self.contract, &self.claimant.instance.workload).await
+    }
+
+    async fn turn(&self) -> Option<SemaphorePermit<'_>> {
+        self.pieces.acquire().await.ok()
     }
 }
 
@@ -171,7 +181,13 @@ impl Parts {
             Some((contract, claimant, managers.contract.end_customer(&contract)))
         });
         let sold = sold.await.map_err(|_| Refusal::from(Code::Unavailable))?;
-        Ok(sold.map(|(contract, claimant, id)| Customer { customers: &*self.customers, contract, claimant, id }))
+        Ok(sold.map(|(contract, claimant, id)| Customer {
+            customers: &*self.customers,
+            contract,
+            claimant,
+            id,
+            pieces: Semaphore::new(STREAMS),
+        }))
     }
 
     /// Makes sure that all blobs of a revision are here, and that the workload's customer has them. Returns the manifest for
@@ -206,13 +222,15 @@ impl Parts {
         let blobs =
             Arc::new(manifest.blobs().into_iter().map(|(digest, size)| Blob { digest, size }).collect::<Vec<_>>());
         self.show_progress(key, &blobs);
-        for &blob in &*blobs {
+        let customer = customer.as_ref();
+        let get = |blob: Blob| async move {
             self.library.check_blob(blob.digest).await;
-            match &customer {
-                None => self.library.bring(item, blob).await?,
-                Some(customer) => self.receive(customer, item, blob).await?,
+            match customer {
+                None => self.library.bring(item, blob).await,
+                Some(customer) => self.receive(customer, item, blob).await,
             }
-        }
+        };
+        stream::iter(blobs.to_vec()).map(Ok).try_for_each_concurrent(BLOBS_AT_ONCE, get).await?;
         Ok((digest, manifest))
     }
 

@@ -62,6 +62,7 @@ pub(crate) async fn measure_growth(program: &Path) -> anyhow::Result<Vec<Row>> {
             anyhow::Ok(vec![
                 Row::beside("a new input of 3 GB, beside one of 300 MB", large[0], small[0], 10.0),
                 Row::beside("the same, unchanged", large[1], small[1], 10.0),
+                Row::beside("for comparison, a local copy of each", large[2], small[2], 10.0),
                 Row::beside("20,000 tasks with a file each, beside 2,000", many, few, 10.0),
             ])
         };

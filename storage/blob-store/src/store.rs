@@ -5,7 +5,8 @@ use std::{
     io::{self, Read},
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, mpsc},
+    thread,
 };
 
 use kernel::{Digest, Time};
@@ -17,12 +18,15 @@ use crate::{
     folders::{self, Folders},
     scan,
     state::{KnownBlob, LastUse, State},
+    unfinished::UploadId,
 };
 
 /// Bytes in a piece of a copy: small enough to repeat after a failure, and large enough for a request and a sync each.
 const PIECE: u64 = 16 << 20;
 /// Bytes that [`Store::add`] reads at once.
 const BLOCK: usize = 256 << 10;
+/// Enough to keep the hashing thread busy while the file is synced.
+const UNHASHED_BLOCKS: usize = 24;
 /// Everybody may read a blob, because workloads run as other users. Nobody may change it.
 const READ_ONLY: u32 = 0o444;
 
@@ -115,21 +119,38 @@ impl Store {
     }
 
     /// Stores the content of a reader, such as a local file or the bytes of a manifest.
-    pub fn add(&self, mut content: impl Read, now: Time) -> Result<Blob, StoreError> {
+    pub fn add(&self, content: impl Read, now: Time) -> Result<Blob, StoreError> {
         let id = self.begin_upload(now)?;
         // Reading can take hours, so `now` says nothing about the later bytes.
-        let mut copy = || {
+        self.append_all(id, content)
+            .and_then(|()| self.end_upload(id, None, None))
+            .inspect_err(|_| self.cancel_upload(id))
+    }
+
+    /// Fills a new upload. A second thread hashes it, which can take as long as writing it.
+    fn append_all(&self, id: UploadId, mut content: impl Read) -> Result<(), StoreError> {
+        let upload = self.upload(id)?;
+        let mut prefix = upload.lock().prefix.take().unwrap_or_default();
+        thread::scope(|scope| {
+            let (written, unhashed) = mpsc::sync_channel::<Vec<u8>>(UNHASHED_BLOCKS);
+            // If the thread can't start, the file is hashed when the upload ends.
+            let _ = thread::Builder::new()
+                .spawn_scoped(scope, || unhashed.into_iter().for_each(|block| prefix.update(&block)));
             let mut block = vec![0; BLOCK];
             loop {
                 match content.read(&mut block) {
-                    Ok(0) => return self.end_upload(id, None, None),
-                    Ok(length) => self.append_at(id, None, &block[..length], None)?,
-                    Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                    Ok(0) => return Ok(()),
+                    Ok(length) => {
+                        self.append_at(id, None, &block[..length], None)?;
+                        let _ = written.send(block[..length].to_vec());
+                    }
+                    Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                     Err(error) => return Err(StoreError::Source(error)),
-                };
+                }
             }
-        };
-        copy().inspect_err(|_| self.cancel_upload(id))
+        })?;
+        upload.lock().prefix = Some(prefix);
+        Ok(())
     }
 
     /// Looks a blob up. Somebody may have deleted or shortened its file: then the store forgets it, so that it can come

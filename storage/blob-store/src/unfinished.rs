@@ -43,7 +43,8 @@ pub(crate) struct Upload {
     /// The number of bytes in the file that count.
     pub(crate) length: u64,
     /// Behind `length` only after a restart.
-    pub(crate) prefix: Prefix,
+    /// `None` while another thread does the hashing.
+    pub(crate) prefix: Option<Prefix>,
     /// The length at the last sync.
     pub(crate) saved: u64,
 }

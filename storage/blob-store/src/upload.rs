@@ -33,7 +33,7 @@ impl Store {
         let id = UploadId(rand::random());
         let path = self.folders.upload(id);
         File::create_new(&path).during("begin an upload", &path)?;
-        let upload = Arc::new(Mutex::new(Upload { length: 0, prefix: Prefix::default(), saved: 0 }));
+        let upload = Arc::new(Mutex::new(Upload { length: 0, prefix: Some(Prefix::default()), saved: 0 }));
         let known = KnownUpload { upload, reserved: 0, last_progress: Some(now), noted: None };
         self.state.lock().uploads.insert(id, known);
         Ok(id)
@@ -112,7 +112,7 @@ impl Store {
         let mut upload = upload.lock();
         let (path, size) = (self.folders.upload(id), upload.length);
         let checked = File::open(&path).and_then(|file| {
-            let checked = upload.prefix.check(&file, size, expected)?;
+            let checked = upload.prefix.get_or_insert_default().check(&file, size, expected)?;
             self.sync(id, &file)?;
             Ok(checked)
         });
@@ -136,7 +136,7 @@ impl Store {
         Ok(blob)
     }
 
-    fn upload(&self, id: UploadId) -> Result<Arc<Mutex<Upload>>, StoreError> {
+    pub(crate) fn upload(&self, id: UploadId) -> Result<Arc<Mutex<Upload>>, StoreError> {
         let state = self.state.lock();
         state.uploads.get(&id).map(|known| Arc::clone(&known.upload)).ok_or(StoreError::UnknownUpload(id))
     }
@@ -145,9 +145,11 @@ impl Store {
         let path = self.folders.upload(id);
         let mut write = || {
             let file = File::options().read(true).write(true).open(&path)?;
-            upload.prefix.read_until(&file, upload.length)?;
+            upload.prefix.as_mut().map_or(Ok(()), |prefix| prefix.read_until(&file, upload.length))?;
             file.write_all_at(bytes, upload.length)?;
-            upload.prefix.update(bytes);
+            if let Some(prefix) = &mut upload.prefix {
+                prefix.update(bytes);
+            }
             upload.length += bytes.len() as u64;
             if upload.length - upload.saved >= self.piece {
                 self.sync(id, &file)?;
@@ -192,6 +194,6 @@ pub(crate) fn restore(path: &Path, length: u64) -> KnownUpload {
     let saved = fs::read(path.with_extension(PROGRESS)).ok();
     let saved = saved.and_then(|bytes| serde_json::from_slice::<Saved>(&bytes).ok());
     let last_progress = saved.and_then(|saved| saved.last_progress);
-    let upload = Upload { length, saved: 0, prefix: Prefix::default() };
+    let upload = Upload { length, saved: 0, prefix: Some(Prefix::default()) };
     KnownUpload { upload: Arc::new(Mutex::new(upload)), reserved: length, last_progress, noted: last_progress }
 }
