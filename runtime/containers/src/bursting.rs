@@ -112,6 +112,8 @@ async fn track(engine: &Engine, runs: &CurrentRuns, all: &mut BTreeMap<String, T
             all.insert(name.clone(), container);
         }
     }
+    // A container that is stopping still uses its quota.
+    all.extend(before.into_iter().filter(|(_, it)| it.cpu_time.is_some()));
     has_changed
 }
 
