@@ -231,7 +231,7 @@ pub(crate) fn silence(Silent { node, since, until }: &Silent) -> String {
     let (now, node) = (clock::wall(), short_node_id(node));
     let lasts = now.since(*since).rounded();
     let until = until.map(|until| format!("; the workload moves in {}", now.until(until).rounded()));
-    format!("silent: {node} has not responded for {lasts}{}", until.unwrap_or_default())
+    format!("unreachable: {node} has not responded for {lasts}{}", until.unwrap_or_default())
 }
 
 /// Says where an intent is in the queue, and when it may start.
