@@ -36,6 +36,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "orchestrator",
             "manifests",
             "places",
+            "proxying",
             "kubernetes",
             "memory-cluster",
         ],
@@ -74,8 +75,9 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     ("system", &[]),
     ("places", &[]),
+    ("proxying", &[]),
     ("transport", &["kernel", "places"]),
-    ("driver", &["kernel", "rear-proto"]),
+    ("driver", &["kernel", "rear-proto", "proxying"]),
     ("wasm", &["system", "driver"]),
     ("pod-files", &["kernel", "rear-proto", "archive"]),
     ("pod-streams", &["rear-proto"]),
@@ -84,6 +86,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "containers",
         &[
+            "proxying",
             "kernel",
             "rear-proto",
             "system",
@@ -102,6 +105,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "kernel",
             "rear-proto",
             "places",
+            "proxying",
             "durable",
             "archive",
             "volume-sync",
@@ -137,6 +141,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "agent",
             "ledger",
             "places",
+            "proxying",
             "transport",
             "runtime",
             "driver",
@@ -268,6 +273,7 @@ const PURE: &[&str] = &[
 /// The crates that do I/O.
 const IO_CRATES: &[&str] = &[
     "places",
+    "proxying",
     "transport",
     "driver",
     "wasm",

@@ -94,6 +94,10 @@ impl Driver for Drivers {
         self.of(id).connect(id, port).await
     }
 
+    async fn forward(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
+        self.of(id).forward(id, port).await
+    }
+
     async fn connect_udp(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
         self.of(id).connect_udp(id, port).await
     }

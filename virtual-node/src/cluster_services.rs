@@ -139,7 +139,8 @@ impl ClusterServices {
         let number = rand::random_range(0..service.targets.len().max(1));
         match service.targets.get(number).ok_or(io::ErrorKind::ConnectionRefused)? {
             Target::Address(address) => {
-                Ok(Box::new(timeout(CONNECT_TIMEOUT, TcpStream::connect((address.as_str(), port))).await??))
+                let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect((address.as_str(), port))).await??;
+                Ok(Box::new(proxying::Socket::from(stream)))
             }
             Target::Remote { contract, workload } => self.pool.connect(*contract, workload, port).await,
         }

@@ -224,9 +224,8 @@ impl Published {
                 let Some(place) = places.enter(from.ip()).await else { continue };
                 let (context, ready) = (Arc::clone(&context), ready.borrow().clone());
                 tokio::spawn(async move {
-                    let _ = client.set_nodelay(true);
                     let displaced = place.displaced();
-                    let mut client = Seated::new(client, place);
+                    let mut client = Seated::new(proxying::Socket::from(client), place);
                     let carrying = async {
                         let mut pod = connect(&context, ready).await?;
                         copy_bidirectional(&mut client, &mut pod).await

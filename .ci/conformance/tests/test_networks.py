@@ -1,6 +1,7 @@
 """How the services of an application find each other, and whom they can't reach."""
 
 import socket
+import struct
 import threading
 from http.server import HTTPServer, SimpleHTTPRequestHandler
 
@@ -22,6 +23,19 @@ ASK = """
     client.settimeout(2)
     client.sendto(b"hello", ("echo", 5353))
     print(client.recv(100).decode())
+"""
+# Resets a connection after a "!", and records how the others end.
+SINK = """
+    import socket, struct
+    server = socket.create_server(("", 7000))
+    while True:
+        with server.accept()[0] as client, open("/tmp/ends", "a") as ends:
+            try:
+                while (text := client.recv(1)) not in (b"", b"!"):
+                    client.send(text)
+                client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", len(text), 0))
+            except ConnectionResetError:
+                print("reset", file=ends)
 """
 PROXY = "server { listen 80; resolver 127.0.0.11; set $name web; location / { proxy_pass http://$name; } }"
 DATAGRAMS = """
@@ -51,6 +65,25 @@ def test_a_service_that_is_stopping_can_still_reach_others(mira):
     eventually(lambda: mira.sh("client", "test -e /tmp/ready && echo hello | nc sink 7000"))
     mira("stop", "app", "client")
     eventually(lambda: "bye" in mira.sh("sink", "cat /tmp/got"))
+
+
+@pytest.mark.parametrize("failing", ["client", "server"])
+def test_a_broken_connection_does_not_look_complete(mira, failing):
+    mira.write("sink.py", SINK)
+    mira.submit("""
+        services:
+          sink: {image: @tools, command: python3 /sink.py, init: true, ports: [7000], volumes: [./sink.py:/sink.py:ro]}
+    """)
+    eventually(lambda: mira.sh("sink", "echo a | nc 127.0.0.1 7000"))
+    with socket.create_connection(mira.address().split(":"), timeout=60) as client:
+        assert client.send(b"a") and client.recv(1) == b"a"
+        if failing == "server":
+            client.send(b"!")
+            with pytest.raises(ConnectionResetError):
+                client.recv(1)
+            return
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    assert eventually(lambda: mira.sh("sink", "cat /tmp/ends")) == "reset"
 
 
 def test_a_port_needs_no_declaration(mira):

@@ -123,9 +123,7 @@ impl PortListener for TcpListener {
 
     async fn accept_from(&mut self) -> io::Result<(Box<dyn Stream>, IpAddr)> {
         let (local, from) = Self::accept(self).await?;
-        // Without this, small requests and responses would wait to be combined into larger packets.
-        let _ = local.set_nodelay(true);
-        Ok((Box::new(local), from.ip()))
+        Ok((Box::new(proxying::Socket::from(local)), from.ip()))
     }
 
     fn listen_beside(&self, address: SocketAddr) -> io::Result<Box<dyn PortListener>> {

@@ -201,7 +201,7 @@ impl Parts {
 
     async fn connect(&self, protocol: Protocol, instance: &str, port: u16) -> Option<Box<dyn Stream>> {
         match protocol {
-            Protocol::Tcp => self.driver.connect(instance, port).await.ok(),
+            Protocol::Tcp => self.driver.forward(instance, port).await.ok(),
             Protocol::Udp => self.driver.connect_udp(instance, port).await.ok(),
         }
     }

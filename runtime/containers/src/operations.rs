@@ -162,9 +162,11 @@ impl Driver for Containers {
     }
 
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
-        let workload = self.serving(id, port, |spec| spec.accepts(port))?;
-        let socket = sockets::dial(&workload.folder, port).await.map_err(|error| not_serving(id, port, &error))?;
-        Ok(Box::new(socket))
+        Ok(Box::new(self.dial(id, port).await?))
+    }
+
+    async fn forward(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
+        Ok(Box::new(proxying::Socket::from(self.dial(id, port).await?)))
     }
 
     async fn connect_udp(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
@@ -231,6 +233,11 @@ impl Driver for Containers {
 }
 
 impl Containers {
+    async fn dial(&self, id: &str, port: u16) -> Result<tokio::net::TcpStream, ConnectError> {
+        let workload = self.serving(id, port, |spec| spec.accepts(port))?;
+        sockets::dial(&workload.folder, port).await.map_err(|error| not_serving(id, port, &error))
+    }
+
     /// Returns the turn for the copies of a pod. Pods that share the storage of their contract also share this.
     fn copy_turn(&self, pod: &PodSpec) -> Arc<tokio::sync::Mutex<()>> {
         let shares = |spec: &PodSpec| spec.limits.storage_bytes == 0 && spec.disk_bytes() > LEAST_DISK;

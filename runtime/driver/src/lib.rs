@@ -172,6 +172,12 @@ pub trait Driver: Send + Sync {
     /// Opens a stream to a port of a running workload.
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError>;
 
+    /// Opens such a stream for somebody else's connection. If it is dropped without a shutdown, the workload should get an error instead
+    /// of the end of its input. By default, this is the same as [`Self::connect`].
+    async fn forward(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
+        self.connect(id, port).await
+    }
+
     /// Opens a stream for the [`datagrams`] of one sender to a UDP port of a running workload. By default, there is no such port.
     async fn connect_udp(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
         Err(ConnectError::UnknownPort { id: id.to_owned(), port })

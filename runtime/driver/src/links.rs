@@ -2,15 +2,14 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tokio::io::{AsyncWriteExt as _, BufReader, copy_buf};
+use proxying::{IdleLimit, Socket};
+use tokio::io::{AsyncWriteExt as _, copy_bidirectional_with_sizes};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
-use tokio_util::io::{InspectReader, InspectWriter};
-use tokio_util::sync::CancellationToken;
+use tokio_util::io::InspectReader;
 
 use crate::Stream;
 use crate::logs::Logs;
@@ -25,8 +24,6 @@ const MAX_PORTS: usize = 512;
 pub const MAX_UDP_PORTS: usize = 256;
 /// Buffer for each direction of a connection.
 const BUFFER: usize = 64 * 1024;
-/// How long a client may be silent after the server has closed its side.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause after a connection could not be accepted.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Ports of hosts that the pod may reach on any port: a listener can't wait on all of them.
@@ -145,7 +142,7 @@ where
 /// # Errors
 /// If the target can't be reached, or the connection breaks off.
 pub fn carry<'a>(
-    mut near: TcpStream,
+    near: TcpStream,
     id: &'a str,
     network: &'a dyn Network,
     target: &'a Target,
@@ -153,67 +150,27 @@ pub fn carry<'a>(
     outgoing: &'a Outgoing,
 ) -> BoxFuture<'a, io::Result<()>> {
     Box::pin(async move {
-        near.set_nodelay(true)?;
+        let mut near = Socket::from(near);
         let far = match target {
             Target::Workload(name) => network.open(id, name, port).await,
             Target::Outside(host) => open_outside(&mut near, id, host, port).await,
         };
-        let far = match far {
-            Ok(far) => far,
-            Err(error) => {
-                // The program sees a reset instead of an empty response.
-                near.set_zero_linger()?;
-                return Err(error);
-            }
-        };
-        join(near, far, outgoing.counter()).await
+        join(near, far?, outgoing.counter()).await
     })
 }
 
 /// Connects to a host, or to that host of a pattern which the program names.
-async fn open_outside(near: &mut TcpStream, id: &str, host: &str, port: u16) -> io::Result<Box<dyn Stream>> {
+async fn open_outside(near: &mut Socket, id: &str, host: &str, port: u16) -> io::Result<Box<dyn Stream>> {
     let (host, greeting) = if is_pattern(host) { read_host(near, host).await? } else { (host.to_owned(), Vec::new()) };
-    let mut far = outside::connect(id, &host, port).await.map_err(io::Error::other)?;
+    let mut far = Socket::from(outside::connect(id, &host, port).await.map_err(io::Error::other)?);
     far.write_all(&greeting).await?;
     Ok(Box::new(far))
 }
 
-/// Copies in both directions. Ends after a while if the server has closed its side and the client sends nothing more: many
-/// clients notice that only at their next request, and must not occupy the connection until then.
-async fn join(near: TcpStream, far: Box<dyn Stream>, sent: Sent<'_>) -> io::Result<()> {
-    let (near_in, mut near_out) = near.into_split();
-    let (mut far_in, far_out) = tokio::io::split(far);
-    let passed_on = AtomicU64::new(0);
-    let mut far_out = InspectWriter::new(far_out, |bytes| {
-        passed_on.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-    });
-    let counted = InspectReader::new(near_in, |bytes| sent.add(bytes.len() as u64));
-    let up = async {
-        copy_buf(&mut BufReader::with_capacity(BUFFER, counted), &mut far_out).await?;
-        far_out.shutdown().await
-    };
-    let closed = CancellationToken::new();
-    let down = async {
-        copy_buf(&mut BufReader::with_capacity(BUFFER, &mut far_in), &mut near_out).await?;
-        near_out.shutdown().await?;
-        closed.cancel();
-        Ok(())
-    };
-    let silence = async {
-        closed.cancelled().await;
-        loop {
-            // A client that waits for a slow server isn't silent.
-            let before = passed_on.load(Ordering::Relaxed);
-            tokio::time::sleep(SILENCE_TIMEOUT).await;
-            if sent.bytes() == before {
-                return;
-            }
-        }
-    };
-    tokio::select! {
-        joined = async { tokio::try_join!(up, down) } => joined.map(drop),
-        () = silence => Ok(()),
-    }
+/// Copies in both directions, until both have ended.
+async fn join(near: Socket, mut far: Box<dyn Stream>, sent: Sent<'_>) -> io::Result<()> {
+    let mut near = InspectReader::new(IdleLimit::new(near), |bytes| sent.add(bytes.len() as u64));
+    copy_bidirectional_with_sizes(&mut near, &mut far, BUFFER, BUFFER).await.map(drop)
 }
 
 #[cfg(test)]
@@ -273,8 +230,8 @@ mod tests {
         near.readable().await?;
         server.shutdown().await?;
         let (outgoing, mut text) = (Outgoing::default(), Vec::new());
-        let mut joining = Box::pin(join(near, Box::new(far), outgoing.counter()));
-        assert!(tokio::time::timeout(SILENCE_TIMEOUT * 10, &mut joining).await.is_err());
+        let mut joining = Box::pin(join(near.into(), Box::new(far), outgoing.counter()));
+        assert!(tokio::time::timeout(Duration::from_secs(3600), &mut joining).await.is_err());
         tokio::try_join!(joining, tokio::io::copy(&mut server, &mut text))?;
         assert_eq!(text, b"a long text");
         Ok(())

@@ -87,15 +87,11 @@ impl Sent<'_> {
         self.own.fetch_add(bytes, Ordering::Relaxed);
         self.all.fetch_add(bytes, Ordering::Relaxed);
     }
-
-    pub(crate) fn bytes(&self) -> u64 {
-        self.own.load(Ordering::Relaxed)
-    }
 }
 
 impl Drop for Sent<'_> {
     fn drop(&mut self) {
-        self.all.fetch_sub(self.bytes(), Ordering::Relaxed);
+        self.all.fetch_sub(*self.own.get_mut(), Ordering::Relaxed);
     }
 }
 

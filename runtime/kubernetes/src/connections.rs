@@ -43,11 +43,15 @@ impl Cluster {
         self.relay.as_ref().map_or(peer.ip(), |relay| relay.origin(&peer))
     }
 
-    /// Connects to an address in the cluster's network.
-    pub(super) async fn connect_to(&self, address: IpAddr, port: u16) -> io::Result<Box<dyn Stream>> {
+    /// Connects to an address in the cluster's network. A direct connection uses a socket of type `S`.
+    pub(super) async fn connect_to<S: Stream + From<TcpStream> + 'static>(
+        &self,
+        address: IpAddr,
+        port: u16,
+    ) -> io::Result<Box<dyn Stream>> {
         match &self.relay {
             Some(relay) => Ok(Box::new(relay.connect(address, port).await?)),
-            None => Ok(Box::new(TcpStream::connect((address, port)).await?)),
+            None => Ok(Box::new(S::from(TcpStream::connect((address, port)).await?))),
         }
     }
 

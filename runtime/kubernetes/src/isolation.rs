@@ -120,7 +120,7 @@ fn ready_at(pod: Option<&Arc<Pod>>) -> Option<IpAddr> {
 
 /// Asks the pod whether it can open connections.
 async fn request(cluster: &Cluster, address: IpAddr) -> io::Result<u8> {
-    let asking = async { cluster.connect_to(address, PORT).await?.read_u8().await };
+    let asking = async { cluster.connect_to::<TcpStream>(address, PORT).await?.read_u8().await };
     // The pod itself tries to connect for up to `CONNECT_TIMEOUT` before it answers.
     timeout(CONNECT_TIMEOUT * 2, asking).await?
 }

@@ -163,6 +163,13 @@ impl Driver for AccountDriver {
         }
     }
 
+    async fn forward(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
+        match self.sold.connect(id, port).await {
+            Some(connected) => connected,
+            None => self.workloads.forward(id, port).await,
+        }
+    }
+
     async fn connect_udp(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
         self.workloads.connect_udp(id, port).await
     }

@@ -290,7 +290,7 @@ impl SoldServices {
         let endpoint = present.unwrap_or(sold);
         let connecting = timeout(CONNECT_TIMEOUT, TcpStream::connect(&endpoint.to)).await;
         let connected = connecting.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-        Some(match connected.and_then(|stream| stream.set_nodelay(true).map(|()| stream)) {
+        Some(match connected.map(proxying::Socket::from) {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => {
                 tracing::warn!(

@@ -1,7 +1,7 @@
 //! A client's connection to a workload's port.
 //!
 //! When a workload can't be reached, or is lost before it responds, an HTTP client gets an error response. Other
-//! protocols have no such response, so their connections are closed.
+//! protocols have no such response, so their connections are reset.
 
 use std::{
     io,
@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use proxying::IdleLimit;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf},
     time::{Sleep, sleep, timeout},
@@ -22,9 +23,6 @@ use super::navigation::{self, Start};
 const HEAD: usize = 24;
 /// How long a rejected client may take to show its protocol and to read the error response.
 const ERROR_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a client may be silent after the workload has closed its side. Many clients notice the closed connection
-/// only at their next request, and must not occupy a slot until then.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long the first bytes of a client are held that may become a request, and those that are the start of one: browsers send a
 /// request at once, and cookies in it must not pass.
@@ -42,13 +40,11 @@ pub(crate) enum WorkloadError {
 
 /// A client's stream.
 pub(crate) struct Client<S> {
-    stream: S,
+    stream: IdleLimit<S>,
     /// The first bytes from the client.
     head: Vec<u8>,
     /// Whether anything was sent to the client.
     is_answered: bool,
-    /// Runs after the workload has closed its side, and restarts whenever the client sends something.
-    silence: Option<Pin<Box<Sleep>>>,
     /// The host name of the workload's pages, until the client's first request has passed.
     host: Option<Arc<str>>,
     /// Bytes that the client has sent, and the workload has not received yet.
@@ -62,10 +58,9 @@ pub(crate) struct Client<S> {
 impl<S> Client<S> {
     pub(crate) const fn new(stream: S) -> Self {
         Self {
-            stream,
+            stream: IdleLimit::new(stream),
             head: Vec::new(),
             is_answered: false,
-            silence: None,
             host: None,
             held: Vec::new(),
             release: None,
@@ -180,31 +175,18 @@ fn page(head: &[u8], failed: WorkloadError, reason: &str) -> Option<String> {
 impl<S: AsyncRead + Unpin> AsyncRead for Client<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        let first = self.poll_first(cx)?;
-        let Self { stream, head, silence, held, .. } = &mut *self;
-        let read = if first.is_pending() {
-            Poll::Pending
-        } else if held.is_empty() {
-            Pin::new(stream).poll_read(cx, buf)
+        ready!(self.poll_first(cx))?;
+        let Self { stream, head, held, .. } = &mut *self;
+        if held.is_empty() {
+            ready!(Pin::new(stream).poll_read(cx, buf))?;
         } else {
             let rest = held.split_off(held.len().min(buf.remaining()));
             buf.put_slice(held);
             *held = rest;
-            Poll::Ready(Ok(()))
-        };
-        match (read, silence) {
-            (Poll::Ready(read), silence) => {
-                let new = &buf.filled()[before..];
-                head.extend_from_slice(&new[..new.len().min(HEAD - head.len().min(HEAD))]);
-                if let Some(silence) = silence {
-                    *silence = Box::pin(sleep(SILENCE_TIMEOUT));
-                }
-                Poll::Ready(read)
-            }
-            // When the timer expires, reports the end of the stream, as if the client had closed its side.
-            (Poll::Pending, Some(silence)) => silence.as_mut().poll(cx).map(Ok),
-            (Poll::Pending, None) => Poll::Pending,
         }
+        let new = &buf.filled()[before..];
+        head.extend_from_slice(&new[..new.len().min(HEAD - head.len().min(HEAD))]);
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -219,13 +201,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Client<S> {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let shut = Pin::new(&mut self.stream).poll_shutdown(cx);
-        if shut.is_ready() {
-            // This poll registers the task with the timer, so that it wakes even if nothing reads from the client.
-            let silence = self.silence.get_or_insert_with(|| Box::pin(sleep(SILENCE_TIMEOUT)));
-            let _ = silence.as_mut().poll(cx);
-        }
-        shut
+        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }
 
@@ -325,6 +301,6 @@ mod tests {
         let mut read = Vec::new();
         client.read_to_end(&mut read).await.unwrap();
         assert_eq!(read, b"bye");
-        assert_eq!(joined.await.unwrap().unwrap(), (0, 3));
+        assert_eq!(joined.await.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 }

@@ -2,13 +2,14 @@
 
 use std::io;
 
+use proxying::IdleLimit;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     time::timeout,
 };
 
 use super::{limits::TRANSFER_TIMEOUT, secure::Secure};
-use crate::{copy, expose::Client};
+use crate::copy;
 
 /// Copies data until both directions have ended, or one has failed.
 pub(super) async fn carry(
@@ -16,7 +17,7 @@ pub(super) async fn carry(
     workload: &mut (impl AsyncRead + AsyncWrite + Unpin + ?Sized),
 ) -> io::Result<()> {
     let mut stream = stream.into_connection();
-    let copied = copy::both_ways(&mut Client::new(&mut stream), workload).await;
+    let copied = copy::both_ways(&mut IdleLimit::new(&mut stream), workload).await;
     // The end of a response may still be on its way to a slow client, and must not be lost.
     if stream.has_sent_all() {
         let _ = timeout(TRANSFER_TIMEOUT, stream.close()).await;

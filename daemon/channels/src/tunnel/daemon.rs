@@ -194,7 +194,7 @@ impl Environment for Daemon {
     }
 
     async fn connect(&self, instance: &str, port: u16) -> Result<Box<dyn Stream>, Refusal> {
-        self.driver.connect(instance, port).await.map_err(|error| refusal_of(&error))
+        self.driver.forward(instance, port).await.map_err(|error| refusal_of(&error))
     }
 
     async fn connect_udp(&self, instance: &str, port: u16) -> Result<Box<dyn Stream>, Refusal> {

@@ -191,6 +191,16 @@ struct Writing {
     ended: bool,
     /// Whether records with data are plain.
     is_plain: bool,
+    linger: Linger,
+}
+
+/// See [`Secure::lingering`].
+#[derive(Default, Clone, Copy, PartialEq, Eq)]
+enum Linger {
+    #[default]
+    Off,
+    Wanted,
+    Waiting,
 }
 
 #[derive(Default, Clone, Copy, PartialEq, Eq)]
@@ -213,6 +223,13 @@ impl<S> Secure<S> {
     /// that has left, since a stream whose writing side is closed can't be reset over TCP.
     pub(super) fn into_connection(mut self) -> Self {
         self.is_connection = true;
+        self
+    }
+
+    /// If the remote end of this connection finishes sending first, makes the shutdown wait until it has also finished reading. A sender
+    /// whose contract is about to end has no other sign that its data has left the tunnel.
+    pub(super) const fn lingering(mut self) -> Self {
+        self.writing.linger = Linger::Wanted;
         self
     }
 
@@ -416,7 +433,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Secure<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Secure<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Secure<S> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         ready!(this.poll_drain(cx))?;
@@ -443,11 +460,18 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Secure<S> {
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        let has_remote_ended = this.reading.state == State::Ended;
-        match ready!(this.poll_end(cx)) {
-            // A remote end that has ended its direction may have left.
-            Err(_) if this.is_connection && has_remote_ended => Poll::Ready(Ok(())),
-            ended => Poll::Ready(ended),
+        if this.writing.linger != Linger::Waiting {
+            let has_remote_ended = this.reading.state == State::Ended;
+            match ready!(this.poll_end(cx)) {
+                // A remote end that has ended its direction may have left.
+                Err(_) if this.is_connection && has_remote_ended => return Poll::Ready(Ok(())),
+                Ok(()) if this.writing.linger == Linger::Wanted && has_remote_ended => {
+                    this.writing.linger = Linger::Waiting
+                }
+                ended => return Poll::Ready(ended),
+            }
         }
+        // The remote end closes the stream below when it has read the final record.
+        Pin::new(&mut this.io).poll_read(cx, &mut ReadBuf::new(&mut [0])).map(|_| Ok(()))
     }
 }

@@ -160,7 +160,7 @@ impl Tunnels {
         };
         let slot = Arc::new(slot);
         let attempt = || dial::accepted(&self.0, &router, purpose.clone(), Some(Arc::clone(&slot)));
-        Ok(admission.attach(while_busy(max_wait(protocol, OPEN_TIMEOUT), attempt).await?))
+        Ok(admission.attach(while_busy(max_wait(protocol, OPEN_TIMEOUT), attempt).await?.lingering()))
     }
 
     /// Opens a connection to a service of this node's own intent, for one of its replicas.

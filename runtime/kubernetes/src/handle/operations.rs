@@ -32,6 +32,28 @@ fn failure(error: kube::Error) -> BackendError {
 }
 
 impl Kubernetes {
+    async fn dial<S: Stream + From<tokio::net::TcpStream> + 'static>(
+        &self,
+        id: &str,
+        port: u16,
+    ) -> Result<Box<dyn Stream>, ConnectError> {
+        let workload = self.serving(id, port, |spec| spec.accepts(port))?;
+        let refused = || ConnectError::NotServing(id.to_owned());
+        let (namespace, name) = &workload.key;
+        if !self.cluster.reaches_pods {
+            let mut forward = self.cluster.api::<Pod>(namespace).portforward(name, &[port]).await.map_err(|error| {
+                tracing::debug!(id, port, error = message(&error), "cannot forward a port of a pod");
+                refused()
+            })?;
+            return forward.take_stream(port).map(|stream| Box::new(stream) as _).ok_or_else(refused);
+        }
+        let address = self.cluster.pods.address(&workload.key).ok_or_else(refused)?;
+        match tokio::time::timeout(CONNECT_TIMEOUT, self.cluster.connect_to::<S>(address, port)).await {
+            Ok(Ok(stream)) => Ok(stream),
+            _ => Err(refused()),
+        }
+    }
+
     /// Returns a workload that takes connections to a port now. Its customer decides whether they may arrive before it is ready.
     fn serving(&self, id: &str, port: u16, has_port: impl Fn(&PodSpec) -> bool) -> Result<Arc<Workload>, ConnectError> {
         let workload = self.workloads.get(id).ok_or_else(|| ConnectError::UnknownWorkload(id.to_owned()))?;
@@ -184,21 +206,11 @@ impl Driver for Kubernetes {
     }
 
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
-        let workload = self.serving(id, port, |spec| spec.accepts(port))?;
-        let refused = || ConnectError::NotServing(id.to_owned());
-        let (namespace, name) = &workload.key;
-        if !self.cluster.reaches_pods {
-            let mut forward = self.cluster.api::<Pod>(namespace).portforward(name, &[port]).await.map_err(|error| {
-                tracing::debug!(id, port, error = message(&error), "cannot forward a port of a pod");
-                refused()
-            })?;
-            return forward.take_stream(port).map(|stream| Box::new(stream) as _).ok_or_else(refused);
-        }
-        let address = self.cluster.pods.address(&workload.key).ok_or_else(refused)?;
-        match tokio::time::timeout(CONNECT_TIMEOUT, self.cluster.connect_to(address, port)).await {
-            Ok(Ok(stream)) => Ok(stream),
-            _ => Err(refused()),
-        }
+        self.dial::<tokio::net::TcpStream>(id, port).await
+    }
+
+    async fn forward(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
+        self.dial::<proxying::Socket>(id, port).await
     }
 
     async fn connect_udp(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {

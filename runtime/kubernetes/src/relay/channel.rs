@@ -41,14 +41,8 @@ impl<S> Channel<S> {
 impl Channel {
     /// Copies between this channel and a socket until both directions have ended. After an error on one side, it resets the
     /// other.
-    pub(super) async fn carry(mut self, mut near: TcpStream) -> io::Result<()> {
-        near.set_nodelay(true)?;
-        let carried = copy_bidirectional(&mut near, &mut self).await;
-        if carried.is_err() {
-            // The program sees a reset instead of an early end.
-            near.set_zero_linger()?;
-        }
-        carried.map(drop)
+    pub(super) async fn carry(mut self, near: TcpStream) -> io::Result<()> {
+        copy_bidirectional(&mut proxying::Socket::from(near), &mut self).await.map(drop)
     }
 }
 

@@ -315,3 +315,16 @@ async fn a_plain_record_is_refused_unless_the_stream_is_direct() {
         assert_eq!(ended.unwrap_err().kind(), ErrorKind::UnexpectedEof, "a truncated stream must not end regularly");
     }
 }
+
+#[tokio::test]
+async fn a_lingering_sender_waits_for_a_receiver_that_has_closed_its_own_side() {
+    let (sender, receiver) = sealed(PIPE).await;
+    let (mut sender, mut receiver) = (sender.into_connection().lingering(), receiver.into_connection());
+    receiver.shutdown().await.unwrap();
+    assert_eq!(sender.read(&mut [0]).await.unwrap(), 0);
+    sender.write_all(b"dump").await.unwrap();
+    let mut closing = pin!(sender.shutdown());
+    assert!(closing.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+    assert_eq!(receiver.read_to_end(&mut Vec::new()).await.unwrap(), 4);
+    closing.await.unwrap();
+}

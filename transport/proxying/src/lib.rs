@@ -1,0 +1,7 @@
+//! Ends forwarded TCP connections so that a program never mistakes part of the data for all of it.
+
+mod idle;
+mod socket;
+
+pub use idle::IdleLimit;
+pub use socket::Socket;
