@@ -245,8 +245,11 @@ pub(crate) fn waiting(intent: &Intent) -> Option<String> {
     let reason = problem(intent).map(|problem| format!(": {problem}"));
     let left = intent.queue_deadline.map(|deadline| duration(clock::wall().until(deadline).as_secs()));
     let has_started = intent.tasks.as_ref().is_some_and(|it| [it.interruptions, it.succeeded, it.failed] != [0; 3]);
-    let remark =
-        if has_started { " (once a job has started, it can wait at least a week before timing out)" } else { "" };
+    let remark = if has_started {
+        " (a job that was interrupted after starting waits at least a week for capacity)"
+    } else {
+        ""
+    };
     let deadline = left.map(|left| format!("; times out in {left}{remark}"));
     Some(position(intent.position.as_ref()?) + &reason.unwrap_or_default() + &deadline.unwrap_or_default())
 }

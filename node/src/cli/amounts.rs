@@ -73,7 +73,10 @@ pub(super) fn cores(text: &str) -> anyhow::Result<Quantity> {
         cores.is_zero() || !unit.starts_with(char::is_uppercase),
         "{unit} is a unit for bytes: write {number} for whole cores, or {number}m for thousandths of a core"
     );
-    ensure!(cores.is_zero() || unit != "m" || cores.to_millis() > 0, "m means thousandths of a core: write {number}");
+    ensure!(
+        cores.is_zero() || unit != "m" || cores.to_millis() > 0,
+        "m means thousandths of a core: write {number} without the m"
+    );
     if looks_like_thousandths(text) {
         terminal::eprint_line(&format!(
             "warning: cpu {text} means {text} cores: for thousandths of a core, write {text}m"

@@ -38,7 +38,10 @@ fn moment(text: &str) -> anyhow::Result<Time> {
     match Date::strptime("%Y-%m-%d", text).and_then(|day| day.to_zoned(TimeZone::UTC)) {
         Ok(day) => Ok(time(day.timestamp())),
         Err(_) => {
-            bail!("write a day, a time with its offset, or an age, such as 2026-01-31, 2026-01-31T12:00:00Z or 90d")
+            bail!(
+                "write a date, a timestamp with a UTC offset, or an age, such as 2026-01-31, 2026-01-31T12:00:00Z or \
+                 90d"
+            )
         }
     }
 }
@@ -68,7 +71,7 @@ pub(crate) async fn archive(global: &Global, ArchiveArgs { before, to }: Archive
         return terminal::print_json(&report);
     }
     if files.is_empty() {
-        return Ok(terminal::print_line("the ledger has no contract that ended before then")?);
+        return Ok(terminal::print_line("the ledger has no contract that ended before the time given with --before")?);
     }
     for ArchiveFile { file, contracts } in &files {
         terminal::print_line(&format!("moved {} to {}", count(*contracts, "contract"), file.display()))?;

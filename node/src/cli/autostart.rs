@@ -182,9 +182,13 @@ fn turn_on(data: &DataDir) -> anyhow::Result<()> {
     }
     match cron::add(&script) {
         Err(_) if has_systemd => systemd::add(&script),
-        added => added.with_context(|| format!(
-            "cannot start the node at boot without a systemd user session or cron (have this machine run `sh {}` as \
-             your user instead)", shell_words::quote(&script.path))),
+        added => added.with_context(|| {
+            format!(
+                "cannot start the node at boot without a systemd user session or cron (use another tool to run `sh {}` \
+             at boot, under your user account)",
+                shell_words::quote(&script.path)
+            )
+        }),
     }
 }
 

@@ -239,8 +239,8 @@ async fn start(
 ) -> anyhow::Result<Started> {
     ensure!(
         data.used_config() != data.config_path(),
-        "{} is damaged, so the node's configuration is unknown: name the configuration with `tombolo run --config \
-         FILE`, or remove the damaged file",
+        "{} is damaged, so the path of the node's configuration file is unknown: give the path with `tombolo run \
+         --config FILE`, or remove the damaged file",
         data.config_path().display()
     );
     if data.used_config() != data.config() {

@@ -44,5 +44,10 @@ pub(super) async fn evict(global: &Global, args: EvictArgs) -> anyhow::Result<()
 /// Says that a workload is evicted, and how to undo that.
 pub(super) fn outcome(global: &Global, Eviction { owner, name, .. }: &Eviction) -> String {
     let undo = global.command(&format!("tombolo evict --undo {}", shell_words::quote(&format!("{owner}/{name}"))));
-    format!("{} of {} has stopped, and can't return until you run `{}`", name.cell(), owner.cell(), undo.cell())
+    format!(
+        "{} of {} has stopped, and can't run on this machine again until you run `{}`",
+        name.cell(),
+        owner.cell(),
+        undo.cell()
+    )
 }

@@ -102,7 +102,7 @@ fn workload_lines(workload: &ExplainedWorkload, has_ended: bool, is_verbose: boo
         lines.push(format!("    {} {verb} {}", condition.offers, condition.condition.cell()));
     }
     if !remedies.is_empty() {
-        lines.push("  Any of these would let it run:".to_owned());
+        lines.push("  Any of these changes would let the workload run:".to_owned());
         lines.extend(remedies.iter().map(|remedy| format!("    - {}", names::in_text(&remedy.cell()))));
     }
     lines

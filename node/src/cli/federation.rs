@@ -293,7 +293,8 @@ fn show(shown: &Federation) -> anyhow::Result<()> {
     print_section(&tables::PROPOSALS, &shown.proposals)?;
     for id in shown.proposals.iter().filter(|it| it.stalled).map(|it| short_id(&it.id)) {
         terminal::print_line(&format!(
-            "{id} can no longer pass, because too many of its voters have left: propose it again if it is still needed"
+            "proposal {id} can no longer pass, because too many of its voters have left: propose it again if it is \
+             still needed"
         ))?;
     }
     print_section(&tables::DECISIONS, shown.record.as_deref().unwrap_or_default())

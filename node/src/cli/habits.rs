@@ -25,14 +25,14 @@ const HABITS: [(&[&str], &str); 19] = [
     (&["top", "stats"], "`tombolo ps --watch` shows the CPU and memory usage of running workloads"),
     (
         &["port-forward", "expose"],
-        "workload ports are already reachable on this machine: `tombolo port` lists them, and can open a port to \
-         other machines",
+        "the ports of your workloads are already reachable on this machine: use `tombolo port` to list them, or to \
+         make one reachable from other machines",
     ),
     (&["plan", "validate", "config", "diff"], "`tombolo submit --dry-run FILE` checks a file without running it"),
     (&["attach", "ssh", "shell"], "`tombolo exec NAME -- sh` opens a shell in a container"),
     (
         &["images", "image", "push", "pull", "login"],
-        "`tombolo library` manages images; `tombolo library login` lets Docker push to it",
+        "`tombolo library` manages images; `tombolo library login` lets Docker push images to this node's library",
     ),
     (&["nodes", "members"], "`tombolo domain members` lists the nodes of this domain"),
     (

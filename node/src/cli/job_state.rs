@@ -71,7 +71,9 @@ fn outcome(job: &Intent, tasks: &Tasks) -> String {
     }
     match (tasks.succeeded == tasks.count, tasks.count) {
         (true, 1) => "succeeded".to_owned(),
-        (false, 2..) if job.phase != "Deleted" => format!("{text}; run `tombolo job retry {name}` to try them again"),
+        (false, 2..) if job.phase != "Deleted" => {
+            format!("{text}; run `tombolo job retry {name}` to retry the tasks that did not succeed")
+        }
         _ => text,
     }
 }

@@ -135,7 +135,8 @@ async fn accept(client: &Client, body: &BorrowBody, lends: bool) -> anyhow::Resu
         let InvitationReply { token, to } = response::read(&response)?;
         let (to, then) = (to.cell(), if lends { ", and then repeat your `tombolo join` command" } else { "" });
         terminal::eprint_line(&format!(
-            "note: if {to} can't be reached but this machine can, send {to} this command{then}:\ntombolo join {token}\n"
+            "note: if {to} can't be reached but this machine accepts incoming connections, send {to} this \
+             command{then}:\ntombolo join {token}\n"
         ));
     }
     Err(error)

@@ -196,7 +196,7 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
     if is_partner && token.is_some() {
         terminal::eprint_line(&format!(
             "note: {to} is already your partner, so only that domain can use this invitation. If the partner has a \
-             new key, choose another name, or first run `tombolo partner remove {to} --force-local`"
+             new key, invite it under another name, or first run `tombolo partner remove {to} --force-local`"
         ));
     }
     let line = invitation::Line { to, token, reconnection, was_invited, warning };

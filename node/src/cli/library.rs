@@ -289,7 +289,11 @@ async fn import(global: &Global, client: &Client, image: &str, revision: Option<
     let imported = local_images::import(client, input, &revision.item, &revision.revision).await;
     imported.with_context(|| format!("cannot import {image}"))?;
     let done = serde_json::to_value(Done { done: true, reason: None, note: None })?;
-    print_confirmation(global, &done, &format!("{revision} stored as a draft; run it as {REGISTRY}/{revision}"))
+    print_confirmation(
+        global,
+        &done,
+        &format!("{revision} stored as a draft; to run it, use the image name {REGISTRY}/{revision}"),
+    )
 }
 
 fn release_body(revision: &RevisionArg, AboutArgs { licence, description }: AboutArgs) -> RevisionBody {

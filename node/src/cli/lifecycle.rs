@@ -122,7 +122,7 @@ pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<(
     let Submitted { id } =
         read(&client.now().post(intents::path(&args.id)?.push("move"), &MoveBody { to: args.to.clone() }).await?)?;
     terminal::eprint_line(
-        "note: containers start from their images at the new provider, so files outside volumes are not moved",
+        "note: the new provider recreates the containers from their images, so files outside volumes are not moved",
     );
     moving::follow(&mut client, id, Some(args.timeout)).await?;
     let Intent { name, move_failure, domains, .. } = read(&client.get(intents::path(&id.to_string())?).await?)?;

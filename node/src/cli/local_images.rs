@@ -105,7 +105,11 @@ impl Plan {
                 }
                 (None, Source::Short(_) | Source::Registry) => continue,
             };
-            ensure!(!args.no_local_images, "{} can only come from this machine: remove --no-local-images", name.cell());
+            ensure!(
+                !args.no_local_images,
+                "the image {} can only come from this machine: remove --no-local-images",
+                name.cell()
+            );
             images.insert(name.clone(), local);
         }
         Ok(Self { images, builds: builds.to_vec() })
@@ -194,7 +198,8 @@ impl Plan {
                 Local::Archive(_) | Local::Requested(_) => bail!(why),
                 Local::Present(_) | Local::Built(_) => {
                     terminal::eprint_line(&format!(
-                        "note: providers will look up {} themselves, because {why}",
+                        "note: providers will look up {} themselves instead of receiving your local image, because \
+                         {why}",
                         name.cell()
                     ));
                 }

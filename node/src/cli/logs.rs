@@ -181,7 +181,7 @@ impl Source<'_> {
             }
             self.intent = read(&self.client.get(path(&self.intent.id.to_string())?).await?)?;
             if self.expects_lines() && !std::mem::replace(&mut is_waiting, true) {
-                note("the replica hasn't been placed, or its provider is unreachable: waiting for its log");
+                note("the replica has no provider yet, or its provider is unreachable: waiting for its log");
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }

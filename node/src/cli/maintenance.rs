@@ -41,8 +41,9 @@ pub(crate) fn audit(global: &Global, args: &AuditArgs) -> anyhow::Result<()> {
         terminal::print_line(&format!("{word}: {} frames, {} contracts", report.frames, report.contracts))?;
         if let Some(IncompleteWrite { offset, bytes }) = report.cut_off {
             terminal::print_line(&format!(
-                "the last write is incomplete: only {bytes} bytes of it exist, from byte {offset} on. After a crash this is normal, \
-                 and nothing is lost; in a copy of the ledger, it means that the copy is incomplete"
+                "the last write is incomplete: only {bytes} bytes of it reached the ledger, starting at byte \
+                 {offset}. This is normal after a crash, and nothing is lost. If you are auditing a copy of the \
+                 ledger, the copy is incomplete"
             ))?;
         }
         notes(&report).iter().chain(&report.problems).try_for_each(|line| terminal::print_line(line))?;
@@ -58,14 +59,17 @@ fn notes(report: &audit::Report) -> Vec<String> {
         notes.push(format!("archived: {} in {}", count(contracts, "contract"), count(report.archives.len(), "file")));
     }
     for archive in &report.absent_archives {
-        notes.push(format!("not verified: {}; specify its folder with --archives", described(archive)));
+        notes.push(format!(
+            "not verified: {}; this archive wasn't found, so specify its folder with --archives",
+            described(archive)
+        ));
     }
     if report.not_compared > 0 {
         notes.push(format!("not compared: {}, because an archive is missing", count(report.not_compared, "contract")));
     }
     if report.dropped > 0 {
         notes.push(format!(
-            "{} never became active, and can no longer be found in one party's ledger",
+            "{} never became active, so one of the two parties no longer keeps a record in its ledger",
             count(report.dropped, "contract")
         ));
     }
@@ -96,8 +100,8 @@ pub(crate) fn restore(global: &Global, from: &Path, to_system: bool) -> anyhow::
     print_copied(global, &copied)?;
     if !global.json() {
         terminal::print_line(
-            "volumes aren't backed up; the volumes already on this machine are kept, and `tombolo status` lists those that the \
-             backup has no record of",
+            "volumes aren't backed up, so none were restored. Any volumes already on this machine are kept; `tombolo \
+             status` lists those that the restored node doesn't recognise",
         )?;
     }
     if to_system {
@@ -121,7 +125,8 @@ fn print_copied(global: &Global, copied: &CopyReport) -> anyhow::Result<()> {
     let library = if *library > 0 { format!("{library} library files, ") } else { String::new() };
     let results = if *results > 0 { format!("the results of {}, ", count(*results, "job")) } else { String::new() };
     let content = format!(
-        "{bytes} bytes: the ledger up to batch {last_batch}, {components} components, {library}{results}keys, settings"
+        "{bytes} bytes, containing the contract ledger as of write number {last_batch}, {components} WebAssembly \
+         components, {library}{results}the keys and the settings"
     );
     terminal::print_line(&format!("copied  {} ({content})", dir.display()))?;
     if left_out.library {
@@ -131,7 +136,10 @@ fn print_copied(global: &Global, copied: &CopyReport) -> anyhow::Result<()> {
         terminal::print_line("skipped job results and checkpoints; pass --results to include them")?;
     }
     for archive in absent_archives {
-        terminal::print_line(&format!("skipped {}, which is not in the node's `archives` folder", described(archive)))?;
+        terminal::print_line(&format!(
+            "skipped {}, because that file is not in the node's `archives` folder",
+            described(archive)
+        ))?;
     }
     Ok(())
 }
@@ -142,8 +150,8 @@ pub(crate) fn repair(global: &Global) -> anyhow::Result<()> {
     system::as_owner(&data)?;
     data.node_secret()?;
     data.check_access()?;
-    let (_ledger, opened) =
-        Ledger::open(data.path(), ledger_options()).context("cannot open the ledger to rebuild the tables")?;
+    let (_ledger, opened) = Ledger::open(data.path(), ledger_options())
+        .context("cannot open the ledger to rebuild the node's database tables")?;
     let repaired = store::repair(data.path(), &opened)?;
     let aside = repaired.aside.as_ref().map(|path| path.display().to_string());
     if global.json() {

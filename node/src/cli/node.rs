@@ -142,8 +142,8 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     }
     if role == Some(Role::Supernode) && args.join.is_none() && data.has_node()? {
         anyhow::bail!(
-            "{} already contains a node; nothing was changed: to make the first node of a domain its supernode, set `role = \
-             \"supernode\"` at the top of {}, and restart the node",
+            "{} already contains a node; nothing was changed. If this node created its domain, you can make it a \
+             supernode: set `role = \"supernode\"` at the top of {}, and restart the node",
             data.path().display(),
             data.config().display()
         );
@@ -367,7 +367,9 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
 fn with_overrides(data: &DataDir, in_file: Config) -> anyhow::Result<Config> {
     let (overrides, lapsed) = Overrides::read(data, &in_file)?;
     for name in &lapsed {
-        tracing::warn!("the configuration has a new value for {name}, which replaces the one from `tombolo lend`");
+        tracing::warn!(
+            "the configuration has a new value for {name}, so the value set with `tombolo lend` no longer applies"
+        );
     }
     // A node also starts on a full disk.
     if !lapsed.is_empty()

@@ -272,7 +272,10 @@ async fn plan(global: &Global, args: PlanArgs, register: bool) -> anyhow::Result
     let what = if register {
         format!("added partner {name}")
     } else {
-        format!("planned partner {name}; to register with it, run `tombolo partner register {name}`")
+        format!(
+            "saved {name} as a planned partner, without contacting it; to register with it, run `tombolo partner \
+             register {name}`"
+        )
     };
     let body = PlanBody { name, federation_id: id, address, secret, register };
     let response = Client::find(global)?.post("/v1/partners", &body).await?;

@@ -157,7 +157,7 @@ fn print_plan(data: &DataDir, holdings: &anyhow::Result<Holdings>, footprint: Op
                 item(&format!("the key of your domain, which still has {}", count(*members, "other node")));
             }
         }
-        Err(error) => item(&format!("the data of all its workloads, whose owners are unknown: {error:#}")),
+        Err(error) => item(&format!("the data of all its workloads (cannot list their owners: {error:#})")),
     }
     if let Some(Footprint { socket, containers, volumes, images, .. }) = footprint {
         item(&format!(

@@ -169,7 +169,10 @@ impl<'a> ReadyNode<'a> {
         {
             let path = settings.path.display();
             if settings.changes.is_empty() {
-                print_fact("restarts", &format!("the daemon, whose settings differ from those in {path}"));
+                print_fact(
+                    "restarts",
+                    &format!("the daemon, because it is running with settings that differ from those in {path}"),
+                );
             } else {
                 let file = settings.write(data)?;
                 print_fact("changed", &format!("{} in {}", settings.changes.join(", "), file.display()));

@@ -193,8 +193,8 @@ fn folder_check(home: &Path, folder: &Path) -> Check {
         return Check::ok(ID, "this node runs as your systemd user service");
     }
     let found = format!(
-        "commands use the node in {}, but your user service uses a different folder, because it doesn't see the \
-         XDG_DATA_HOME set in your shell",
+        "your `tombolo` commands use the node in {}, but your systemd user service uses a different folder, because \
+         the service doesn't see your shell's XDG_DATA_HOME",
         folder.display()
     );
     let setting = home.join(FOLDER_SETTING);

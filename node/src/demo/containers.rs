@@ -25,7 +25,8 @@ const STORY: u8 = 1;
 pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcome> {
     printer.title(
         "Containers: an application on another machine",
-        "A node without capacity gets a Kubernetes manifest with three tiers; another node runs the containers.",
+        "A three-tier Kubernetes application is submitted to a node without capacity; another node runs the \
+         containers.",
     )?;
     runtime::create_image(IMAGE, &["serve-tier"]).await.context("cannot create an image for the demonstration")?;
     let outcome = run_shop(printer, sandbox).await;

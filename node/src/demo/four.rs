@@ -13,7 +13,7 @@ use crate::sandbox::Sandbox;
 pub(super) async fn run(printer: &Printer, sandbox: &Sandbox, dashboard: &Dashboard) -> anyhow::Result<Outcome> {
     printer.title(
         "Story 4: two domains and a catalogue",
-        "Offers are found through a catalogue; contracts and workloads work without it.",
+        "A catalogue is used to find offers, but isn't needed to sign contracts or run workloads.",
     )?;
     let mut catalogue = sandbox.create_domain_as("catalogue", "market", "catalogue", "").await?;
     let address = catalogue.addresses().first().context("the catalogue has no address")?.clone();

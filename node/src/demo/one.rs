@@ -8,8 +8,10 @@ use super::{
 use crate::sandbox::Sandbox;
 
 pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcome> {
-    printer
-        .title("Story 1: two nodes of one domain", "A node without capacity gets an intent; another node runs it.")?;
+    printer.title(
+        "Story 1: two nodes of one domain",
+        "A workload is submitted to a node without capacity; another node runs it.",
+    )?;
     let provider = sandbox.create_domain("provider", "demo", &offer()).await?;
     let consumer = sandbox.join("consumer", &provider, "").await?;
     let story = Story {

@@ -33,8 +33,9 @@ pub(super) fn remove(script: &Script) -> anyhow::Result<()> {
     if !is_enabled(script) {
         return Ok(());
     }
-    write(&without(&read()?, script))
-        .with_context(|| format!("cannot change your crontab (delete the line with {} in `crontab -e`)", script.name))
+    write(&without(&read()?, script)).with_context(|| {
+        format!("cannot change your crontab (run `crontab -e`, and delete the line that contains {})", script.name)
+    })
 }
 
 fn without(table: &[u8], script: &Script) -> Vec<u8> {

@@ -38,7 +38,8 @@ pub(super) async fn locate(
     let is_hidden = |other: &VolumeMount| other.service == mount.service && other.path != mount.path;
     ensure!(
         mounts.iter().filter(holds).all(|(other, at)| other.id == volume.id || is_hidden(at)),
-        "several volumes are mounted there ({listed}): choose a service with --workload, or use `tombolo volume export`"
+        "several volumes are mounted at that path ({listed}): choose a service with --workload, or use `tombolo \
+         volume export`"
     );
     for (_, nested) in mounts.iter().filter(|(_, it)| is_hidden(it) && Path::new(&it.path).starts_with(path)) {
         super::leave_out(nested.path.as_ref(), "a different volume is mounted there, so copy it separately");

@@ -105,8 +105,7 @@ fn purchases(config: &Config, autoscaler: Option<&str>) -> Check {
     const ID: &str = "autoscaler";
     match autoscaler {
         Some(pod) if config.virtual_nodes.delay.0 == 0 => {
-            let found =
-                format!("the autoscaler {pod} may add a machine while this node is buying capacity for the same pods");
+            let found = format!("the autoscaler {pod} and this node may both add capacity for the same pending pods");
             Check::warning(
                 ID,
                 found,

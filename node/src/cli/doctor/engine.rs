@@ -58,7 +58,10 @@ fn of_trial(trial: Result<Isolation, TrialFailure>, engine: &Path) -> [Check; 2]
     let engine = engine.display();
     match trial {
         Ok(isolation) => [
-            Check::ok(CONTAINERS, format!("the engine at {engine} ran a trial pod; other domains get {isolation}")),
+            Check::ok(
+                CONTAINERS,
+                format!("the engine at {engine} ran a trial pod; workloads from other domains run in {isolation}"),
+            ),
             Check::ok(LIMITS, "the engine limits memory, CPU and processes"),
         ],
         Err(TrialFailure { step: TrialStep::Limits, problem, .. }) => [
@@ -87,7 +90,11 @@ fn registries(engine: &Path, allowed: &[String]) -> Check {
         })
         .collect();
     if tests.is_empty() {
-        return Check::skipped(ID, "no image on this machine comes from a registry in `runtime.registries`");
+        return Check::skipped(
+            ID,
+            "cannot test access to the registries in `runtime.registries`, because no image on this machine comes \
+             from any of them",
+        );
     }
     let failures: Vec<_> = tests.iter().filter_map(|(registry, test)| Some((*registry, failure(test)?))).collect();
     match &failures[..] {

@@ -47,7 +47,7 @@ fn quotas(facts: &EngineFacts) -> Check {
     let found = if facts.has_quotas {
         "the file system limits the size of each container's writable layer"
     } else {
-        "deleted files that are still open don't count towards disk limits: if you run untrusted containers, give \
+        "a container can exceed its disk limit by keeping deleted files open: if you run untrusted containers, give \
          the engine a file system of its own (XFS, mounted with the option prjquota)"
     };
     Check::ok("engine-quotas", found)

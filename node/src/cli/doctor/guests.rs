@@ -13,7 +13,8 @@ pub(super) fn checks(facts: &EngineFacts, config: &Config) -> [Check; 3] {
 
 fn cpu(facts: &EngineFacts, config: &Config) -> Check {
     let others = if !facts.has_visible_groups {
-        "might only yield the CPU to other containers, because this node can't see the machine's control groups"
+        "yield the CPU to other containers, but possibly not to other programs (this node can't check, because it \
+         can't see the machine's control groups)"
     } else if facts.is_rootless {
         "only yield the CPU to this user's desktop and services; to make them yield to SSH sessions and other users \
          too, run the engine as root"

@@ -26,7 +26,7 @@ const MAX_LEDGER: u64 = 256 * MIB;
 pub(super) fn checks(global: &Global) -> (Vec<Check>, Option<Config>) {
     if global.fallback_api().is_some() {
         let found = "this command reaches the node through TOMBOLO_API, so it can't check the node's files or \
-            machine; only the node's owner can";
+             machine; ask the node's owner to run `tombolo doctor`";
         return (vec![Check::skipped("data-directory", found)], None);
     }
     let Ok(data) = global.files("doctor") else {

@@ -401,8 +401,8 @@ impl<'a> Follower<'a> {
 
     fn note_partial_output(&mut self) {
         let note = format!(
-            "tasks that resumed on an older version of Tombolo are missing their earlier output; `tombolo job logs \
-             {}/TASK` shows that output",
+            "some tasks resumed on an older version of Tombolo, so their earlier output isn't shown here; run \
+             `tombolo job logs {}/TASK` to see it",
             full_name(&self.job)
         );
         if self.notes.insert(note.clone()) {

@@ -74,8 +74,8 @@ impl Sources {
             .iter()
             .find(|name| !files.contains_key(*name))
             .map(|name| format!("pass --follow-links to include the targets of links such as {}", name.display()));
-        let replaced =
-            replaced.map(|name| format!("a later --in replaces files from an earlier one, such as {}", name.display()));
+        let replaced = replaced
+            .map(|name| format!("a later --in replaces some files from an earlier --in, including {}", name.display()));
         let files: Vec<_> = files.into_values().collect();
         if let Some([file, inner]) =
             files.array_windows().find(|[one, next]| !one.is_folder && next.name.starts_with(&one.name))
@@ -128,7 +128,10 @@ impl Source {
             None => archive::inside(source).unwrap_or_else(|| file_name.into()),
             Some(target) => {
                 let name = archive::inside(path(target)).filter(|_| !target.is_empty()).with_context(|| {
-                    format!("{} needs a path in the working folder after the colon, such as 'data'", written.display())
+                    format!(
+                        "{} needs a destination after the colon: give a path in the working folder, such as 'data'",
+                        written.display()
+                    )
                 })?;
                 let is_parent = !is_folder && (target.ends_with(b"/") || name.as_os_str().is_empty());
                 if is_parent { name.join(file_name) } else { name }
@@ -219,7 +222,8 @@ impl Walk {
 fn clash(one: &File, other: &File) -> anyhow::Error {
     let (name, one, other) = (one.name.display(), one.path.display(), other.path.display());
     anyhow::anyhow!(
-        "{one} and {other} would both be copied to {name} in the working folder: move one with --in SOURCE:PATH"
+        "{one} and {other} would both be copied to {name} in the working folder: give one of them another \
+         destination with --in SOURCE:PATH"
     )
 }
 

@@ -22,13 +22,13 @@ pub(super) fn take(listing: &mut Listing, paths: &BTreeSet<PathBuf>) -> anyhow::
         listing.files.iter().filter(|it| is_named(it)).flat_map(|it| it.path.ancestors()).collect();
     ensure!(
         !affected.is_empty(),
-        "there is nothing to scatter, because no task's value is the path of an input file: make sure that --in has the \
-         files, and that their paths are relative to the working folder"
+        "there is nothing to scatter, because none of the --each values is the path of an input file: send the files \
+         with --in, and give --each their paths relative to the working folder"
     );
     for link in listing.files.iter().filter(|file| file.path.is_symlink()) {
         ensure!(
             !link.path.canonicalize().is_ok_and(|target| is_named(link) || affected.contains(&*target)),
-            "scattering could separate the link {} from its target: pass --follow-links, or list the link in \
+            "--scatter could separate the link {} from its target: pass --follow-links, or list the link in \
              .tomboloignore",
             link.name.display()
         );
@@ -53,8 +53,8 @@ pub(super) fn mismatch(files: &[File], list: &List) -> Option<String> {
         list.values.iter().find(|value| as_path(value).is_some_and(|path| below(files, &path).is_empty() != is_path))
     };
     Some(format!(
-        "the task value '{}' is an input path, so its files are only sent to tasks with that value; the value '{}' \
-         matches no input files",
+        "only some --each values are input paths: '{}' is one, so its files are only sent to tasks with that value, \
+         but '{}' matches no input files",
         first(true)?,
         first(false)?
     ))

@@ -94,8 +94,8 @@ impl Reader<'_> {
                 return Some(table);
             }
             self.notes.push(format!(
-                "every line of {source} becomes a task, because the command contains {{}}; remove that placeholder to \
-                 use the file's columns"
+                "every line of {source} becomes a task and isn't split into columns, because the command contains \
+                 {{}}; remove that placeholder to use the file's columns"
             ));
             return None;
         }

@@ -84,8 +84,8 @@ impl AvailabilityArgs {
         if is_first && self.notice.is_none() && !node.can_be_supernode() {
             terminal::eprint_line(&format!(
                 "note: borrowers now get {DEFAULT_NOTICE} to shut down their workloads when you need this machine. \
-                 This also applies if your supernode has already lent the machine. Pass --notice none to never \
-                 preempt borrowers"
+                 This includes any borrowers to whom your supernode has already lent the machine. To let borrowers' \
+                 workloads run until they end, pass --notice none"
             ));
         }
         Ok(())

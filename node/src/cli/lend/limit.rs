@@ -43,8 +43,8 @@ pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) 
         return Ok(());
     }
     terminal::eprint_line(&format!(
-        "warning: --limit replaces all limits, so it removes the limit of {}\nTo change only some amounts, use --cpu, \
-         --memory, --gpu or --storage.",
+        "warning: --limit replaces all limits, so it removes the limit of {}\nTo change some limits and keep the \
+         others, use --cpu, --memory, --gpu or --storage.",
         cells::limits(&lifted)
     ));
     if !is_confirmed && io::stdin().is_terminal() && io::stderr().is_terminal() {

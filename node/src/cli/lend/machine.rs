@@ -22,7 +22,7 @@ const NONE: &str = "none";
 const QUIC: &str = "/quic-v1";
 
 #[derive(Debug, Default, Args)]
-#[command(next_help_heading = "Settings of the node, for all borrowers and for your own domain")]
+#[command(next_help_heading = "Node settings (apply to all borrowers and to your own domain)")]
 pub(super) struct MachineArgs {
     /// The price of each of the machine's offers, such as 0.50EUR/h; using part of an offer costs proportionally less.
     /// In a cluster, the price of one core with 1 GiB of memory [default: unchanged, initially 0]

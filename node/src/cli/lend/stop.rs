@@ -67,7 +67,8 @@ pub(super) async fn stop(global: &Global, body: &EndLoanBody) -> anyhow::Result<
             match &elsewhere[..] {
                 [] => ended,
                 zones => format!(
-                    "{ended}\nthe borrower can still use other machines, in {}: pass --node NODE to end those loans",
+                    "{ended}\nthe borrower can still use other machines through {}: pass --node NODE to end those \
+                     loans",
                     terms::zones(zones)
                 ),
             }

@@ -14,8 +14,9 @@ use crate::cli::{
     settings::Settings,
 };
 
-const FULL_CLUSTER: &str = "nothing yet, since no machine in the cluster has capacity to spare\n\
-    lower `keep` in the Helm chart, or runtime.keep-percent; cordoned and tainted machines are never lent";
+const FULL_CLUSTER: &str = "nothing yet, since no machine in the cluster has capacity to spare\nto reserve less for \
+     the cluster itself, lower `keep` in the Helm chart, or runtime.keep-percent; cordoned and tainted machines are \
+     never lent";
 
 /// Returns the facts of a loan, each with its label. `settings` and `status` are the machine's, if known, and `command`
 /// changes its loans.
@@ -49,7 +50,7 @@ pub(super) fn describe(
         (false, _) if loan.partner => {
             format!("{name}, a partner that may use the machine from now on; use --to NAME to invite someone else")
         }
-        (false, true) => format!("the first domain that uses the invitation, under the name {name}"),
+        (false, true) => format!("the first domain that uses the invitation; that domain will be called {name}"),
         (false, false) => "the first domain that uses the invitation".to_owned(),
     };
     let mut facts =
@@ -58,8 +59,8 @@ pub(super) fn describe(
         facts.push((
             "replaces",
             format!(
-                "the previous key of {name}, which can no longer use your machines; its data is transferred to the \
-                 new key"
+                "the previous key of {name}: that key can no longer use your machines, and the borrower's data is \
+                 transferred to the new key"
             ),
         ));
     }
@@ -135,7 +136,7 @@ pub(super) fn availability(lending: Option<&LendingStatus>, offers: &[Flavour]) 
             format!("{firm}, because the offers are firm (they can't be preempted), as is always the case with Liqo")
         }
         (None, false) if chosen.is_some() => {
-            format!("{firm}; with rear.keep-data = 0s, preemption would delete their data")
+            format!("{firm}; they aren't preempted, because rear.keep-data = 0s would cause their data to be deleted")
         }
         (None, false) => format!("{firm}; --notice 2m{place} lets you take it back sooner"),
     };

@@ -39,7 +39,8 @@ pub(super) async fn show(global: &Global, path: ApiPath, partner: Option<&str>) 
     let response = client.get(path).await?;
     for name in unsigned.iter().filter(|name| partner.is_none_or(|it| it == *name)) {
         terminal::eprint_line(&format!(
-            "note: {} hasn't signed the latest usage, because it is offline, no longer a partner, or runs a version before 0.4",
+            "note: {} hasn't signed the latest usage receipt, because it is offline, is no longer a partner, or runs \
+             a version of Tombolo older than 0.4",
             name.cell()
         ));
     }
@@ -114,8 +115,11 @@ pub(super) fn verify(global: &Global, file: &Path) -> anyhow::Result<()> {
     }
     for (receipt, is_superseded) in with_supersession(&receipts) {
         let [one, other] = receipt.sides.each_ref().map(identity);
-        let again =
-            if is_superseded { " (the file has another receipt for the same usage, so don't add them up)" } else { "" };
+        let again = if is_superseded {
+            " (the file has another receipt for the same usage, so count only one of them)"
+        } else {
+            ""
+        };
         terminal::print_line(&format!(
             "{}, signed by both on {} UTC{again}:",
             receipt.month,

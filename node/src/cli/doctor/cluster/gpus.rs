@@ -77,9 +77,9 @@ pub(super) fn checks(survey: &GpuSurvey, limits: Limits) -> Vec<Check> {
         "read the log of the vendor's device plugin or DRA driver on those machines",
     ));
     checks.extend(closed.warning(
-        "their machines are cordoned, not ready, or have a taint other than the name of a GPU resource",
-        "`kubectl describe node` shows the cause; to reserve a machine for GPUs, use the taint `nvidia.com/gpu`, or \
-         the GPU resource name of another vendor",
+        "their machines are cordoned, aren't ready, or have a taint that isn't named after a GPU resource",
+        "`kubectl describe node` shows the cause; to reserve a machine for GPU workloads, name the taint after the \
+         GPU resource, such as `nvidia.com/gpu`",
     ));
     checks.extend(unusable.iter().filter_map(|(obstacle, group)| {
         let (cause, remedy) = explain(obstacle, survey.hides_slices);

@@ -27,8 +27,8 @@ pub(super) async fn check(cluster: &ClusterAccess, config: &Config) -> Option<Ch
     Some(match survey.unwrap_or_else(|_| Err(format!("the cluster did not respond within {} s", TIMEOUT.as_secs()))) {
         Ok(survey) => judge(&survey, namespace),
         Err(error) => {
-            let remedy = "check `runtime.liqo-namespace`, and set `liqo.sell` or `liqo.buy` in the chart to grant the \
-                 permissions";
+            let remedy = "check `runtime.liqo-namespace`, and set `liqo.sell` or `liqo.buy` in the chart to give \
+                 this node access to Liqo's objects";
             Check::failed(ID, format!("cannot read Liqo's objects: {error}"), remedy)
         }
     })
