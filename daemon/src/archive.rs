@@ -100,8 +100,8 @@ pub fn move_contracts(
         let moved: usize = files.iter().map(|file: &ArchiveFile| file.contracts).sum();
         store(&archive, &file, &signer.id()).with_context(|| {
             format!(
-                "cannot store {} after moving {moved} contracts; the others stay in the ledger. Free some disk space, \
-                 or choose a folder on another disk with --to",
+                "cannot store {}: {moved} contracts were archived before this failure, and the others stay in the \
+                 ledger. Free some disk space, or choose a folder on another disk with --to",
                 file.display()
             )
         })?;

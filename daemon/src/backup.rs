@@ -125,7 +125,8 @@ pub fn restore(from: &Path, data: &DataDir) -> anyhow::Result<CopyReport> {
     let bearer = federation::owner(&audit::read(&ledger, &mut problems)?);
     ensure!(
         bearer == Some(id),
-        "the ledger in {} belongs to a different node than node.key ({id}): both must come from the same node",
+        "the ledger in {} belongs to a different node than node.key does (the key is for node {id}): both must come \
+         from the same node",
         from.display()
     );
 

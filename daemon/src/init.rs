@@ -320,15 +320,16 @@ fn silence(addresses: &[String]) -> String {
     let places = widest.filter_map(place).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ");
     let remedy = match reach {
         Reach::Machine => {
-            "It listens only on its own machine: to join from another machine, change `listen` in its config.toml"
+            "That node listens only on its own machine: to join from another machine, change `listen` in its \
+             config.toml"
         }
         Reach::Site => {
-            "It can only be reached from its own network: to join from another network, forward its port at the \
-             router and set `external-addresses` in its config.toml, or create the domain on a server"
+            "That node can only be reached from its own network: to join from another network, forward its port at \
+             the router and set `external-addresses` in its config.toml, or create the domain on a server"
         }
-        Reach::World => "Open this port in its firewall, for UDP and TCP",
+        Reach::World => "Open this port in that node's firewall, for UDP and TCP",
     };
-    format!("it is not responding at {places}. Check that it is running. {remedy}")
+    format!("it is not responding at {places}. Check that the inviting node is running. {remedy}")
 }
 
 #[cfg(test)]

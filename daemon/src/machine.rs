@@ -187,8 +187,8 @@ async fn start_transport(
         && let Err(error) = handle.listen(listening::HTTPS).await
     {
         tracing::warn!(
-            "{error}; members whose firewalls only allow HTTPS can't connect. Free the port and give the \
-             program CAP_NET_BIND_SERVICE, or set `transport.port-443 = false`"
+            "{error}; members whose firewalls only allow HTTPS can't connect. Free up port 443 and give the program \
+             CAP_NET_BIND_SERVICE, or set `transport.port-443 = false`"
         );
     }
     if let Some(advice) = listening::unreachable_advice(&config.listen, &addresses) {

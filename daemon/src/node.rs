@@ -394,8 +394,9 @@ fn membership(
         );
     } else if status.role != config.role {
         bail!(
-            "this node's certificate in domain {} has the role {}, not {}: start it with the role in its certificate, \
-             or create a new node in another data directory with a token from `tombolo domain invite --role {}`",
+            "this node's certificate in domain {} has the role {}, not {}: start the node with the role in its \
+             certificate, or create a new node in another data directory with a token from `tombolo domain invite \
+             --role {}`",
             status.domain.name,
             status.role.name(),
             config.role.name(),

@@ -29,7 +29,7 @@ pub fn recreate(data: &DataDir, with_config: bool) -> anyhow::Result<Repairs> {
     let lock = DirLock::take_within(data.path(), patient_options().lock_timeout)?;
     let repairs = Repairs::check(data);
     if data.restore_token()? {
-        tracing::warn!("created a new api.token, which programs that use the local API need");
+        tracing::warn!("created a new api.token: give the new token to any programs that use the local API");
     }
     if with_config && LastConfig::of(data).restore()? == Restored::Unknown {
         let (_ledger, opened) = Ledger::open_locked(lock, data.path(), patient_options())?;

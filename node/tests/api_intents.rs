@@ -52,7 +52,7 @@ async fn a_text_of_manifests_or_intents_is_checked_and_runs() {
     let pod =
         "apiVersion: v1\nkind: Pod\nmetadata: { name: shop }\nspec: { containers: [{ name: web, image: nginx }] }\n";
     for (body, reason) in
-        [(text_of("hello.wasm"), "`tombolo submit` uploads it"), (pod.to_owned(), "can run containers")]
+        [(text_of("hello.wasm"), "`tombolo submit`, which uploads it"), (pod.to_owned(), "can run containers")]
     {
         let error = client.upload("/v1/manifests", body.into_bytes()).await.unwrap_err();
         assert!(format!("{error:#}").contains(reason), "{error:#}");

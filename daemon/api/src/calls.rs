@@ -37,9 +37,10 @@ pub(super) fn guarded(modules: usize) -> Routes {
             usage::of_node,
             "The capacity that this node has offered, used, lent and borrowed over the last hour",
         )
-        .list(Read, "/v1/lending", overview::lending, "The capacity that each customer has had in the last 30 days")
-        .list(Read, "/v1/ps", super::ps::list, "The workloads on this node and those that it runs on other nodes, with their resource \
-             usage")
+        .list(Read, "/v1/lending", overview::lending, "The capacity that this node has provided to each customer in \
+             the last 30 days")
+        .list(Read, "/v1/ps", super::ps::list, "The workloads that run on this node and the workloads that this node \
+             has placed on other nodes, with their resource usage")
         .list(Read, "/v1/hosted/data", super::ps::stored, "The disk space of the workloads on this machine, including kept data")
         .list(Read, "/v1/usage", accounting::report, "Hours and costs by month, day, partner and user")
         .list(
@@ -83,7 +84,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Read,
             "/v1/intents/{id}",
             routes::intent,
-            "An intent; with `after`, waits until its `version` exceeds that value",
+            "Returns an intent; if `after` is set, first waits until the intent's `version` is greater than `after`",
         )
         .put(Operate, "/v1/intents/{id}", routes::update, "Updates an active intent")
         .delete(
@@ -122,7 +123,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Read,
             "/v1/intents/{id}/gpus",
             gpus::of_intent,
-            "The use of an intent's GPUs, as their providers measure it",
+            "An intent's GPU usage, as measured by its providers",
         )
         .get(
             Operate,
@@ -167,12 +168,14 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .delete(Operate, "/v1/backups/{name}/{number}", backups::delete, "Deletes a backup")
         .group("Jobs")
         .post(Operate, "/v1/inputs", jobs::input, "Creates a job's input from uploaded files")
-        .get(Operate, "/v1/intents/{id}/tasks", super::tasks::list, "A page of a job's tasks: failed, running, succeeded, then pending")
+        .get(Operate, "/v1/intents/{id}/tasks", super::tasks::list, "One page of a job's tasks, sorted by state: \
+             failed, running, succeeded, then pending")
         .get(Operate, "/v1/intents/{id}/tasks/{task}", super::tasks::show, "A task, with the last part of the output from \
              its most recent finished attempt")
         .get(Operate, "/v1/intents/{id}/results", jobs::results, "The result of each finished attempt to run a job's tasks")
         .get(Operate, "/v1/intents/{id}/results/{digest}", jobs::archive, "Downloads a task's result archive")
-        .get(Operate, "/v1/intents/{id}/scattered", jobs::scattered, "A job's scattered input paths, each of which is only sent to the tasks whose value names it")
+        .get(Operate, "/v1/intents/{id}/scattered", jobs::scattered, "The input paths of a job that uses `--scatter`; \
+             each file or folder is sent only to the tasks whose `--each` value is its path")
         .get(Operate, "/v1/intents/{id}/stored", jobs::stored, "Lists a job's checkpoints, and any missing or damaged results")
         .get(Operate, "/v1/intents/{id}/checkpoints/{task}", jobs::checkpoint, "A task's latest checkpoint, as tar")
         .get(
@@ -194,7 +197,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Operate,
             "/v1/reservations",
             routes::reserve,
-            "Reserves a part of an offer, and signs a contract unless `hold` is set",
+            "Reserves part of an offer; unless `hold` is set, also signs a contract for that part",
         )
         .post(Operate, "/v1/reservations/{id}/purchase", routes::purchase, "Signs the contract of a reservation")
         .list(Read, "/v1/contracts", routes::contracts, "Contracts, including ended ones")
@@ -274,8 +277,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
             super::joining::accept,
             "Accepts an invitation to borrow or to join a pool, and requests access to the inviter's zones",
         )
-        .post(Admin, "/v1/loans/reply", super::joining::reply, "Creates a token that lets the sender of an invitation \
-             connect to this node, for when this node can't reach the sender")
+        .post(Admin, "/v1/loans/reply", super::joining::reply, "Creates a reply token for an inviter that this node \
+             can't reach; the inviter uses the token to connect to this node instead")
         .list(Read, "/v1/pools", super::pools::list, "The pools that this domain belongs to or is joining")
         .post(Admin, "/v1/pools", super::pools::found, "Founds a pool")
         .post(
@@ -313,7 +316,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Admin, "/v1/zones/{zone}/register", zones::register, "Registers a partner's zone, so that searches include its offers")
         .post(Admin, "/v1/zones/{zone}/deregister", zones::deregister, "Deregisters a partner's zone")
         .list(Read, "/v1/subscriptions", subscriptions::list, "Subscriptions to offers of partners")
-        .post(Operate, "/v1/subscriptions", subscriptions::create, "Subscribes to offers of a partner")
+        .post(Operate, "/v1/subscriptions", subscriptions::create, "Subscribes to a partner's offers")
         .delete(Operate, "/v1/subscriptions/{id}", subscriptions::remove, "Ends a subscription")
         .post(Operate, "/v1/subscriptions/{id}/run", subscriptions::run, "Fetches a subscription's offers now")
         .group("Federations")

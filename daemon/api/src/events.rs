@@ -154,7 +154,7 @@ pub(crate) async fn follow(state: State) {
         match changes.recv().await {
             Ok(watch) => state.0.seen.record(watch),
             Err(RecvError::Lagged(missed)) => {
-                tracing::debug!(missed, "too many changes at once: skipped some");
+                tracing::debug!(missed, "too many state changes at once: the event stream has skipped some of them");
                 state.0.seen.skip(missed);
             }
             Err(RecvError::Closed) => return,

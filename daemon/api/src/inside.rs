@@ -106,8 +106,8 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
     let stopped = |service: &str| {
         let why = services::stopped(service).text();
         missing(format!(
-            "{why}. To repair its files, set 'entrypoint: [sleep, infinity]' for the service to keep its container \
-             running, and submit the application again"
+            "{why}. To repair its files, keep its container running: set 'entrypoint: [sleep, infinity]' on the \
+             service, and submit the application again"
         ))
     };
     let mut replicas = managers.orchestrator.workloads(id);
@@ -140,8 +140,10 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
             containers.into_iter().chain(init_containers).map(|container| container.name).collect()
         }
         Image::Wasm { .. } | Image::Component { .. } | Image::Service { .. } => {
-            let text =
-                format!("workload '{workload}' is not a container: components and services have no shell or files");
+            let text = format!(
+                "workload '{workload}' is not a container: WebAssembly components and purchased services have \
+                     no shell or files"
+            );
             return Err(Refusal::new(Code::Malformed, text));
         }
     };
@@ -373,7 +375,8 @@ pub(crate) async fn restart(
             return Ok(axum::Json(Restarted { id: intent, note }));
         }
         note = Some(format!(
-            "the services that share a workload with {service} restart too, because {service} has ended or the provider can't restart it separately"
+            "the services that share a workload with {service} restart too, either because {service} has ended or \
+             because the provider can't restart it separately"
         ));
     }
     let restarted = jobs::control(&state, &id, Control::Restart(place.map(|place| place.workload))).await?;

@@ -67,7 +67,8 @@ pub(super) fn routes(prefix: &'static str) -> Routes {
             Admin,
             "/federator/self/create",
             create_self,
-            "Describes this domain, and returns the secret for partners",
+            "Creates this domain's description, and returns the secret that other operators need to add this domain \
+             as a partner",
         )
         .post(Admin, "/federator/self/update", update_self, "Changes the details that partners see about this domain")
         .post(Admin, "/federator/self/delete", delete_self, "Deletes the details that partners see about this domain")
@@ -78,7 +79,12 @@ pub(super) fn routes(prefix: &'static str) -> Routes {
         .post(Admin, "/federator/self/zone/show", show_own_zones, "This domain's zones")
         .post(Admin, "/federator/self/zone/share", share, "Shares a zone with a partner")
         .post(Admin, "/federator/self/zone/unshare", unshare, "Stops sharing a zone with a partner")
-        .post(Admin, "/federator/partner/zone/register", register_zones, "Registers for zones of a partner")
+        .post(
+            Admin,
+            "/federator/partner/zone/register",
+            register_zones,
+            "Registers a partner's zones for use by this domain",
+        )
         .post(Admin, "/federator/partner/zone/deregister", deregister_zones, "Ends registrations for zones")
         .post(Admin, "/federation/create", federations::create, "Adds a partner")
         .post(Admin, "/federation/delete", federations::delete, "Removes a partner")

@@ -96,7 +96,7 @@ pub(crate) fn partner_warning(addresses: &[String]) -> Option<String> {
         return warning(addresses);
     }
     let text = "this node only has addresses in its own network or VPN. To invite a machine elsewhere, forward the \
-         node's port at the router and add --address HOST. You can skip this if this node can reach the other \
+         node's port at the router and add --address HOST. Neither step is needed if this node can reach the other \
          machine: `tombolo join` on that machine will print a command for you to run on this one";
     Some(text.to_owned())
 }

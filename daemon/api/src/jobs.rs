@@ -164,7 +164,7 @@ pub(crate) async fn stored(
 pub(crate) async fn scattered(state: State, Path(id): Path<String>) -> Answer<ScatteredInput> {
     let paths = jobs(&state)?.scattered(resolve::intent(&state, &id).await?).await;
     let paths = paths.map_err(|error| {
-        Refusal::new(Code::Storage, format!("cannot read the tasks' values ({error}): start a new job"))
+        Refusal::new(Code::Storage, format!("cannot read the job's --each values ({error}): start a new job"))
     })?;
     Ok(axum::Json(ScatteredInput { paths: paths.iter().map(|path| path.display().to_string()).collect() }))
 }

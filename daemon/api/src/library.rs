@@ -219,7 +219,7 @@ pub(crate) async fn subscribe(state: State, Json(body): Json<FollowLibraryBody>)
     }
     let pattern = body.pattern.unwrap_or_else(|| "*".to_owned());
     if pattern.trim().is_empty() {
-        return Err(Problem::malformed("the pattern is empty, and would select nothing: `*` selects all items"));
+        return Err(Problem::malformed("the pattern is empty, and would select nothing: use `*` to select all items"));
     }
     let (copies_files, keep) = (body.files, body.keep.unwrap_or(2).max(1));
     let kinds = body.kinds.iter().map(|kind| kind.parse()).collect::<Result<_, Refusal>>()?;

@@ -131,8 +131,8 @@ pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<L
         (true, Some(to)) if node == state.0.id => sales(&state, to, &zone).await?,
         (true, _) => {
             return Err(Problem::malformed(
-                "deleteData requires the borrower's name in `to`, and can only delete data on this node's own \
-                 machine",
+                "`deleteData` requires the borrower's name in `to`, and only works if the lent machine is the one \
+                 that this node runs on",
             ));
         }
     };
@@ -254,7 +254,8 @@ pub(crate) async fn delete_data(state: &State, id: AllocationId) -> Result<(), P
         }
     }
     if state.0.agent.read(move |managers, _| managers.rear.allocation(&id).is_some()).await? {
-        let text = "the data wasn't deleted, because its owner is using it again: repeat this command";
+        let text = "the data wasn't deleted, because its owner is using it again: to delete the data anyway, repeat \
+             this command";
         return Err(Refusal::new(Code::Unavailable, text).into());
     }
     Ok(())

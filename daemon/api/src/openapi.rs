@@ -73,7 +73,8 @@ impl Operation<'_> {
         if let Some(rows) = route.rows {
             self.add_query::<Part>();
             if let Some((_, after, _)) = self.query.iter_mut().find(|(name, ..)| name == "after") {
-                after["description"] = json!(format!("Only the rows after the one with this `{}`.", rows.key));
+                after["description"] =
+                    json!(format!("Returns only the rows that follow the row whose `{}` has this value.", rows.key));
             }
             // `limit=0` leaves nothing of a list.
             self.response.iter_mut().for_each(|(_, schema)| drop(schema.remove("minItems")));

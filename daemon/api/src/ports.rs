@@ -39,7 +39,8 @@ pub(crate) async fn close(state: State, Path(id): Path<String>, Json(body): Json
     let port = change(&state, &id, &body, None).await?;
     if port.open_at.is_some() {
         return Err(Problem::malformed(
-            "the setting `expose` keeps all ports open: remove it from config.toml, and restart the node",
+            "the setting `expose` keeps all ports open: to close a port, remove that setting from config.toml, and \
+             restart the node",
         ));
     }
     Ok(port)

@@ -102,8 +102,8 @@ async fn decode(state: &State, posted: Value) -> Result<Intent, Problem> {
 /// Returns the problem of a document whose job names files.
 pub(super) fn unreadable_input() -> Problem {
     Problem::malformed(
-        "the node can't read the local files named in 'in' and 'each': `tombolo submit` uploads them; API clients \
-         must pass the reference that POST /v1/inputs returns",
+        "the node can't read the local files named in 'in' and 'each': use `tombolo submit`, which uploads them. API \
+         clients must pass the reference that POST /v1/inputs returns",
     )
 }
 
@@ -116,7 +116,7 @@ pub(super) fn components(state: &State) -> impl Fn(&str) -> Result<(Digest, u64)
         }
         let digest: Digest = wasm.parse().map_err(|_| {
             Problem::malformed(format!(
-                "the node can't read the file '{wasm}': `tombolo submit` uploads it; API clients must pass \
+                "the node can't read the file '{wasm}': use `tombolo submit`, which uploads it. API clients must pass \
                  the digest that POST /v1/modules returns"
             ))
         })?;

@@ -93,7 +93,10 @@ pub(crate) async fn create(state: State, Json(body): Json<ZoneBody>) -> Answer<D
     let nodes = match (&body.label, body.nodes.as_slice()) {
         (Some(label), []) => {
             let (name, value) = label.split_once('=').ok_or_else(|| {
-                Problem::malformed(format!("invalid label '{label}': expected NAME=VALUE, a property of offers"))
+                Problem::malformed(format!(
+                    "invalid label '{label}': expected NAME=VALUE, where NAME is a property \
+                     that nodes set on their offers"
+                ))
             })?;
             Nodes::Labelled { name: name.trim().to_owned(), value: value.trim().to_owned() }
         }
@@ -242,8 +245,9 @@ pub(crate) async fn register(state: State, Path(zone): Path<String>, Json(body):
 pub(crate) async fn unusable_capacity(state: &State, partner: &str) -> Result<Option<String>, Problem> {
     let note = || {
         format!(
-            "no workload can run there: {partner} is connected over HTTP, which only exchanges information about \
-             zones and quotas. To use its capacity, connect the supernodes of both domains: tombolo partner invite"
+            "no workload can run there: {partner} is connected over HTTP, and such a connection only carries \
+             information about zones and quotas. To use the partner's capacity, connect the supernodes of both \
+             domains: tombolo partner invite"
         )
     };
     Ok(resolve::uses_http(state, partner).await?.then(note))

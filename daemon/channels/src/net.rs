@@ -183,7 +183,7 @@ impl Net {
             let Party { node, addresses } = member;
             let failed = handle.failing_addresses(node, addresses).await;
             if !failed.is_empty() {
-                tracing::debug!(%node, ?failed, "cannot connect to addresses of a member");
+                tracing::debug!(%node, ?failed, "cannot connect to one or more of a member's addresses");
             }
             // Fails only when the node is shutting down.
             let _ = agent.send_event(Event::Path { node, news: PathNews::Tested { failed } }).await;
@@ -327,7 +327,7 @@ impl Net {
     /// Connects to a node found on the local network; the HELLO that follows shows whether it belongs to us.
     fn dial_found(&self, peer: NodeId, addresses: Vec<String>) {
         let Ok(permit) = Arc::clone(&self.dials).try_acquire_owned() else {
-            return tracing::debug!(%peer, "found too many nodes at once: ignored this one");
+            return tracing::debug!(%peer, "discovered too many nodes on the local network at once: ignoring this peer");
         };
         let handle = self.handle.clone();
         self.tasks.spawn(async move {

@@ -53,8 +53,8 @@ impl DataDir {
         let (literal, expanded) = (Self::new(path), Self::new(&home));
         if home != path && literal.node_key().exists() && !expanded.node_key().exists() {
             tracing::warn!(
-                "using the node in {}, since there is none in {}; move the node's directory to the second path, which \
-                 is where `~` normally points",
+                "using the node in {}, since there is none in {}; the first path is in a folder that is literally \
+                 named `~`, so move the node's directory to the second path",
                 Path::new(".").join(path).display(),
                 home.display()
             );

@@ -84,8 +84,8 @@ pub const ENTRIES: &[Entry] = {
             "authorities.pem",
             Credential,
             Felt(
-                "renewed partner certificates are no longer accepted automatically from the certificate authorities \
-                 listed in this file",
+                "when a partner renews its certificate with an authority that was listed in this file, the new \
+                 certificate is no longer accepted automatically",
             ),
         ),
         entry(ledger::store::TABLES, Own, Rebuilt),
@@ -133,7 +133,7 @@ pub const ENTRIES: &[Entry] = {
         backed_up(
             "cluster-flavours.json",
             File,
-            Imported("contracts for cluster machines that are no longer offered can't start pods"),
+            Imported("pods can't start under a contract for a cluster machine that is no longer offered"),
         ),
         backed_up(
             "liqo-contracts.json",

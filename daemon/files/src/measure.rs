@@ -78,7 +78,10 @@ pub fn machine(data_dir: &Path, engine_free: Option<u64>) -> Result<Machine, Mea
     let mut system = System::new().map_err(error("memory"))?;
     system.refresh_memory();
     if system.total_memory() == 0 {
-        return Err(MeasureError { what: "memory", source: "the system doesn't report its size".into() });
+        return Err(MeasureError {
+            what: "memory",
+            source: "the system doesn't report the total amount of memory".into(),
+        });
     }
     let (cores, limits) = (cores(), Limits::read());
     // All of them, busy or not: the load of this moment, such as a build, says little about the next months.

@@ -44,7 +44,7 @@ pub enum TextError {
     #[error("it looks like UTF-16 without a byte-order mark: save the file as UTF-8")]
     NoMark,
     /// The text is invalid in the encoding that its byte-order mark indicates.
-    #[error("it starts like {0}, but is not valid in that encoding: save the file as UTF-8")]
+    #[error("the file has a {0} byte-order mark, but is not valid in that encoding: save the file as UTF-8")]
     Broken(&'static str),
 }
 
@@ -201,7 +201,10 @@ mod tests {
             assert_eq!(unmarked, "it looks like UTF-16 without a byte-order mark: save the file as UTF-8");
         }
         let broken = read_bytes(&[0xFF, 0xFE, b'a', 0, b'b'], 100).unwrap_err();
-        assert_eq!(broken, "it starts like UTF-16LE, but is not valid in that encoding: save the file as UTF-8");
+        assert_eq!(
+            broken,
+            "the file has a UTF-16LE byte-order mark, but is not valid in that encoding: save the file as UTF-8"
+        );
     }
 
     #[test]

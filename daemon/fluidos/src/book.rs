@@ -184,8 +184,8 @@ impl Book {
             Some(offer) => describe(reserved.id.clone(), offer, &bought.partition, bought.price, seller, bought.start),
             None if bought.offer == entry.offer => messages::Flavour { price: bought.price.into(), ..reserved.clone() },
             None => {
-                let text = "the node bought a different offer from the reserved one, and the two differ in their domain or \
-                     security standards: reserve again";
+                let text = "the node bought a different offer, whose domain or security standards don't match those \
+                     of the reserved offer: reserve again";
                 return Err(Failure::NoCapacity(text.to_owned()));
             }
         };

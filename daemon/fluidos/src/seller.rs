@@ -114,7 +114,8 @@ impl Seller {
     async fn release_abandoned(&self) {
         let read = self.buyer.agent.read(|managers, now| (now, claims(managers, now))).await;
         for id in read.map(|(now, claims)| self.book.abandoned(now, &claims)).unwrap_or_default() {
-            tracing::info!(claim = %id, "releasing a virtual node, since FLUIDOS has not received its contract");
+            tracing::info!(claim = %id, "releasing a virtual node that FLUIDOS purchased, because the contract \
+                    never reached FLUIDOS");
             self.buyer.agent.report(Command::Delete(id)).await;
         }
     }

@@ -211,7 +211,7 @@ impl Journal {
                 if let bytes @ 1.. = journal.folder.length().saturating_sub(next) {
                     tracing::warn!(
                         bytes,
-                        "removing the unreadable end of the results in {}",
+                        "removing unreadable data from the end of the results journal in {}",
                         journal.folder.0.display()
                     );
                 }

@@ -127,7 +127,9 @@ impl Library {
             Use::Program if component(&manifest).is_some() => {}
             Use::Program if matches!(manifest.kind, Kind::Image | Kind::Index) => {}
             Use::Program => {
-                return Err(malformed("it contains files rather than a program: mount it with 'mounts'".to_owned()));
+                return Err(malformed(
+                    "this revision contains files rather than a program: mount it with 'mounts'".to_owned(),
+                ));
             }
         }
         Ok(Some((Reference { item, target: Target::Manifest(digest) }, manifest)))

@@ -178,7 +178,7 @@ impl Library {
                 %item,
                 %digest,
                 %refusal,
-                "cannot verify that a partner has a file that is listed in one of its revisions"
+                "a partner's revision lists a file, but this node cannot verify that the partner has that file"
             );
             false
         });

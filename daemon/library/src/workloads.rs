@@ -106,7 +106,7 @@ impl runtime::Library for WorkloadLibrary {
         let parts = self.0.wait().await;
         let (_, manifest) = parts.bring(id, reference).await?;
         let (Kind::Image, Some(config)) = (manifest.kind, &manifest.config) else {
-            return Err(Refusal::new(Code::Malformed, "it is not a container image"));
+            return Err(Refusal::new(Code::Malformed, "the library item is not a container image"));
         };
         let layers = manifest.layers.iter().map(|layer| parts.file(layer.digest));
         Ok(StoredImage { config: parts.file(config.digest)?, layers: layers.collect::<Result<_, _>>()? })
@@ -154,8 +154,8 @@ impl runtime::Library for WorkloadLibrary {
 pub(super) fn mounted_files(manifest: &Manifest) -> Result<BTreeMap<FileName, Digest>, Refusal> {
     let files = manifest.files();
     if files.is_empty() || files.len() < manifest.layers.len() {
-        let text =
-            "the library item is empty or contains packed folders: publish the files with `tombolo library publish`";
+        let text = "the library item is empty or contains folders packed as tar archives: publish the files with \
+                    `tombolo library publish`";
         return Err(Refusal::new(Code::Malformed, text));
     }
     Ok(files)
@@ -306,7 +306,10 @@ impl Parts {
         let was_here = self.library.copy_blob(customer, item, blob).await?;
         let needs_proof = was_here && !holder.is_some_and(|it| self.holders.lock().contains(&it));
         if needs_proof && !self.library.has_blob(customer, item, blob).await? {
-            return Err(Refusal::new(Code::NotFound, "the customer's library doesn't have it"));
+            return Err(Refusal::new(
+                Code::NotFound,
+                "the customer's library doesn't have a file that the workload needs",
+            ));
         }
         holder.into_iter().for_each(|it| self.holders.lock().insert(it));
         Ok(())

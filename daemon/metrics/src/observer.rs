@@ -72,7 +72,8 @@ impl Counting {
         let new = lost.saturating_sub(counted.unwrap_or_default());
         if new > 0 {
             let name = managers.orchestrator.name(&id).unwrap_or_default();
-            tracing::warn!(intent = %id, name, "replicas have lost their node; looking for a new provider for {new} of them");
+            tracing::warn!(intent = %id, name, "an intent's replicas have lost their node; looking for a new \
+                    provider for {new} of them");
         }
         self.counted.replicas_lost.inc_by(new.into());
         let Some((times, _)) = managers.orchestrator.times(&id) else { return };

@@ -118,7 +118,10 @@ impl PrivateDisk {
             file.write_all(part).context("cannot fill the disk")?;
             remaining -= len;
         }
-        ensure!(ledger::commit::free_space(&dir)? < but_mib * MIB, "the disk still has free space after filling it");
+        ensure!(
+            ledger::commit::free_space(&dir)? < but_mib * MIB,
+            "the disk still has free space after the attempt to fill it"
+        );
         Ok(())
     }
 

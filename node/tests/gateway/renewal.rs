@@ -78,7 +78,7 @@ async fn replaced_and_foreign_certificates_are_refused_and_the_operator_sees_why
     let expired = ca.issue_with("beta", |it| it.not_after = rcgen::date_time_ymd(2001, 1, 1));
     for (certificate, why) in [
         (old, "has already been replaced"),
-        (expired, "it has expired"),
+        (expired, "the new certificate has expired"),
         (ca.issue_chain("delta"), "subject or alternative names are different"),
         (Authority::new().issue_chain("beta"), "not issued by the same"),
     ] {

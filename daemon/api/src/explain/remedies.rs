@@ -89,7 +89,7 @@ pub(super) fn capacity(flavour: &Flavour, partition: &Resources) -> usize {
 
 /// Returns the remedy for an intent that has given up, if it would run now.
 pub(super) fn again() -> String {
-    "submit it again: there is capacity for it now".to_owned()
+    "submit the intent again: there is capacity for it now".to_owned()
 }
 
 /// Returns the remedies for a replica that can't use other providers.
@@ -111,8 +111,8 @@ pub(super) fn tied(tie: Tie) -> Vec<String> {
         // --delete-data would also delete the volumes of the application's other services.
         Tie::Files(node) => vec![
             wait(node, "files"),
-            "start it elsewhere without its files: submit it again with --replace and --ephemeral. For a compose file, \
-             set 'x-tombolo: { ephemeral: true }' instead of passing --ephemeral"
+            "start the intent on another node without its files: submit it again with --replace and --ephemeral. For \
+             a compose file, set 'x-tombolo: { ephemeral: true }' instead of passing --ephemeral"
                 .to_owned(),
         ],
         Tie::Result(node) => vec![wait(node, "result")],
@@ -128,7 +128,7 @@ pub(super) fn refused(code: Code) -> Option<String> {
     let remedy = match code {
         Code::Timeout => "start the provider, or check its connection: `tombolo peers`",
         Code::Storage => {
-            "free space on the disk of the provider: run `tombolo doctor` on the provider to see how much is needed"
+            "free up space on the provider's disk: run `tombolo doctor` on the provider to see how much is needed"
         }
         Code::ClockSkew => "correct the clock of the provider or of this node: `timedatectl set-ntp true`",
         Code::QuotaExceeded => {
@@ -278,9 +278,9 @@ fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<Str
     }
     if !offer.is_lent && offer.terms.lacks_storage_despite_preemption(selector) {
         return Some(format!(
-            "free storage on {}, since borrowers' volumes can't be preempted: run `tombolo ps --disk` there to see what \
-             uses the storage. Ask a borrower to shrink, move or delete a volume, or raise the offer's `storage` in \
-             config.toml and restart the node",
+            "free up storage on {}, since borrowers' volumes can't be preempted: run `tombolo ps --disk` there to see \
+             what uses the storage. Ask a borrower to shrink, move or delete a volume, or raise the offer's `storage` \
+             in config.toml and restart the node",
             offer.place
         ));
     }
@@ -293,7 +293,7 @@ fn abilities(selector: &Selector, offers: &[Offer]) -> Vec<String> {
     let runtimes = Selector { filters: filters.cloned().collect() };
     let remedy = |offer: &Offer| {
         let unmet = Unmet::find(&runtimes, &offer.terms.flavour, None)?;
-        Some(format!("find a provider that can run it: {} {unmet}", offer.place))
+        Some(format!("find a provider that can run the intent: {} {unmet}", offer.place))
     };
     let all: BTreeSet<_> = offers.iter().map(remedy).collect::<Option<_>>().unwrap_or_default();
     all.into_iter().take(MAX_CHANGES).collect()

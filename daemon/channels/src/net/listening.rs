@@ -57,8 +57,8 @@ pub fn unreachable_advice(configured: &[String], listening: &[String]) -> Option
     let wants_all = configured.iter().filter_map(|address| ip_of(address)).any(|ip| ip.is_unspecified());
     let is_alone = listening.iter().filter_map(|address| ip_of(address)).all(|ip| ip.is_loopback());
     (wants_all && is_alone).then_some(
-        "no other machine can reach this node: this machine has only loopback addresses. Connect it to a network; \
-         the node will listen there as soon as it has an address",
+        "no other machine can reach this node: this machine has only loopback addresses. Connect the machine to a \
+         network; the node will listen on that network as soon as the machine has an address",
     )
 }
 

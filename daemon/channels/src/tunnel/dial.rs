@@ -78,7 +78,11 @@ async fn request_in_handshake(
         zero_rtt::read(&mut handshake, &mut stream).await.inspect(|_| router.zero_rtt.complete(&handshake))
     };
     let response = timeout(state.timeouts.proof, exchange).await?;
-    Ok(response.inspect_err(|failure| tracing::debug!(%failure, "cannot send a request inside a handshake")).ok())
+    Ok(response
+        .inspect_err(
+            |failure| tracing::debug!(%failure, "cannot send a request as part of the tunnel's handshake (0-RTT)"),
+        )
+        .ok())
 }
 
 /// Returns whether a message belongs to the regular check of a contract. Only the first check takes or causes a spare

@@ -117,7 +117,7 @@ impl Router {
             Side::Provider => Ok(()),
             Side::Consumer => Err(Failure::Refused(Refusal::new(
                 Code::NotFound,
-                "this node is not the contract's provider, so it runs no workloads for it",
+                "this node is not the contract's provider, so it runs no workloads under that contract",
             ))),
         }
     }

@@ -127,7 +127,7 @@ async fn admit(agent: &AgentHandle, on: Placement, workload: String) -> Result<(
 fn refusal_of(error: &CallError) -> Refusal {
     match error {
         CallError::Unsupported => {
-            unsupported("has neither a container engine nor a cluster with runtime.kube-image", "")
+            unsupported("has neither a container engine nor a cluster with runtime.kube-image set", "")
         }
         CallError::Invalid | CallError::Unavailable | CallError::Refused(_) => {
             Refusal::new(Code::Unavailable, format!("the provider cannot open the volumes: {error}"))

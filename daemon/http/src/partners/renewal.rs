@@ -20,28 +20,31 @@ const MAX_CHAIN_BYTES: usize = 12 << 10;
 pub enum NoRenewal {
     #[error("federation.renewals is off")]
     Off,
-    #[error("this node has never seen the expected certificate")]
+    #[error("this node can't check for a renewal, because it has never seen the expected certificate")]
     NeverSeen,
-    #[error("it is unreadable, or too large")]
+    #[error("either the new or the expected certificate is unreadable or too large")]
     Unreadable,
-    #[error("its subject or alternative names are different")]
+    #[error("the new certificate's subject or alternative names are different")]
     OtherNames,
-    #[error("it has expired")]
+    #[error("the new certificate has expired")]
     Expired,
-    #[error("it is not valid yet")]
+    #[error("the new certificate is not valid yet")]
     NotYetValid,
-    #[error("it has a different key, and the expected certificate was not issued by a certificate authority")]
+    #[error(
+        "the new certificate has a different key, and the expected certificate was not issued by a certificate \
+         authority"
+    )]
     NoAuthority,
     #[error(
         "this node can't verify that the same authority issued both certificates: add the authority's certificate to \
          authorities.pem in the data directory"
     )]
     UnknownAuthority,
-    #[error("it was not issued by the same certificate authority")]
+    #[error("the two certificates were not issued by the same certificate authority")]
     OtherAuthority,
-    #[error("it is older than the current certificate, or has already been replaced")]
+    #[error("the presented certificate is older than the current one, or has already been replaced")]
     Superseded,
-    #[error("it belongs to another partner, or has names that another partner has used")]
+    #[error("the new certificate belongs to another partner, or has names that another partner has used")]
     Ambiguous,
 }
 

@@ -168,7 +168,10 @@ async fn receive_piece(
     let response = client.get(path, (header::RANGE, &range)).await.map_err(|failure| refusal(&failure))?;
     // A server may also send everything.
     if response.status() != StatusCode::PARTIAL_CONTENT && length != copy.blob().size {
-        return Err(Refusal::new(Code::Malformed, "the partner's registry can't send parts of a file"));
+        return Err(Refusal::new(
+            Code::Malformed,
+            "the partner's registry doesn't support range requests, so it can't send parts of a file",
+        ));
     }
     let (mut body, mut at) = (response.into_body(), offset);
     while at < end {

@@ -78,8 +78,8 @@ async fn answer(library: &Library, request: Request) -> Result<Response, Failure
             return Ok(Json(json!({"type": "user", "name": USER, "orgs": [], "auth": auth})).into_response());
         }
         None => {
-            let text = "the library's Hugging Face API doesn't support this call: the API only serves each item of `tombolo \
-                 library list` as a model";
+            let text = "the library's Hugging Face API doesn't support this call: it only serves models, one for each \
+                 item in `tombolo library list`";
             return Err(Failure::new(StatusCode::NOT_FOUND, text));
         }
     };

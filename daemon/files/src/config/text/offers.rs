@@ -13,8 +13,9 @@ use crate::config::Config;
 const TABLES: &[(&str, &str)] = &[
     (
         "[[offer]]",
-        "The flavour's id is derived from its name: a renamed flavour is a new one. Kinds: K8Slice, VM, Service, \
-         Sensor. Other nodes may rely on their copy of the offer for `expiresIn` (at most 1d).",
+        "An offer is also called a flavour. Its id is derived from its name, so renaming an offer creates a new one. \
+         Kinds: K8Slice, VM, Service, Sensor. `expiresIn` (at most 1d) is how long other nodes may rely on their copy \
+         of the offer.",
     ),
     (
         "[offer.characteristics]",
@@ -27,9 +28,9 @@ const TABLES: &[(&str, &str)] = &[
     ),
     (
         "[offer.price]",
-        "The price of the total capacity per period (minute, hour, day, month). A buyer of a part pays for its largest \
-         share of any priced resource: half of the CPU and a quarter of the memory cost half the price, if both are \
-         priced. Each GPU adds `perGpu`.",
+        "The price of the total capacity per period (minute, hour, day, month). The price of a part is set by the \
+         largest fraction that it takes of any priced resource. For example, if CPU and memory are both priced, a \
+         part with half of the CPU and a quarter of the memory costs half the price. Each GPU adds `perGpu`.",
     ),
 ];
 

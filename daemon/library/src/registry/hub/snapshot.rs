@@ -42,7 +42,8 @@ impl Snapshot {
         let files: BTreeMap<_, _> = named.collect();
         if files.is_empty() || manifest.layers.iter().any(|layer| layer.is_archive) {
             return Err(format!(
-                "{item}:{revision} is an image or has packed folders: read it with a container tool, or publish it again as plain files"
+                "{item}:{revision} is an image or has folders packed as tar archives: read it with a container tool, \
+                 or publish it again as plain files"
             ));
         }
         // Later clients take a whole digest for a commit, and look for a folder of that name.
