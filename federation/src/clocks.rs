@@ -83,7 +83,7 @@ impl ClockProblem {
         let (text, remedy) = match clock {
             WrongClock::Own(count, all) => (
                 format!("this node's clock is {by} {off} the clocks of {count} of {all} connected nodes"),
-                "synchronise it, for example with NTP",
+                "synchronise this node's clock, for example with NTP",
             ),
             WrongClock::Either(node) => (
                 format!("this node's clock is {by} {off} the clock of node {}", node.short()),
@@ -91,8 +91,8 @@ impl ClockProblem {
             ),
             WrongClock::Other(node) => (
                 format!(
-                    "the clock of node {} is {by} {off} this node's clock, which agrees with most others, so the two \
-                     nodes can't reserve capacity from each other",
+                    "the clock of node {} is {by} {off} this node's clock, so the two nodes can't reserve capacity \
+                     from each other (this node's clock agrees with most others)",
                     node.short()
                 ),
                 "synchronise the clock of that node, for example with NTP",
@@ -126,7 +126,7 @@ mod tests {
             (&[-7200, -7199, 0], "this node's clock is 1h59m59s ahead of the clocks of 2 of 3 connected nodes"),
             (&[7200, 7200], "this node's clock is 2h behind the clocks of 2 of 2 connected nodes"),
             (&[-7200], "this node's clock is 2h ahead of the clock of node "),
-            (&[0, 7200, 1], " is 2h ahead of this node's clock, which agrees with most others"),
+            (&[0, 7200, 1], " is 2h ahead of this node's clock, so the two nodes can't reserve"),
         ] {
             let text = trouble(clocks);
             assert!(text.contains(expected) && text.is_empty() == expected.is_empty(), "{clocks:?}: {text}");

@@ -25,12 +25,12 @@ pub const DEFAULT_DOMAIN: &str = "home";
 pub enum JoinError {
     /// The token has expired.
     #[error(
-        "the token for domain {0} has expired by this machine's clock: ask for a new one with \
-         'tombolo domain invite', or correct the clock"
+        "the token for domain {0} has expired according to this machine's clock: ask for a new token with 'tombolo \
+         domain invite', or correct the clock"
     )]
     TokenExpired(String),
     /// The issuer's response does not prove membership.
-    #[error("the issuer's response does not prove membership in domain {domain}")]
+    #[error("the issuer's response does not prove that this node is a member of domain {domain}")]
     Credentials {
         domain: String,
         /// The reason.

@@ -65,7 +65,9 @@ impl Intent {
             return wrong("spec.wait", format!("an intent can wait for capacity for at most {MAX_WAIT}, not {wait}"));
         }
         if let Some(away) = self.away.filter(|away| *away > MAX_AWAY) {
-            let why = format!("workloads can keep running without contact for at most {MAX_AWAY}, not {away}");
+            let why = format!(
+                "while this node is unreachable, its workloads can keep running for at most {MAX_AWAY}, not {away}"
+            );
             return wrong("spec.away", why);
         }
         self.check_local_ports()

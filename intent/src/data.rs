@@ -60,7 +60,8 @@ impl Component {
         {
             return wrong(
                 path,
-                "only containers without tasks can have 'lifetimes' and 'disk': remove these two fields",
+                "WebAssembly components and workloads with tasks can't have 'lifetimes' or 'disk': remove these two \
+                 fields",
             );
         }
         Ok(())

@@ -112,7 +112,8 @@ impl Intent {
             if matches!(workload.image, Image::Wasm { .. }) && (has_udp || workload.all_ports) {
                 return wrong(
                     format!("{path}.ports"),
-                    "a WebAssembly component serves only HTTP on listed ports: remove 'all' and 'udp', or use an 'image'",
+                    "a WebAssembly component serves only HTTP, and only on ports that you list: remove 'all' and \
+                     'udp', or use an 'image'",
                 );
             }
             if !workload.all_ports {

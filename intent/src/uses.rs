@@ -49,7 +49,10 @@ impl Intent {
     pub(super) fn check_uses(&self) -> Checked {
         most("spec.uses", "services", self.uses.len(), MAX_USES)?;
         if !self.uses.is_empty() && (self.within.is_some() || !self.schedules.is_empty() || self.run.is_some()) {
-            return wrong("spec.uses", "scheduled jobs and pods on virtual nodes can't use offered services");
+            return wrong(
+                "spec.uses",
+                "neither scheduled jobs nor pods on virtual nodes can use services that other nodes offer",
+            );
         }
         for (at, UsedService { name, service, ceiling }) in self.uses.iter().enumerate() {
             let path = format!("spec.uses[{at}]");

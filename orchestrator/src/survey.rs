@@ -109,8 +109,8 @@ impl Obstacle {
                 format!("{name} is full{limit} (not enough free {})", noun(*resource))
             }
             Self::StorageInUse => format!(
-                "{name} doesn't have enough free storage, and borrowers' volumes can't be preempted (request less with \
-                 --disk, or see `tombolo explain` for how to free some)"
+                "{name} doesn't have enough free storage, and borrowers' volumes aren't deleted to make room \
+                 (request less with --disk, or see `tombolo explain` for how to free some storage)"
             ),
             Self::Closed(sentence) => sentence.clone(),
             Self::OverLimit(Shortage { resource, wanted, available }) => format!(
@@ -129,7 +129,10 @@ impl Obstacle {
                 amount(*resource, *available)
             ),
             Self::Unmet(unmet) => format!("{name} {unmet}"),
-            Self::Indivisible => format!("{name} doesn't offer capacity in this size (request different amounts)"),
+            Self::Indivisible => format!(
+                "{name} doesn't offer capacity in this size (request different amounts of \
+                 CPU, memory or other resources)"
+            ),
             Self::NoOffer(Access::Open) => format!("{name} isn't offering any capacity right now (it may be draining)"),
             Self::NoOffer(Access::Unknown) => format!("{name} is offline or isn't offering any capacity right now"),
             Self::NoOffer(Access::Offline) => format!("{name} is offline"),

@@ -52,14 +52,14 @@ fn excess(excess: Excess) -> Warning {
     let (text, remedy) = match excess {
         Excess::Storage(offer) => (
             format!(
-                "data kept from ended contracts uses too much of the storage in offer {offer}, so the customers \
-                 with the most data can't create new volumes"
+                "data that this node keeps after contracts end uses too much of the storage in offer {offer}, so \
+                 the customers with the most data can't create new volumes"
             ),
             format!("offer more storage, raise rear.kept-storage, or {delete}"),
         ),
         Excess::Number(most) => (
             format!(
-                "data kept from ended contracts has reached the limit of {most} entries, so the customers \
+                "this node has reached its limit of {most} sets of data kept after contracts end, so the customers \
                  with the most data can't add more"
             ),
             delete,

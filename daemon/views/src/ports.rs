@@ -48,7 +48,7 @@ pub(crate) fn warning(managers: &Managers) -> Option<Warning> {
 
 fn overruled(intent: &str, service: &str, port: u16) -> String {
     format!(
-        "the setting `expose` opens port {port} of {service} in {intent} to other machines, although its compose file \
-         restricts it to 127.0.0.1"
+        "the setting `expose` opens port {port} of {service} in {intent} to other machines, although the compose \
+         file restricts that port to 127.0.0.1"
     )
 }

@@ -31,7 +31,8 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
         )
     };
     let drain = || {
-        let text = "this node is being drained: it won't offer any capacity until it is restarted";
+        let text =
+            "this node is being drained: it won't offer any capacity until you end the drain or restart the node";
         Warning::new(WarningKind::Draining, text, "run `tombolo node drain --end` to stop draining")
     };
     let full = || {
@@ -71,8 +72,8 @@ fn data_at_risk(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
         (
             DataRisk::NotKept,
             "will be deleted when its contract ends",
-            "save the files with `tombolo cp`; to have the data kept instead, ask the provider to run a current version of \
-             Tombolo with rear.keep-data above 0s",
+            "save the files with `tombolo cp`; to have the data kept instead, ask the provider to run a current \
+             version of Tombolo and to set rear.keep-data above 0s",
         ),
     ];
     risks.into_iter().filter_map(move |(risk, text, remedy)| {

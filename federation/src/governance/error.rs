@@ -58,7 +58,10 @@ pub enum GovernanceError {
     )]
     Vote(DomainKey),
     /// The decision contains an issuer list that no signature needs, or a second one of the same domain.
-    #[error("the decision contains an unneeded issuer list of domain {0}")]
+    #[error(
+        "the decision contains a list of the issuers of domain {0} that is a duplicate, or isn't needed to \
+         verify any signature"
+    )]
     UnneededIssuerList(DomainKey),
     /// The votes lead to another outcome.
     #[error("the decision states the outcome {}, but its votes give a different result", .0.name())]

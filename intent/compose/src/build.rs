@@ -58,8 +58,8 @@ impl Build {
             (None, []) => {}
             (None, [only]) => build.add("platform", only),
             (None, _) => field.note(
-                "images are only built for the platform of your own Docker or Podman: set the service's 'platform' to build for \
-             another one",
+                "the image is built for only one platform, the one that your Docker or Podman runs on: to choose \
+                 another, set the service's 'platform'",
             ),
         }
         for (name, entry) in field.map("additional_contexts") {
@@ -217,6 +217,6 @@ fn secret_file(field: &Field<'_>, written: &str) -> Option<String> {
 /// Checks a part of an option that engines split further.
 fn part<'a>(field: &Field<'_>, text: &'a str) -> Option<&'a str> {
     let invalid =
-        || format!("'{text}' contains a comma, quote or equals sign, which the engine would misread: rename it");
+        || format!("'{text}' contains a comma, quote or equals sign, which Docker or Podman would misread: rename it");
     field.ok(Some(text).filter(|text| !text.contains([',', '"', '=', '\n'])).ok_or_else(invalid))
 }

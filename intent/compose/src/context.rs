@@ -59,7 +59,8 @@ impl<'a> Context<'a> {
             return Ok(());
         }
         Err(format!(
-            "variables, files and references add more than {} MiB to the project: use fewer of them",
+            "the project grows by more than {} MiB when its variables, files and references are expanded: use fewer \
+             of them",
             MAX_GROWTH >> 20
         ))
     }

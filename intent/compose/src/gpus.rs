@@ -61,7 +61,8 @@ pub(crate) fn restrict(top: &Field<'_>, requests: impl Iterator<Item = Request>,
         place.gpu.0.push(GpuFilter::Vendor(test));
     } else if !place.gpu.0.iter().any(|filter| matches!(filter, GpuFilter::Vendor(_))) {
         top.note(
-            "'where' in 'x-tombolo' accepts GPUs from any vendor: add the vendor that the services need to 'where'",
+            "'where' in 'x-tombolo' accepts GPUs from any vendor: restrict 'where' to the vendor that the services \
+             need",
         );
     }
 }

@@ -89,7 +89,10 @@ impl<'a> Planner<'a, '_> {
         for (_, entry) in field.map("additional_contexts") {
             let Some(base) = entry.text()?.strip_prefix("service:") else { continue };
             let invalid = || {
-                format!("'{base}' can't be built first: name a service whose 'build' doesn't need this service's image")
+                format!(
+                    "'{base}' can't be built before this service: name a service that has a 'build' and doesn't \
+                     depend on this service's image"
+                )
             };
             bases.insert(base, entry.ok(self.visit(base, true).ok_or_else(invalid))?);
         }

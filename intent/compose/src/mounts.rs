@@ -194,8 +194,8 @@ fn volume(
         declared.note("the provider creates a new volume, without the files from your machine");
     } else if let Some(name) = declared.get("name") {
         name.note(format!(
-            "ignored: the volume's data is identified by its key '{source}' in this application, \
-                 so don't rename that key"
+            "ignored: within this application, the volume is identified by its key '{source}', so don't rename that \
+             key"
         ));
     }
     let folder = field.get("volume").and_then(|volume| volume.word("subpath"));
@@ -236,7 +236,7 @@ fn bind(name: &str, entry: &Entry<'_>, field: &Field<'_>, size: Option<u64>) -> 
     };
     check(&found.path)?;
     let is_data = found.kind == Kind::Folder && !entry.read_only;
-    let remedy = if is_data { "; to start without its files, mount a named volume instead" } else { "" };
+    let remedy = if is_data { "; to start without the folder's files, mount a named volume instead" } else { "" };
     let mut files = field.ok(travel::read(&found, cx).map_err(|why| why + remedy))?;
     match found.kind {
         Kind::File { .. } => files.pop().map(|file| Source::File(Some(found.path), file)),

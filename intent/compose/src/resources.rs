@@ -50,7 +50,7 @@ fn limit(
     let amount = |field: &Option<Field<'_>>| field.as_ref().and_then(read).filter(|amount| !amount.is_zero());
     let (one, other) = (amount(&short), amount(&long));
     if let Some(short) = short.filter(|_| one.zip(other).is_some_and(|(one, other)| one != other)) {
-        short.refuse("'deploy.resources' specifies a different amount: keep one of them");
+        short.refuse("'deploy.resources' specifies a different amount: set the amount in only one place");
     }
     one.or(other)
 }

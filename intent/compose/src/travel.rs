@@ -13,7 +13,7 @@ use crate::{
 const MAX_ENTRIES: usize = 8 * MAX_FILES;
 /// The remedy for more files than a pod can take along.
 pub(crate) const LIBRARY: &str =
-    "publish them with 'tombolo library publish NAME:1 FOLDER', and mount that with 'type: image'";
+    "publish the files with 'tombolo library publish NAME:1 FOLDER', and mount the published item with 'type: image'";
 
 /// A file with its path in a volume.
 #[derive(Clone)]

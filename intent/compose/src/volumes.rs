@@ -43,12 +43,13 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
         match (written.contains(store), start) {
             (true, Start::Files(_)) => field.cx.note(
                 &shown,
-                "its files are copied to a volume at the provider; each submission sends your changes, but changes made by \
-                 containers stay there",
+                "its files are copied to a volume at the provider; your changes are sent each time you submit, but \
+                 changes made by containers aren't copied back",
             ),
             (true, _) => field.cx.note(
                 &shown,
-                "it has no files, so a volume is mounted instead; any files in that volume stay at the provider",
+                "this folder has no files, so a volume is mounted instead; any files in that volume stay at the \
+                 provider",
             ),
             (false, Start::Files(files)) => *source = Source::Folder(path.clone(), std::mem::take(files)),
             (false, Start::Missing) => field.refuse(format!("{shown} doesn't exist: create it")),

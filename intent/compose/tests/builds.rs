@@ -64,7 +64,7 @@ fn shared_and_base_images_are_built_once_and_first() {
   worker: *web
   base: { build: api, profiles: [never] }";
     assert_eq!(built(&project(text)), ["my-shop-base", "app"]);
-    project(&text.replace("service:base", "service:web")).is_refused(&["can't be built first"]);
+    project(&text.replace("service:base", "service:web")).is_refused(&["can't be built before"]);
     project("a: { image: x, build: . }\n  b: { image: 'x:latest', build: api }").is_refused(&["differently"]);
 }
 

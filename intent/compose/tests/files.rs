@@ -35,7 +35,7 @@ fn paths_become_files_or_volumes() {
     assert!(matches!(&seed.from, SeedSource::Files(files) if app.value("web", &files[0].content) == "cc"));
     let sent: Vec<_> = app.0.sent.files.iter().map(|(path, size)| (&**path, *size)).collect();
     assert_eq!(sent, [("a.conf", 1), ("conf/c", 2), ("www/a/deep", 4), ("www/b", 1)]);
-    app.has_note("data: it has no files, so a volume is mounted instead");
+    app.has_note("data: this folder has no files, so a volume is mounted instead");
     web("volumes: ['./cert.pem:/c', './www:/www:ro']").is_refused(&["cert.pem doesn't exist", "www doesn't exist"]);
 }
 
@@ -125,7 +125,7 @@ fn references_cannot_multiply_the_work() {
         list(60, |_| "a".to_owned())
     );
     for text in [mounting, inheriting] {
-        sample(&text).file("c", &"c".repeat(4 << 20)).is_refused(&["add more than 128 MiB"]);
+        sample(&text).file("c", &"c".repeat(4 << 20)).is_refused(&["grows by more than 128 MiB"]);
     }
 }
 

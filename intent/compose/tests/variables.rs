@@ -74,7 +74,7 @@ fn private_values_travel_in_the_bundle_and_their_sources_are_listed() {
 #[test]
 fn variables_that_double_each_other_reach_a_limit() {
     let text = format!("A={}\n{}", "x".repeat(1 << 20), "A=$A$A\n".repeat(40));
-    web("").file(".env", &text).is_refused(&["add more than"]);
+    web("").file(".env", &text).is_refused(&["grows by more than"]);
 }
 
 #[test]

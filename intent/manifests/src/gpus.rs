@@ -39,8 +39,8 @@ impl GpuConditions {
         match self.resource.get_or_insert_with(|| (name.to_owned(), filters.clone())) {
             (_, known) if *known == filters => filters.into_iter().for_each(|filter| self.add(filter, at)),
             (other, _) => at.refuse(format!(
-                "another container has '{other}', but an application can only use one kind of GPU: submit the containers as two \
-                 applications"
+                "another container requests '{other}', but an application can only use one kind of GPU: submit the \
+                 containers as two applications"
             )),
         }
     }

@@ -27,7 +27,8 @@ pub(crate) enum Class {
 
 /// The note on most objects that are left out.
 const CLUSTER: &str = "left out: it is only needed in a Kubernetes cluster";
-const ROUTE: &str = "left out: each port of a workload is reachable on this machine without this object";
+const ROUTE: &str =
+    "left out: this object isn't needed, because each port of a workload is reachable on this machine anyway";
 
 /// Groups whose objects all configure a cluster, or its routes from outside.
 const CLUSTER_GROUPS: &[(&str, &str)] = &[

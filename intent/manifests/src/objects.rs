@@ -130,7 +130,8 @@ fn split(
     if let Some(hook) = meta.annotations.iter().flatten().find(|(name, _)| *name == HOOK).map(|(_, hook)| hook)
         && !hook.split(',').any(|hook| ["pre-install", "post-install"].contains(&hook.trim()))
     {
-        return at.note(format!("left out: Helm uses this object only for the hook '{hook}'"));
+        return at
+            .note(format!("left out: Helm uses this object only for the hook '{hook}', which Tombolo doesn't run"));
     }
     let namespace = meta.namespace.clone().filter(|namespace| !namespace.is_empty());
     objects.push(Object { kind, name, namespace, meta, at });

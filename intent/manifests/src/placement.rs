@@ -101,7 +101,8 @@ impl Conditions {
             let others = GpuFilters(self.gpus.filters.iter().filter(is_of_others).cloned().collect());
             if !others.is_empty() {
                 at.note(format!(
-                    "this pod's GPUs must also match '{others}', because an application can only use one kind of GPU"
+                    "this pod's GPUs must also match '{others}', which other pods require, because an application \
+                     can only use one kind of GPU"
                 ));
             }
         }
@@ -139,7 +140,7 @@ impl Conditions {
         at.refuse_if(
             match_fields.is_some(),
             "matchFields",
-            "providers can't be selected by a cluster's node names: remove it",
+            "providers can't be selected by a cluster's node names: remove this field",
         );
         for (index, rule) in match_expressions.iter().flatten().enumerate() {
             let NodeSelectorRequirement { key, operator, values } = rule;

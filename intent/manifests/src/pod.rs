@@ -42,7 +42,7 @@ pub(crate) fn convert(scope: &mut Scope<'_>) -> Pod {
     for (index, container) in init_containers.iter().flatten().enumerate() {
         let at = at.field("initContainers").item(index);
         if sets_kernel(container) {
-            at.note("left out: it changes the host's kernel settings");
+            at.note("left out: this init container changes the host's kernel settings");
             continue;
         }
         pod.init_containers.push(containers::read(container, inherited, &at, scope));

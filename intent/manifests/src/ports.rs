@@ -115,7 +115,7 @@ impl Ports {
         }
         let left_out: Vec<_> = self.0.iter().skip(MAX_PORTS).map(|port| port.number.to_string()).collect();
         if self.0.iter().skip(MAX_PORTS).any(|port| port.is_served && port.protocol.is_tcp()) {
-            at.refuse(format!("Services target more than {MAX_PORTS} of its ports: remove some"));
+            at.refuse(format!("Services target more than {MAX_PORTS} of this workload's ports: remove some"));
         }
         at.note(format!(
             "left out: the ports {}, since a workload can have at most {MAX_PORTS} ports",

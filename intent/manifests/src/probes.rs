@@ -96,7 +96,11 @@ pub(crate) fn pre_stop(lifecycle: &Lifecycle, at: &At) -> Option<PreStop> {
     at.note_if(stop_signal.is_some(), "stopSignal", "left out: the image's stop signal is used");
     let LifecycleHandler { exec, http_get, sleep, tcp_socket } = pre_stop.as_ref()?;
     let at = at.field("preStop");
-    at.note_if(http_get.is_some(), "httpGet", "left out: only commands can run before a container stops");
+    at.note_if(
+        http_get.is_some(),
+        "httpGet",
+        "left out: a preStop hook can run a command, but can't send an HTTP request",
+    );
     at.note_if(tcp_socket.is_some(), "tcpSocket", "left out: it has no effect in Kubernetes, either");
     match (exec, sleep) {
         (Some(ExecAction { command }), _) => {

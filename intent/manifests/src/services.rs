@@ -98,7 +98,7 @@ fn find(object: &Object, namespace: &str, templates: &[Template], ports: &mut [P
         );
     }
     if members.is_empty() {
-        at.field("selector").note("left out: it selects no workload in these manifests");
+        at.field("selector").note("left out: this Service selects no workload in these manifests");
         return None;
     }
     let mut found = Vec::new();

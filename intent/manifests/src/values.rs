@@ -90,8 +90,8 @@ impl Values {
             let keys = if keys.is_empty() { " --from-file=FILE" } else { &keys };
             for at in users {
                 at.miss(format!(
-                    "there is no {kind} '{name}' in these manifests: submit its file together with the manifests, \
-                     such as the output of 'kubectl create {option} {name}{keys} --dry-run=client -o yaml'"
+                    "there is no {kind} '{name}' in these manifests: add a file that defines it, such as the output \
+                     of 'kubectl create {option} {name}{keys} --dry-run=client -o yaml'"
                 ));
             }
         }

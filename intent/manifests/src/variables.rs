@@ -164,7 +164,8 @@ pub(crate) fn amount(field: &ResourceFieldSelector, container: &str, at: &At, sc
         _ => None,
     };
     let Some([first, second]) = pick(&amounts[0]).zip(pick(&amounts[1])).map(|(first, second)| [first, second]) else {
-        at.field("resource").refuse("expected the amount of cpu, memory or ephemeral-storage");
+        at.field("resource")
+            .refuse("expected a request or limit for cpu, memory or ephemeral-storage, such as limits.cpu");
         return None;
     };
     let amount = if first.is_zero() { second } else { first };

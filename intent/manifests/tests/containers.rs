@@ -147,7 +147,7 @@ fn init_containers_that_set_the_kernel_are_left_out() {
   - { name: a, image: b, command: [sysctl, -w, vm.max_map_count=262144], securityContext: { privileged: true } }";
     let application = converted(&deployment(spec, ""));
     assert!(pod(&application, "web").init_containers.is_empty());
-    assert!(notes(&application).contains("initContainers[0]: left out: it changes the host's kernel settings"));
+    assert!(notes(&application).contains("initContainers[0]: left out: this init container changes the host's"));
 }
 
 #[test]

@@ -132,7 +132,9 @@ fn annotations_choose_the_kind_and_the_price() {
 fn an_application_has_one_kind_of_gpu() {
     let beside = |one: &str, other: &str| documents(&[one, &with_metadata(other, "name: other")]);
     let (l4, any) = (selecting("nvidia.com/gpu.product: NVIDIA-L4"), limited("", "nvidia.com/gpu: 1"));
-    assert!(refused(&beside(&l4, &limited("", "amd.com/gpu: 1"))).contains("another container has 'nvidia.com/gpu'"));
+    assert!(
+        refused(&beside(&l4, &limited("", "amd.com/gpu: 1"))).contains("another container requests 'nvidia.com/gpu'")
+    );
     assert!(
         refused(&beside(&l4, &selecting("nvidia.com/gpu.product: A100"))).contains("contradicts 'gpu-model=NVIDIA-L4'")
     );

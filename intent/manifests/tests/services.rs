@@ -65,7 +65,7 @@ fn named_udp_target_with_different_numbers_is_left_out() {
 fn services_without_a_workload_are_left_out() {
     let application = converted(&with("", "selector: { app: other }, ports: [{ port: 80 }]"));
     assert_eq!(application.intent.services, []);
-    assert!(notes(&application).contains("Service back: spec.selector: left out: it selects no workload"));
+    assert!(notes(&application).contains("Service back: spec.selector: left out: this Service selects no workload"));
     assert!(
         refused(&with("", "type: ExternalName, externalName: example.org")).contains("use the external name directly")
     );

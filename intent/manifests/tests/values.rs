@@ -71,7 +71,7 @@ fn whole_objects_become_variables_with_a_prefix() {
 fn missing_objects_and_keys_are_refused_unless_optional() {
     let env = |source: &str| with("", &format!("env: [{{ name: A, valueFrom: {{ {source} }} }}]"));
     let error = refused(&env("secretKeyRef: { name: other, key: a }"));
-    assert!(error.contains("there is no Secret 'other' in these manifests: submit its file"), "{error}");
+    assert!(error.contains("there is no Secret 'other' in these manifests: add a file"), "{error}");
     assert!(error.contains("kubectl create secret generic other --from-literal=a=VALUE --dry-run"), "{error}");
     assert!(refused(&env("configMapKeyRef: { name: settings, key: a }")).contains("'settings' has no key 'a'"));
     for source in [

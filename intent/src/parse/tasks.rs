@@ -71,7 +71,10 @@ pub(super) fn read_tasks(
         if let Some(at) = limits.optional("scatter") {
             worker.scatter = at.boolean()?;
             if worker.scatter && (files.each.is_empty() || files.sources.is_empty()) {
-                return Err(at.fail("there are no files to scatter: send them with 'in', and name them in 'each'"));
+                return Err(at.fail(
+                    "there are no files to scatter: send the input files with 'in', and list the \
+                     ones to divide among the tasks in 'each'",
+                ));
             }
         }
         tasks.count = number("count", 1, MAX_TASKS)?.unwrap_or(1);

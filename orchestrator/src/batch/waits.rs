@@ -107,7 +107,11 @@ impl Batch {
                     self.begin_stop(
                         cx,
                         set,
-                        format!("this node's disk was too full for the job's results for {waited}").into(),
+                        format!(
+                            "this node's disk was too full for the job's results, and still had no room after \
+                             {waited}"
+                        )
+                        .into(),
                     );
                 }
                 Some(wait @ (Wait::Worker | Wait::Transfer)) => self.check_worker(cx, set, placer, index, wait),

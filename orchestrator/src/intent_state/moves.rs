@@ -193,7 +193,7 @@ impl IntentState {
         } else if self.set.stopped() == relocation.stopped_before {
             "copying the volumes"
         } else {
-            "stopped while the final changes to its volumes are copied"
+            "stopped until the last changes to its volumes have been copied"
         }))
     }
 }

@@ -17,7 +17,8 @@ impl IntentState {
         self.check_restored()?;
         if self.relocation.is_some() {
             let text = format!(
-                "'{}' is moving: wait until it has finished, or cancel the move by submitting its previous version",
+                "'{}' is moving: wait until the move has finished, or cancel it by submitting the intent's previous \
+                 version",
                 self.intent().name
             );
             return Err(Refusal::new(Code::Unavailable, text));

@@ -181,13 +181,18 @@ impl IntentState {
             Condition::Running => self.schedules.trouble().map(str::to_owned),
             Condition::Starting => self.endpoints.address_trouble(&self.set).map(str::to_owned),
             Condition::Deleted => self.set.custody.has_data_to_delete().then(|| {
-                "its data will be deleted as soon as its provider is available. If the provider stays unreachable, ask its owner to \
-                 delete the data with `tombolo release --delete-data`"
+                "its data will be deleted as soon as its provider is available. If the provider stays unreachable, \
+                 ask the provider's owner to delete the data with `tombolo release --delete-data`"
                     .to_owned()
             }),
-            Condition::Stopped => self.set.custody.unconfirmed_stop().map(|name| format!("the provider of {name} hasn't confirmed the stop. If {name} is still running, it stops when the provider \
-                     can be reached")),
-Condition::Done | Condition::Restarting | Condition::Silent => None,
+            Condition::Stopped => self.set.custody.unconfirmed_stop().map(|name| {
+                format!(
+                    "the provider of {name} \
+                 hasn't confirmed the stop. If {name} is still running, it will stop as soon as the provider can be \
+                 reached"
+                )
+            }),
+            Condition::Done | Condition::Restarting | Condition::Silent => None,
         });
         let restarts = self.set.restarts();
         let moving = self.move_progress();

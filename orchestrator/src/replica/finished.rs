@@ -245,7 +245,7 @@ impl Placer {
         let may_have_result = set[index].needed_data().is_some();
         if may_have_run && set.is_live() && runs_once && !may_have_result {
             let text = format!(
-                "it lost its provider while it was running, and 'restart: never' prevents running it again: {why}"
+                "it lost its provider while it was running ({why}), and 'restart: never' prevents running it again"
             );
             let reason = Reason::new(Cause::Lost, text);
             return self.finish(cx, set, index, Status::Failed { reason }, Vec::new());

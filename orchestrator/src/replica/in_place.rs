@@ -72,7 +72,8 @@ impl ReplicaSet {
     pub(crate) fn failed_in_place(&mut self, cx: &mut Context<'_>, index: usize, reason: &Reason) {
         let name = &self.replicas[index].workload.name;
         let why = format!(
-            "the new version of workload '{name}' failed; its data has been kept, and it will be retried: {reason}"
+            "the new version of workload '{name}' failed; its data has been kept, and the update will be retried. \
+             Cause: {reason}"
         );
         self.reason = Some(why.into());
         cx.set_timer(TimerKind::Replica(index), cx.now + cx.config.longest_retry);

@@ -55,8 +55,8 @@ impl Placer {
         let may_hide = contents.is_some_and(|it| !it.is_reported || it.existing().any(|(key, _)| key.contains(':')));
         if replica.has_only_image_volumes() && volumes.any(|(_, volume)| volume.size.is_some()) {
             notes.push(
-                "it won't move to another provider, because its unused volumes are stored at the current one: see \
-                 `tombolo volume list`"
+                "it won't move to another provider, because its current provider still stores its unused volumes: \
+                 see `tombolo volume list`"
                     .to_owned(),
             );
         } else if replica.has_only_image_volumes() && !may_hide && !replica.has_siblings {
@@ -75,8 +75,8 @@ impl Placer {
             });
         } else if may_hide && replica.own_data().is_some_and(|data| data.began_in_image) {
             notes.push(
-                "if you have added a volume at the same path as the image's own volume, the earlier files are \
-             hidden until you resubmit the workload without volumes"
+                "if you have added a volume at the same path as the image's own volume, the files in the image's \
+                 volume are hidden until you resubmit the workload without volumes"
                     .to_owned(),
             );
         }
@@ -122,9 +122,9 @@ impl Placer {
         // A compose file can't say what a service is, so its owner should see the guess.
         if replica.policy.is_guess() && replica.workload.ports.is_empty() && !replica.has_volumes() {
             let note = if replica.policy.ends_by_itself() {
-                "it is treated as a job, so if its provider becomes unreachable, the job only restarts elsewhere once \
-                 the outage has lasted as long as the job had run. If the workload is a server, give it 'restart: \
-                 always'"
+                "it is treated as a job, so if its provider becomes unreachable, the job waits before it restarts \
+                 elsewhere. The wait is as long as the job had already been running. If the workload is a server, \
+                 give it 'restart: always'"
             } else {
                 "it is treated as a server, so if its provider becomes unreachable, the workload soon starts over \
                  elsewhere. If it is a script that would lose its work, give it 'restart: \"no\"'"

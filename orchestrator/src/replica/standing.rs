@@ -229,7 +229,7 @@ fn shortage(set: &ReplicaSet, replica: &Replica) -> String {
     let abilities = (!abilities.is_empty()).then(|| format!("can {}", abilities.join(" and ")));
     let place = (set.intent.place != Constraints::default()).then(|| "fits `where`".to_owned());
     let home = set.home().map(|home| match home {
-        Home::Machines => "has Docker or Podman, like those of the other services,".to_owned(),
+        Home::Machines => "has Docker or Podman, like the nodes that run the other services,".to_owned(),
         Home::Cluster(_) => "is in the same cluster as the other services".to_owned(),
     });
     let conditions = match Vec::from_iter(abilities.into_iter().chain(place).chain(home)).join(" and ") {

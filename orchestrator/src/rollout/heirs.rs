@@ -137,8 +137,8 @@ pub(crate) fn check_undivided(set: &ReplicaSet, new: &Intent) -> Result<(), Refu
         };
         if pods(new) > pods(set.full_intent()).max(1) {
             let text = format!(
-                "the containers that mount '{name}' would run separately, so only one would have its files. In the compose file, \
-                 give each of these services one replica, and let at least one mount it without ':ro'"
+                "the containers that mount '{name}' would run separately, so only one would have the volume's \
+                 files. Give each of these compose services one replica, and let at least one mount it without ':ro'"
             );
             return Err(Refusal::new(Code::Malformed, text));
         }

@@ -147,7 +147,8 @@ impl Versions<'_> {
     /// Returns why `next` can't use the volumes where they are, with the remedy.
     fn misfit(&self, holding: Option<&Holding<'_>>, is_of_image: bool, next: &Replica) -> Option<String> {
         if !can_use_volumes(next) {
-            let why = "making it ephemeral would delete the data in its image's volume. To keep the data, don't set `ephemeral`";
+            let why = "making the workload ephemeral would delete the data in its image's volume. To keep the data, \
+                 don't set `ephemeral`";
             return is_of_image.then(|| why.to_owned());
         }
         if self.moves(next) && !holding.is_some_and(|it| self.settled.contains(&it.data.place)) {

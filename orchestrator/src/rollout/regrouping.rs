@@ -32,7 +32,7 @@ pub(super) fn gather(
         |why: &str| refusal(&format!("changing which services share its volumes requires copying them, but {why}"));
     let component = new.component(heir).filter(|it| it.replicas == 1);
     let component = component.ok_or_else(|| {
-        cannot_copy("copying needs exactly one replica. Change the number of replicas in a separate update")
+        cannot_copy("that only works with exactly one replica. Change the number of replicas in a separate update")
     })?;
     if old.place != new.place {
         return Err(cannot_copy("`where` has changed too. Submit one change at a time"));

@@ -128,7 +128,8 @@ fn remedy(word: &str, offer: &Flavour) -> &'static str {
             "push the image to a registry, or ask the cluster's operator to set `runtime.kube-image-port`"
         }
         (library::FILES | WORKERS | WORKERS_2 | COMPOSE, true) => {
-            "the cluster's operator can upgrade Tombolo, and must set `runtime.kube-image` if it runs outside the cluster"
+            "the cluster's operator can upgrade Tombolo, and must set `runtime.kube-image` if Tombolo runs outside \
+             the cluster"
         }
         (NO_VOLUMES, _) => "the cluster's operator can add a default storage class",
         (NO_ROOT, _) => {

@@ -165,7 +165,7 @@ fn failed_intent_names_the_wrong_clock() {
     assert!(reason.contains(trouble) && reason.contains("NTP"), "{reason}");
     assert!(status.contains(trouble), "{status}");
     let other = warnings(&world, 0);
-    assert!(other.contains("is 2h ahead of this node's clock, which agrees with most others"), "{other}");
+    assert!(other.contains("is 2h ahead of this node's clock, so the two nodes can't reserve"), "{other}");
 
     world.jump(1, Span::secs(7200), true);
     world.run(Span::secs(1));

@@ -197,7 +197,7 @@ fn a_named_volume_that_may_hide_that_of_the_image_is_reported_and_can_be_removed
     named.workloads[0].workload.data = DataRules::COMPOSE;
     update(&mut harness, named);
     confirm(&mut harness, 1);
-    assert!(harness.view().workloads[0].notes[0].contains("the earlier files are hidden"));
+    assert!(harness.view().workloads[0].notes[0].contains("the image's volume are hidden"));
     assert_eq!(keeps(&update(&mut harness, service())), [Keep::Wanted]);
 }
 

@@ -88,7 +88,7 @@ fn survey_tells_an_owner_that_preemption_would_not_free_the_storage() {
     terms.write(&mut flavour.properties);
     survey(&mut harness, &[provider]);
     let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();
-    assert!(problem.contains("volumes can't be preempted"), "{problem}");
+    assert!(problem.contains("volumes aren't deleted to make room"), "{problem}");
 }
 
 #[test]
