@@ -138,7 +138,10 @@ impl QuotaTable {
             let guaranteed = quota.guaranteed.saturating_sub(&taken);
             free.filter(|free| !fits(&checked, &guaranteed, free, &lately)).map(|free| {
                 let left = free.saturating_sub(&lately);
-                let text = format!("not enough free capacity: {left} is left after other partners' guarantees");
+                let text = format!(
+                    "not enough free capacity: {left} is left after setting aside the capacity guaranteed to other \
+                     partners"
+                );
                 Refusal::new(Code::Unavailable, text)
             })
         };

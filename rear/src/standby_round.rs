@@ -162,7 +162,9 @@ impl StandbyRound {
             let lenders = Vec::from_iter(lenders).join(", ");
             (
                 Outlook::NextInLine,
-                format!("it is first in the queue at {lenders}, and will start when another {other}'s task ends"),
+                format!(
+                    "the workload is first in the queue at {lenders}, and will start when another {other}'s task ends"
+                ),
             )
         };
         let mut refusal = Refusal::new(Code::Unavailable, text);

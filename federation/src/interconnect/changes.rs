@@ -298,7 +298,10 @@ impl Interconnect {
         link.update_statement(|ours| {
             ours.shares.retain(|zone, _| granted.contains(zone) || of_members.contains_key(zone))
         });
-        check_unblocked(format!("{} still uses zones, so only the unused ones were unshared", link.name), obstacles)
+        check_unblocked(
+            format!("{} still uses zones, so those remain shared; only the unused ones were unshared", link.name),
+            obstacles,
+        )
     }
 
     /// Requests one of a partner's zones.

@@ -34,7 +34,8 @@ impl Duplicate {
             )
         } else {
             (
-                "the other node was started from a copy of this node's data directory, and the domain refuses it",
+                "the other node was started from a copy of this node's data directory, and the domain refuses the \
+                 copy",
                 "stop the copy, and create it again with `tombolo init --join`, in its own data directory",
             )
         };

@@ -131,7 +131,9 @@ impl Manager {
         stalled.map(|(proposal, Membership { name, .. })| {
             let id = proposal.to_string();
             let text = format!("proposal {id:.12} can no longer pass, because too many of its voters have left {name}");
-            let remedy = format!("look it up with `tombolo federation show {name}`, and propose it again");
+            let remedy = format!(
+                "look up the proposal with `tombolo federation show {name}`, and propose the same change again"
+            );
             Warning::new(WarningKind::Proposals, text, remedy)
         })
     }
@@ -454,7 +456,7 @@ impl Manager {
     ) -> Result<(), rear_proto::RecordError> {
         let table = Table::Governance;
         let GovernanceRecord { minute: message } = decode(table, value)?;
-        let damaged = || record::damaged(table, "its key contains no federation id");
+        let damaged = || record::damaged(table, "the record's key contains no federation id");
         let (federation, id) = key.split_at_checked(32).ok_or_else(damaged)?;
         let federation = FederationId(record::key32(table, federation)?);
         self.federations.restored.push((federation, Digest(record::key32(table, id)?), message));

@@ -84,7 +84,8 @@ impl Manager {
         if !is_new {
             return Err(Refusal::new(
                 Code::TooLarge,
-                "too many removed nodes: wait until the certificates of some of them expire, then remove this one",
+                "too many removed nodes: each stays on the revocation list until its certificate expires, so wait for \
+                 one to expire, and try again",
             ));
         }
         // The description comes first: it tells the node about its removal.

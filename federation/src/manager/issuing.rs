@@ -60,7 +60,8 @@ impl Manager {
                 let certificate = self.certify(now, from, role).ok_or_else(not_a_member)?;
                 if !self.admit(cx, from, &certificate, Vec::new()) {
                     let text = format!(
-                        "too many members: the limit of this issuer is {}; its operator can raise `federation.members`",
+                        "too many members: the node that created the token accepts at most {}; its operator can raise \
+                         `federation.members`",
                         self.config.members
                     );
                     return Err(Refusal::new(Code::Overloaded, text));

@@ -169,8 +169,8 @@ impl Manager {
         let partner = is_known.then(|| self.managed_partner(&name)).transpose()?;
         if !is_known && self.invitations.lent_zone(&name).is_some_and(|other| other != zone) {
             let text = format!(
-                "{name} has an unused invitation to borrow another machine: repeat this command after the borrower has \
-                 joined, or end that loan"
+                "{name} has an unused invitation to borrow another machine: repeat this command after the borrower \
+                 has joined, or end the loan of that other machine"
             );
             return Err(Refusal::new(Code::Closed, text));
         }

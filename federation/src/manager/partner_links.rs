@@ -314,7 +314,8 @@ impl Manager {
             let link: PartnerLinkRecord = decode(table, value)?;
             links.interconnect.restore_edge(DomainKey(record::key32(table, partner)?), link.into_link());
         } else if let Some(order) = key.strip_prefix(record::QUOTA_USE) {
-            let order = order.try_into().map_err(|_| record::damaged(table, "its key is not an allocation id"))?;
+            let order =
+                order.try_into().map_err(|_| record::damaged(table, "the record's key is not an allocation id"))?;
             links.quota_uses.put(AllocationId(order), decode(table, value)?);
         } else if let Some(federation) = key.strip_prefix(record::FORGOTTEN) {
             self.restore_forgotten(FederationId(record::key32(table, federation)?), decode(table, value)?);

@@ -313,7 +313,7 @@ fn refused(refusal: &Refusal, token: &PartnerToken, is_planned: bool) -> Refusal
         ),
         // A failure to send the request has this code, too.
         Code::Unavailable if is_planned => {
-            format!("domain {domain} has not accepted the request, so check that it is running: {reason}")
+            format!("domain {domain} has not accepted the request (check that its supernode is running): {reason}")
         }
         Code::Timeout | Code::Unavailable => match best_address(&token.inviter.addresses) {
             Some(address) => {

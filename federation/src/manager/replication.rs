@@ -299,13 +299,13 @@ impl Manager {
         if !self.replication.replicas.contains_key(&supernode) {
             return Err(Refusal::new(
                 Code::NotFound,
-                format!("node {supernode} manages no zones or partners that are known here"),
+                format!("this node has no record of any zones or partners managed by node {supernode}"),
             ));
         }
         if self.members.get(&supernode).is_some() && !self.is_revoked(&supernode) {
             let text = format!(
-                "node {supernode} is still a member of the domain and may still grant zones: remove it first, with \
-                 `tombolo domain remove`"
+                "node {supernode} is still a member of the domain and could still give partners access to zones: \
+                 remove it first, with `tombolo domain remove`"
             );
             return Err(Refusal::new(Code::Closed, text));
         }

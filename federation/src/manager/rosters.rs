@@ -41,8 +41,8 @@ impl Manager {
             return Ok(());
         }
         let text = format!(
-            "at most {MAX_NAMED_MEMBERS} members and open invitations can be assigned to users: remove unused \
-             members with `tombolo domain remove`"
+            "at most {MAX_NAMED_MEMBERS} member nodes can be assigned to users, counting open invitations: remove \
+             unused members with `tombolo domain remove`"
         );
         Err(Refusal::new(Code::Overloaded, text))
     }

@@ -72,7 +72,7 @@ mod v1 {
             Role::VirtualNode { key, seller, price, origin } => super::Role::VirtualNode { key, seller, price, origin },
             Role::Local { flavour, origin } => super::Role::Local { flavour, origin },
             Role::Forwarding { buyer } => {
-                return Err(format!("allocation {id} forwards for {buyer}, but has no seller"));
+                return Err(format!("allocation {id} relays a purchase for {buyer}, but has no seller"));
             }
         };
         Ok(super::V4 { id, role, status, contract, resources, _returns: false, kept: None, devices: Vec::new() })

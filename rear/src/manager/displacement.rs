@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The reason that intents of this node get.
-const REASON: &str = "the cluster has no room for it";
+const REASON: &str = "the cluster has no room for the workload";
 
 impl Manager {
     /// Ends an allocation that has found no room, and keeps its user from buying the same again.

@@ -50,7 +50,7 @@ impl Search {
             probe.available = flavour.available;
             probe.reclaimable = reclaimable(flavour);
             if let Err(shortage) = flavour.base.holds(&self.need()) {
-                let text = format!("the provider's whole offer is too small ({shortage})");
+                let text = format!("the provider's offer is too small, even when none of it is in use ({shortage})");
                 self.note_refusal(flavour.provider.node, Refusal::new(Code::TooLarge, text));
             }
         }

@@ -367,7 +367,7 @@ impl Manager {
         let text = if outlook == Outlook::Preempting {
             "borrowers' workloads are leaving this node to make room"
         } else {
-            "it is first in the queue on this node, and will start when another user's task ends"
+            "the workload is first in the queue on this node, and will start when another user's task ends"
         };
         let refusal = Refusal::new(Code::Unavailable, text).retry_after(retry_after);
         cx.emit(Effect::Orchestrator(ToOrchestrator::Outlook { request, outlook }));

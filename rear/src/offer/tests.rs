@@ -44,7 +44,10 @@ fn invalid_offers_are_refused_with_a_reason() {
     refused(|o| o["characteristics"]["runtimes"] = json!([]), "offer 'edge' doesn't specify a runtime");
     refused(|o| o["policies"]["partitionable"]["min"]["cpu"] = json!(5), "cpu 5, which exceeds its total of 4");
     refused(|o| o["policies"]["partitionable"]["step"]["gpu"] = json!(1), "gpu 1, which exceeds its total of 0");
-    refused(|o| o["policies"]["aggregatable"] = json!({"minCount": 3, "maxCount": 2}), "combine 3 to 2 instances");
+    refused(
+        |o| o["policies"]["aggregatable"] = json!({"minCount": 3, "maxCount": 2}),
+        "combine between 3 and 2 instances",
+    );
     refused(|o| o["price"]["currency"] = json!("euro"), "three capital letters");
     refused(|o| o["price"]["amount"] = json!(-1), "amount of money");
     refused(|o| o["price"]["priced"] = json!(["gpu"]), "none of the resources listed in 'priced'");

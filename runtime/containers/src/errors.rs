@@ -131,8 +131,8 @@ impl PullFailure {
             Self::Missing => format!("{registry} has no such image; {LOCAL_REMEDY}"),
             Self::Removed => {
                 return format!(
-                    "the engine no longer has the submitted build of the image ({image:.19}): build the image if \
-                     necessary, then submit the workload again or start a new job"
+                    "the container engine no longer has the version of the image that you submitted ({image:.19}): \
+                     build the image if necessary, then submit the workload again or start a new job"
                 );
             }
             Self::Login => format!("{registry} has no such image, or requires a login: {LOGIN_REMEDY}; {LOCAL_REMEDY}"),

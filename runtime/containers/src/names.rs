@@ -196,8 +196,8 @@ impl PodNames {
                     "cannot delay a pod's connections until their destination is ready"
                 );
                 self.logs.note(
-                    "this pod may be able to connect to another workload's port before that workload is listening: to \
-                     check that a workload is ready, wait for a response, not just a connection",
+                    "a connection from this pod to another workload may succeed even before that workload is \
+                     listening: to check that a workload is ready, wait for a response, not just a connection",
                 );
                 None
             }
@@ -216,8 +216,8 @@ impl PodNames {
             let knows = sockets::knows_more_ports(&self.folder).await?;
             if !knows {
                 self.logs.note(
-                    "this pod can only reach listed TCP ports, because it was started by an earlier version of \
-                     Tombolo: restart the pod",
+                    "this pod can only reach the TCP ports that other workloads declare, because it was started by an \
+                     earlier version of Tombolo: restart the pod",
                 );
             }
             self.knows_more_ports = Some(knows);
@@ -400,7 +400,13 @@ mod tests {
         around.list(&[(80, true), (81, true)], 1..=1000);
         names.publish().await.unwrap();
         assert_eq!((names.accepting.len(), around.retained.lock().udp.len()), (2, MAX_UDP_PORTS));
-        assert!(names.logs.tail().iter().any(|note| note.text.contains("256 listed UDP ports, so db:257 and")));
+        assert!(
+            names
+                .logs
+                .tail()
+                .iter()
+                .any(|note| note.text.contains("256 of the UDP ports that workloads declare, so db:257 and"))
+        );
         around.list(&[(81, false)], [7]);
         names.publish().await.unwrap();
         let address = names.addresses["db"];

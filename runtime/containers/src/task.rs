@@ -300,7 +300,8 @@ impl PodTask {
         let with_note =
             |note| workload.volume_names(|it| engine.has_note(&spec.id, &engine.volume(&spec.id, it), note));
         if !with_note(Note::Incomplete).is_empty() {
-            let text = "a copy into one of its volumes has not finished: stop the service, and then repeat the copy or delete the volume";
+            let text = "a copy into one of the service's volumes has not finished: stop the service, and then repeat \
+                the copy or delete the volume";
             return Err(Ended::Failure(Reason::new(Cause::NotStarted, text)));
         }
         let deleted = with_note(Note::Deleted);
@@ -312,7 +313,8 @@ impl PodTask {
             data.check(&declared, &of_images, &existing)?;
             if existing.iter().any(|name| !declared.contains(name) && !of_images.contains(name)) {
                 logs.note(
-                    "a volume that is no longer mounted is kept, and still counts towards the disk limit: see `tombolo volume list`",
+                    "one of this workload's volumes is no longer mounted, but it has been kept and still counts \
+                     towards the disk limit: see `tombolo volume list`",
                 );
             }
         }

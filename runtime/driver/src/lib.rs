@@ -266,7 +266,7 @@ pub enum StartError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The driver can't carry out such calls.
-    #[error("the provider's container engine doesn't support this call")]
+    #[error("the provider's container engine doesn't support this operation")]
     Unsupported,
     /// The call has invalid parts.
     #[error("the call is invalid")]

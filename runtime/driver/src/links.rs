@@ -56,7 +56,8 @@ impl<'a> PortLimit<'a> {
     pub fn admits(&mut self, name: &str, port: u16) -> bool {
         if self.count == self.limit {
             self.logs.note_once(&format!(
-                "this pod can reach at most {} listed {} ports, so {name}:{port} and the ports after it are unreachable: list fewer ports",
+                "this pod can reach at most {} of the {} ports that workloads declare, so {name}:{port} and the ports \
+                 after it are unreachable: declare fewer ports",
                 self.limit, self.protocol
             ));
         }
@@ -218,7 +219,10 @@ mod tests {
         let names = Names(vec![name(&["db"], [1]), name(&["a.alpha"], 1..=1000), name(&["b.alpha"], [1])]);
         let logs = Logs::new(1024, None);
         let [all, _] = [(); 2].map(|()| reachable(&names, &["example.org".to_owned()], &logs));
-        assert!(matches!(&logs.tail()[..], [note] if note.text.contains("512 listed TCP ports, so a.alpha:510 and")));
+        assert!(
+            matches!(&logs.tail()[..], [note] if note.text.contains("512 of the TCP ports that workloads declare, so \
+                a.alpha:510 and"))
+        );
         assert_eq!(all.iter().map(|(name, _)| name.ports.len()).collect::<Vec<_>>(), [1, MAX_PORTS - 3, 0, 2]);
     }
 

@@ -54,8 +54,8 @@ impl Outgoing {
         let order = lifecycle.stop_order();
         if !self.until_closed(|| order.borrow().map(|ordered| ordered.min(grace).saturating_sub(used)), logs).await {
             logs.note(
-                "a connection was still open when this pod ended, so its receiver may be missing data: let the program \
-                 wait for a response before it exits",
+                "a connection was still open when this pod ended, so the other end may be missing data: make the \
+                 program wait for a response before it exits",
             );
         }
     }
@@ -70,7 +70,8 @@ impl Outgoing {
             waited += STEP;
             if waited > AFTER_EXIT {
                 logs.note_once(
-                    "the program has exited: waiting for a receiver to read its data and close the connection",
+                    "the program has exited: waiting for the other end of a connection to read the remaining data and \
+                     close the connection",
                 );
             }
             let reading = Duration::from_secs(self.sent.load(Ordering::Relaxed).min(MAX_BUFFERED) / BYTES_PER_SECOND);

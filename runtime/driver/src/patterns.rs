@@ -106,7 +106,7 @@ fn http_host(greeting: &[u8]) -> io::Result<Option<String>> {
 fn unnamed() -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidData,
-        "the connection doesn't name its host in a TLS handshake or an HTTP header",
+        "the connection doesn't name its destination host in a TLS handshake or an HTTP header",
     )
 }
 

@@ -40,7 +40,9 @@ impl Copies {
                 Ok(known) => {
                     return known.is_some_and(|known| known.resources.iter().any(|resource| resource.name == plural));
                 }
-                Err(error) => tracing::debug!(%error, plural, "cannot list the cluster's resource kinds yet"),
+                Err(error) => {
+                    tracing::debug!(%error, plural, "cannot list the cluster's resource kinds, and will try again");
+                }
             }
             sleep(RETRY_PAUSE).await;
         }

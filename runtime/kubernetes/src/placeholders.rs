@@ -111,7 +111,8 @@ impl Cluster {
                 holding.without_room.insert(uid.clone());
                 if !lacked_room.contains(uid) {
                     tracing::warn!(name, %amounts, "the cluster has no room for capacity that this node has sold: the \
-                         contract will end within a minute, unless other pods on the contract's machine stop");
+                        contract will end within a minute, unless other pods stop and free up room on the machine \
+                        that provides this capacity");
                 } else if priority == Priority::Firm {
                     result = result.and(self.reclaim(room, &parts, part, pod).await);
                 }

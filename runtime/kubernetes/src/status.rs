@@ -33,10 +33,10 @@ pub(super) fn of(pod: &Pod, memory: &str) -> Meaning {
         status.conditions.iter().flatten().any(|it| it.type_ == "DisruptionTarget" && it.status == "True");
     let is_removed = pod.metadata.deletion_timestamp.is_some() || is_disrupted;
     if is_removed && (phase != "Succeeded" || restarts || is_disrupted || ran_when_deleted(pod, &status)) {
-        return Meaning::Lost("the cluster is removing its pod".to_owned());
+        return Meaning::Lost("the cluster is removing the workload's pod".to_owned());
     }
     match phase {
-        "Succeeded" if restarts => Meaning::Lost("the cluster has ended its pod".to_owned()),
+        "Succeeded" if restarts => Meaning::Lost("the cluster has ended the workload's pod".to_owned()),
         "Succeeded" => Meaning::Status(Status::Succeeded),
         "Failed" => failed(&status, memory),
         _ => Meaning::Status(unfinished(pod, &status, memory)),
@@ -95,7 +95,7 @@ fn failed(status: &PodStatus, memory: &str) -> Meaning {
             let reason = Reason::new(Cause::DiskLimit, "exceeded its disk limit");
             return Meaning::Status(Status::Failed { reason });
         }
-        Some(reason) => return Meaning::Lost(format!("the cluster has ended its pod: {reason}")),
+        Some(reason) => return Meaning::Lost(format!("the cluster has ended the workload's pod: {reason}")),
         None => {}
     }
     let ended = containers(status).find_map(|it| failure(it, it.state.as_ref()?, memory));

@@ -81,12 +81,15 @@ pub fn describe((container, path): (&str, &str), is_single_file: bool, conflicts
         let (files, remedy) = if is_single_file {
             (
                 path.to_owned(),
-                "mount the file with ':ro', or discard the container's version: run `tombolo stop`, `tombolo volume \
-                delete` and `tombolo start`",
+                "mount the file with ':ro', or discard the container's version by running `tombolo stop`, `tombolo \
+                 volume delete` and `tombolo start`",
             )
         } else {
             let paths: Vec<_> = files.iter().map(|file| format!("{path}/{}", file.escape_debug())).collect();
-            (paths.join(", "), "make the same change with `tombolo cp` or `tombolo exec`, and run `tombolo restart`")
+            (
+                paths.join(", "),
+                "repeat your edit in the container with `tombolo cp` or `tombolo exec`, and run `tombolo restart`",
+            )
         };
         format!("conflict: '{container}' keeps its own version of {files}; to use yours, {remedy}")
     };

@@ -195,9 +195,9 @@ impl Service {
         // A client that disconnects ends the wait, since its connection drops this future.
         let memory_timeout = self.setup.memory_timeout;
         let Ok(Ok(pages)) = timeout(memory_timeout, Arc::clone(&self.pages).acquire_many_owned(need)).await else {
-            self.setup
-                .logs
-                .note(&format!("a request was rejected: other requests used all memory for {memory_timeout:?}"));
+            self.setup.logs.note(&format!(
+                "a request was rejected: it waited {memory_timeout:?} while other requests used all memory"
+            ));
             return busy("the workload has no memory left for another request");
         };
         let (sender, receiver) = oneshot::channel();

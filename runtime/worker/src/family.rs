@@ -213,8 +213,8 @@ impl Family {
             return Ok(());
         }
         Err(io::Error::other(format!(
-            "cannot kill leftover processes ({}), so this task wasn't started: end them in the script that starts them, or use an \
-             image that runs as root or allows sudo without a password",
+            "cannot kill leftover processes ({}), so this task wasn't started: make your script stop the processes \
+             that it starts, or use an image that runs as root or allows sudo without a password",
             names(&survivors)
         )))
     }

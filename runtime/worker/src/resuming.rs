@@ -261,8 +261,8 @@ fn repeat_changes(saved: &Path, manifest: &Manifest, work: &Folder) -> io::Resul
     }
     let replaced = name_some(&Vec::from_iter(replaced)).map(|names| {
         format!(
-            "input files that changed since the checkpoint ({names}) replaced the task's versions of \
-            those files"
+            "some input files ({names}) have changed since the checkpoint, so their new versions replaced the task's \
+             own copies"
         )
     });
     let overwritten = name_some(&overwritten)

@@ -41,7 +41,7 @@ const UNBUFFERED_VARIABLE: &str = "PYTHONUNBUFFERED";
 /// The variables with the number of the task's CPUs. Without them, libraries start a thread for each CPU of the machine.
 const CPU_VARIABLES: [&str; 3] = ["TOMBOLO_CPUS", "OMP_NUM_THREADS", "PYTHON_CPU_COUNT"];
 /// The way around the cost of independent tasks.
-const SHARING: &str = "if tasks may see each other's files, pass --shared-folder";
+const SHARING: &str = "if it's acceptable for tasks to see each other's files, pass --shared-folder";
 /// The pause after a task has exceeded the disk limit, in which the provider sees that the space is free again.
 const AFTER_EXCESS: Duration = Duration::from_secs(3);
 /// How long a worker that is being stopped waits for the next request for a result. Its pod's network may be gone already.

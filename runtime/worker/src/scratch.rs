@@ -24,9 +24,10 @@ impl Fallback {
     pub(crate) fn warning(self) -> String {
         explain(match self {
             Self::FreshFiles => {
-                "the task would resume from this checkpoint with its outputs and a fresh copy of all other files"
+                "if interrupted, the task would resume from this checkpoint with its outputs and a fresh copy of all \
+                 other files"
             }
-            Self::StartOver => "the task would start over instead of resuming from this checkpoint",
+            Self::StartOver => "if interrupted, the task would start over instead of resuming from this checkpoint",
         })
     }
 
@@ -43,8 +44,8 @@ impl Fallback {
 
 fn explain(consequence: &str) -> String {
     format!(
-        "{consequence}, because the scratch files in the working folder exceed a checkpoint's limit of {} or {MAX_FILES} files: \
-         unpack large data with --setup, or keep it in /tmp",
+        "{consequence}, because the scratch files in the working folder (those that aren't outputs) exceed a \
+         checkpoint's limit of {} or {MAX_FILES} files: unpack large data with --setup, or keep it in /tmp",
         Quantity::bytes(MAX_BYTES)
     )
 }

@@ -53,8 +53,8 @@ impl GovernanceState {
         }
         if self.awaits_network(name) {
             return refused(format!(
-                "this domain has already agreed to another proposal of a network '{name}': wait for its outcome, or \
-                 choose another name"
+                "this domain has already agreed to another proposal to create a network '{name}': wait for the \
+                 outcome of that vote, or choose another name"
             ));
         }
         let dissolves = |it: &Proposal| it.purpose == Change::DissolveFederation && now < it.ends;

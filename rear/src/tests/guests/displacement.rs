@@ -81,5 +81,5 @@ fn own_workload_without_room_looks_for_another_place() {
     let mut n = lent(&[]);
     n.handle(look_up(1, "cpu>=1"));
     let id = n.manager.allocations().next().unwrap().id;
-    assert_eq!(refusal_text(&n.handle(Input::NoRoom(id))), "the cluster has no room for it");
+    assert_eq!(refusal_text(&n.handle(Input::NoRoom(id))), "the cluster has no room for the workload");
 }

@@ -36,8 +36,8 @@ impl Excess {
                 (
                     Cause::DiskLimit,
                     format!(
-                        "the pods under its contract exceeded their combined storage limit of {storage}: request more \
-                         storage"
+                        "the pods that share this workload's contract exceeded their combined storage limit of \
+                         {storage}: request more storage"
                     ),
                 )
             }

@@ -114,7 +114,9 @@ impl Repository<'_> {
         if let Some(listed) = manifest.manifests.iter().find(|it| it.platform.as_ref().is_none_or(fits)) {
             manifest = self.manifest(&listed.digest).await?;
         }
-        let config = manifest.config.ok_or_else(|| Failure::lasting("it has no image for this platform"))?;
+        let config = manifest
+            .config
+            .ok_or_else(|| Failure::lasting("the registry has no version of the image for this platform"))?;
         Ok(self.document(&format!("blobs/{}", config.digest)).await?.into())
     }
 

@@ -59,7 +59,7 @@ impl PodTask {
                         tracing::warn!(
                             id = spec.id,
                             error = message(&error),
-                            "cannot free a contract's reserved capacity yet"
+                            "cannot hand a contract's reserved capacity over to its pod yet"
                         );
                     }
                 }

@@ -51,7 +51,7 @@ impl PodTask {
         if asked > bought {
             let gpus = if asked == 1 { "GPU" } else { "GPUs" };
             return Err(Ended::Final(format!(
-                "its containers ask for {asked} {gpus}, but its contract includes {bought}"
+                "the workload's containers ask for {asked} {gpus}, but its contract includes {bought}"
             )));
         }
         let search = *self.search.lock();

@@ -71,8 +71,8 @@ fn unread_image(container: &Container, layout: &Layout) -> String {
     let effect = if kept.any(|(name, _)| *name == container.name) {
         "ignores the image's HEALTHCHECK: declare the health check yourself if you need it"
     } else {
-        "ignores the image's HEALTHCHECK, and may lose the files in its VOLUMEs: declare the ones that you need, or \
-         send the image from your machine by putting docker-daemon: before its name"
+        "ignores the image's HEALTHCHECK, and may lose the files in its VOLUMEs: declare any health check or volume \
+         you need, or send the image from your machine by putting docker-daemon: before its name"
     };
     format!("the provider can't read the configuration of image '{}', so it {effect}", container.image)
 }
@@ -262,12 +262,13 @@ impl PodTask {
             |claim: &Claim| layout.volumes.iter().any(|it| claim.get(it.id).is_some_and(|it| it.is_incomplete));
         if stored.current.iter().any(is_incomplete) {
             return Err(not_started(
-                "a copy into one of its volumes has not finished: stop the service, and then repeat the copy or delete the volume",
+                "a copy into one of the service's volumes has not finished: stop the service, and then repeat the \
+                 copy or delete the volume",
             ));
         }
         let uid_of = |name: &str| stored.current.iter().find(|it| it.name == name).map_or("", |it| &it.uid);
         if layout.claims.iter().any(|claim| claim.uid != uid_of(&claim.name)) {
-            return Err(not_started("one of its volumes was created or deleted while the workload was starting"));
+            return Err(not_started("while the workload was starting, one of its volumes was created or deleted"));
         }
         let new: Vec<_> = layout.claims.iter().filter(|claim| claim.uid.is_empty()).collect();
         if !new.is_empty() {
@@ -276,8 +277,8 @@ impl PodTask {
             // Otherwise a workload could collect any number of volumes, by renaming them.
             if unused.map(|claim| claim.size).fold(0, u64::saturating_add) > most {
                 return Err(not_started(
-                    "its unused volumes leave no room for a new volume: find them with `tombolo volume list`, and \
-                     remove some with `tombolo volume delete`",
+                    "the workload's unused volumes leave no room for a new volume: find them with `tombolo volume \
+                     list`, and remove some with `tombolo volume delete`",
                 ));
             }
             if self.fits_contract(&stored) {

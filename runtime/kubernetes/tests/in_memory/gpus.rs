@@ -139,7 +139,7 @@ async fn pod_that_asks_for_more_gpus_than_it_has_bought_fails() {
     provider.start(spec).await;
     assert_eq!(
         provider.end(WEB).await,
-        failed(Cause::NotStarted, "its containers ask for 2 GPUs, but its contract includes 1")
+        failed(Cause::NotStarted, "the workload's containers ask for 2 GPUs, but its contract includes 1")
     );
 }
 

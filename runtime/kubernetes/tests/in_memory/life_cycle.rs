@@ -144,7 +144,10 @@ async fn full_disk_ends_a_job_and_gives_a_service_a_new_pod() {
 async fn evicted_pod_is_replaced() {
     let (provider, pod) = Provider::running(web()).await;
     provider.kubelet.fail(&pod, "Evicted", "The node was low on resource: memory.");
-    assert_eq!(replaced(&provider).await, Reason::new(Cause::Lost, "the cluster has ended its pod: Evicted"));
+    assert_eq!(
+        replaced(&provider).await,
+        Reason::new(Cause::Lost, "the cluster has ended the workload's pod: Evicted")
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -160,7 +163,7 @@ async fn pod_on_a_lost_machine_is_replaced_without_its_kubelet() {
     provider.kubelet.ends_pods(false);
     provider.api.delete(&pod, &json!({})).unwrap();
     assert!(!report(&provider, |report| !report.is_ready).await.containers[0].is_ready);
-    assert_eq!(replaced(&provider).await, Reason::new(Cause::Lost, "the cluster is removing its pod"));
+    assert_eq!(replaced(&provider).await, Reason::new(Cause::Lost, "the cluster is removing the workload's pod"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -127,7 +127,14 @@ async fn half_written_volume_neither_starts_nor_leaves_even_after_a_restart() {
     storage.provider.restart().await;
     assert_eq!(storage.export().await, Err(Error::Incomplete));
     storage.start().await;
-    assert!(storage.provider.back_off(WEB).await.text().starts_with("a copy into one of its volumes has not finished"));
+    assert!(
+        storage
+            .provider
+            .back_off(WEB)
+            .await
+            .text()
+            .starts_with("a copy into one of the service's volumes has not finished")
+    );
     assert_eq!(storage.provider.pod_of(WEB), None);
     storage.import(true).await.unwrap();
     storage.provider.scheduled(WEB).await;
