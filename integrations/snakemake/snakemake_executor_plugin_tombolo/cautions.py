@@ -68,8 +68,14 @@ def before(step: Step, workflow: Workflow, survey: Survey) -> Iterator[str]:
     data = (
         it for it in survey.inputs if it.suffix.lower() not in {*SCRIPT_SUFFIXES, ".smk"} and it.name != "Snakefile"
     )
-    variables = (os.environ.get(it, "") for it in sent_variables(workflow))
-    if paths := outside_paths.find(chain([command], variables, outside_paths.heads(data))):
+    variables = [os.environ.get(it, "") for it in sent_variables(workflow)]
+    if outside_paths.names_working_folder(chain(variables, outside_paths.heads(survey.inputs))):
+        yield (
+            f"the step's files or variables contain the absolute path {Path.cwd()}, which doesn't exist at the provider: "
+            "use paths relative to the working folder"
+        )
+    paths = outside_paths.find([command, *variables], is_data=False)
+    if paths := paths | outside_paths.find(outside_paths.heads(data), is_data=True):
         yield f"paths outside the working folder aren't sent ({some(paths)}): link them into it, and add them to `input:`"
 
     values = [item for it in members(step) for item in remote.values_of(it).items()] if needs_snakemake(step) else []

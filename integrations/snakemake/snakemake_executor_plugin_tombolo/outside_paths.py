@@ -1,12 +1,14 @@
-"""Finds the user's paths outside the working folder in the text that a step gets."""
+"""Searches the text that a step gets for paths that exist only on the user's machine."""
 
 import os
 import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-PATHS = re.compile(r"""(?<![\w./})*-])(?:~|\.\.|\$HOME)?/[\w.][\w./+-]*""")
+PATHS = re.compile(r"""(?:(?<=file://)|(?<![\w./})*-]))(?:~|\.\.|\$HOME)?/[\w.][\w./+-]*""")
 IMAGE_PATHS = re.compile(r"/(bin|dev|etc|lib|lib64|proc|sbin|sys|usr)(/.*)?|/(opt|run|var)?|(/var)?/tmp")
+# Closing tags look like paths.
+TAGS = re.compile(r"</[\w.-]+>")
 # A sample sheet or a list of files has its first path within this many bytes.
 HEAD_SIZE = 16 << 10
 
@@ -20,9 +22,28 @@ def heads(files: Iterable[Path]) -> Iterator[str]:
             yield os.fsdecode(head)
 
 
-def find(texts: Iterable[str]) -> set[str]:
-    names = {name for text in texts if "/" in text for name in PATHS.findall(text)}
-    return set(filter(is_only_here, map(existing_part, names)))
+def find(texts: Iterable[str], *, is_data: bool) -> set[str]:
+    """Returns paths outside the working folder. Data is full of links and other machines' paths, which often start like ours."""
+    names = {name for text in texts if "/" in text for name in PATHS.findall(TAGS.sub(" ", text))}
+    found = set()
+    for name in names:
+        part = existing_part(name)
+        is_specific = (
+            "/" in part.strip("/")
+            and os.path.basename(part) != ".."
+            or not is_data
+            and part in (name, os.path.dirname(name))
+        )
+        if is_specific and is_only_here(part):
+            found.add(part)
+    return found
+
+
+def names_working_folder(texts: Iterable[str]) -> bool:
+    """That folder has another path at the provider. The user's shell may know it by a link."""
+    spellings = (it for it in (os.getcwd(), os.environ.get("PWD", "/")) if os.path.realpath(it) == os.getcwd())
+    pattern = re.compile(rf"(?<![\w.])({'|'.join(map(re.escape, spellings))})(?![\w.-])")
+    return any(map(pattern.search, texts))
 
 
 def absolute(name: str) -> str:

@@ -198,11 +198,23 @@ def test_an_outside_path_in_the_config_causes_a_warning(node):
     assert f"('{ROOT}')" in success("--config", f"data={ROOT}")
 
 
-@pytest.mark.parametrize("sheet", ["sample,folder\r\na,{}\r\n", '{{"a":"{}/READ*"}}'])
+@pytest.mark.parametrize("sheet", ["sample,folder\r\na,{}\r\n", '{{"a":"{}/READ*"}}', "file://{}"])
 def test_an_outside_path_in_a_sample_sheet_causes_a_warning(node, sheet):
     Path("samples").write_text(sheet.format(ROOT))
     rule("input: 'samples'", "output: 'out'", "shell: 'cat {input} >out'")
     assert f"('{ROOT}')" in success()
+
+
+def test_an_absolute_path_to_an_input_causes_a_warning(node, data):
+    Path("samples").write_text(os.path.abspath("data/a"))
+    rule("input: 'samples', 'data/a'", "output: 'out'", "shell: 'cat $(cat samples) >out || true'")
+    assert "use paths relative to the working folder" in success()
+
+
+def test_text_that_only_looks_like_an_outside_path_causes_no_warning(node):
+    Path("page").write_text('<root><a href="/home">../css/a.css ../../b /home/nobody/a.bam ~/~/A</a></root>')
+    rule("input: 'page'", "output: 'out'", "shell: 'sed s:/home/old/data:x: page >out'")
+    assert "warning" not in success()
 
 
 def test_an_outside_path_in_a_sent_variable_causes_a_warning(node, monkeypatch):
