@@ -33,11 +33,14 @@ impl Numbering {
     }
 
     pub(super) fn store(&self, folder: &Path) -> io::Result<()> {
+        // The start of a pod and a change of its terms can overlap, and would use the same temporary file.
+        static STORING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
         let file = folder.join(FILE);
         let text = self.0.join("\n");
         if fs::read_to_string(&file).is_ok_and(|stored| stored == text) {
             return Ok(());
         }
+        let _turn = STORING.lock();
         stage(&file, text.as_bytes())?;
         publish(&file)
     }

@@ -37,7 +37,7 @@ pub(crate) async fn mark(folder: &Path, name: &str) {
         sync_parent(&file)
     });
     if let Err(error) = marked.await.map_err(io::Error::other).flatten() {
-        tracing::warn!(name, %error, "cannot write a file of a pod");
+        tracing::warn!(name, %error, "cannot save a pod's state in the data directory");
     }
 }
 
@@ -46,7 +46,7 @@ pub(crate) async fn forget_start(folder: &Path) {
     if let Err(error) = tokio::fs::write(folder.join(STARTED_AT), "").await
         && error.kind() != io::ErrorKind::NotFound
     {
-        tracing::warn!(%error, "cannot write a file of a pod");
+        tracing::warn!(%error, "cannot save a pod's state in the data directory");
     }
 }
 

@@ -332,7 +332,7 @@ impl PodTask {
         let workload @ Workload { spec, engine, .. } = &*self.workload;
         for volume in workload.planned().iter().filter(|it| workload.is_persistent(it) || it.is_single_file()) {
             if let Err(error) = engine.describe_volume(&spec.id, &volume.key, volume.size(&spec.pod)).await {
-                tracing::warn!(id = spec.id, %error, "cannot write a file of a pod");
+                tracing::warn!(id = spec.id, %error, "cannot save a pod's state in the data directory");
             }
         }
         let volumes = workload.volume_names(|volume| workload.is_persistent(volume));

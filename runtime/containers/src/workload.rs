@@ -100,7 +100,7 @@ impl Workload {
             let numbering = self.numbering.clone();
             let folder = self.folder.clone();
             if let Ok(Err(error)) = tokio::task::spawn_blocking(move || numbering.store(&folder)).await {
-                tracing::warn!(id = self.spec.id, %error, "cannot write a file of a pod");
+                tracing::warn!(id = self.spec.id, %error, "cannot save a pod's state in the data directory");
             }
         }
     }
