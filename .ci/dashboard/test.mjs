@@ -82,7 +82,7 @@ async function workload(user) {
 async function limits(user, beta) {
   await go(user, "intents");
   await act(user, "New intent");
-  await user.getByText("Any of these would let it run").waitFor();
+  await user.getByText("Any of these changes would let the workload run").waitFor();
   await act(beta, "Change limits", { Limit: "cpu=1,memory=256Mi" });
   await user.getByRole("heading", { name: "hello running" }).waitFor();
 }

@@ -39,7 +39,7 @@ function Needs({ workload, nameOf }) {
         !isPlaced &&
         remedies.length > 0 &&
         html`
-        <p>Any of these would let it run:</p>
+        <p>Any of these changes would let the workload run:</p>
         <ul>${remedies.map((remedy) => html`<li><${Words} text=${remedy} /></li>`)}</ul>`
       }
     </div>`;

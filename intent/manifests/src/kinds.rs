@@ -36,7 +36,7 @@ const CLUSTER_GROUPS: &[(&str, &str)] = &[
     ("apiextensions.k8s.io", CLUSTER),
     ("apiregistration.k8s.io", CLUSTER),
     ("autoscaling", "left out: the number of replicas is not scaled automatically"),
-    ("autoscaling.k8s.io", "left out: resources are not adjusted automatically"),
+    ("autoscaling.k8s.io", "left out: Tombolo never adjusts CPU and memory requests"),
     // If a pod needs the Secret that this controller creates, the Secret is reported as missing.
     ("cert-manager.io", CLUSTER),
     ("certificates.k8s.io", CLUSTER),
