@@ -24,6 +24,7 @@ use kube::{
 };
 use kubernetes::{Stream, Watched, address_type, slice_labels, unless_missing};
 use places::{ListenerPlaces, Patience, Seated};
+use proxying::{IdleBudget, IdleLimit, Socket};
 use serde_json::json;
 use tokio::{
     io::copy_bidirectional,
@@ -215,7 +216,7 @@ impl Published {
         let number = listener.local_addr()?.port();
         let (context, ready) = (Arc::clone(&self.context), self.ready.entry(key.0.clone()).or_default().subscribe());
         let serving = async move {
-            let places = ListenerPlaces::new(CONNECTIONS, PATIENCE);
+            let (places, idle) = (ListenerPlaces::new(CONNECTIONS, PATIENCE), IdleBudget::default());
             loop {
                 let Ok((client, from)) = listener.accept().await else {
                     tokio::time::sleep(Duration::from_millis(100)).await;
@@ -223,9 +224,10 @@ impl Published {
                 };
                 let Some(place) = places.enter(from.ip()).await else { continue };
                 let (context, ready) = (Arc::clone(&context), ready.borrow().clone());
+                let client = IdleLimit::new(Socket::from(client), idle.claim());
                 tokio::spawn(async move {
                     let displaced = place.displaced();
-                    let mut client = Seated::new(proxying::Socket::from(client), place);
+                    let mut client = Seated::new(client, place);
                     let carrying = async {
                         let mut pod = connect(&context, ready).await?;
                         copy_bidirectional(&mut client, &mut pod).await

@@ -35,6 +35,7 @@ use kernel::RequestId;
 use orchestrator::{intent::Protocol, services::Backend};
 use parking_lot::Mutex;
 use places::{ListenerPlace, Patience, Seated};
+use proxying::{IdleBudget, IdleLimit, Socket};
 use rear_proto::local::{LocalPort, Placement};
 use runtime::Stream;
 use tokio::{io, net::TcpListener, sync::watch};
@@ -123,7 +124,7 @@ impl PortListener for TcpListener {
 
     async fn accept_from(&mut self) -> io::Result<(Box<dyn Stream>, IpAddr)> {
         let (local, from) = Self::accept(self).await?;
-        Ok((Box::new(proxying::Socket::from(local)), from.ip()))
+        Ok((Box::new(Socket::from(local)), from.ip()))
     }
 
     fn listen_beside(&self, address: SocketAddr) -> io::Result<Box<dyn PortListener>> {
@@ -277,7 +278,7 @@ impl Expose {
     async fn serve(self, mut port: OpenPort, mut served: ServedPort, stop: CancellationToken, host: Option<String>) {
         let host = host.map(Arc::from);
         let protocol = port.destination.borrow().protocol;
-        let warning = Arc::new(Once::new());
+        let (warning, idle) = (Arc::new(Once::new()), IdleBudget::default());
         let mut changes = self.public.changes();
         let mut retry = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
         loop {
@@ -330,13 +331,14 @@ impl Expose {
             };
             let opener = Arc::clone(&self.opener);
             let destinations = port.destination.subscribe();
-            let (host, warning) = (host.clone(), Arc::clone(&warning));
+            let (host, warning, mut may_idle) = (host.clone(), Arc::clone(&warning), idle.claim());
             self.tasks.spawn(async move {
                 let local: Box<dyn Stream> = Box::new(Seated::new(local, Arc::clone(&place)));
                 let carrying = async {
                     match protocol {
                         Protocol::Tcp => {
-                            carry(&*opener, destinations, Client::new(local).with_host(host), &place).await
+                            let local = IdleLimit::new(local, || may_idle() && !is_full(&*opener, &destinations));
+                            carry(&*opener, destinations.clone(), Client::new(local).with_host(host), &place).await
                         }
                         Protocol::Udp => udp::carry(&*opener, destinations, local, &warning).await,
                     }
@@ -371,11 +373,20 @@ pub(crate) const fn max_wait(protocol: Protocol, tcp: Duration) -> Duration {
     }
 }
 
+/// Returns whether a new connection would have to wait for another one to end.
+fn is_full(opener: &dyn Opener, destinations: &watch::Receiver<Destination>) -> bool {
+    let replicas = destinations.borrow().replicas.clone();
+    match &replicas {
+        Replicas::One(target) => opener.is_full(target),
+        Replicas::Several(spread) => spread.is_full(opener),
+    }
+}
+
 /// Copies data between a client and a port of a replica until both have closed their sides.
 async fn carry(
     opener: &dyn Opener,
     destinations: watch::Receiver<Destination>,
-    mut client: Client<Box<dyn Stream>>,
+    mut client: Client<impl Stream>,
     place: &ListenerPlace,
 ) -> io::Result<()> {
     let mut connecting = std::pin::pin!(connect(opener, destinations.clone()));
@@ -383,12 +394,7 @@ async fn carry(
         Ok(connected) => connected,
         Err(_) => {
             // A slow line or a busy workload is no reason to end a connection.
-            let replicas = destinations.borrow().replicas.clone();
-            let is_full = match &replicas {
-                Replicas::One(target) => opener.is_full(target),
-                Replicas::Several(spread) => spread.is_full(opener),
-            };
-            if is_full {
+            if is_full(opener, &destinations) {
                 place.make_room(SHARE);
             }
             connecting.await

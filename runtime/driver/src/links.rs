@@ -14,7 +14,7 @@ use tokio_util::io::InspectReader;
 use crate::Stream;
 use crate::logs::Logs;
 use crate::network::{Name, NamedPort, Names, Network};
-use crate::outgoing::{Outgoing, Sent};
+use crate::outgoing::Outgoing;
 use crate::outside;
 use crate::patterns::{covering, is_pattern, read_host};
 
@@ -156,7 +156,7 @@ pub fn carry<'a>(
             Target::Workload(name) => network.open(id, name, port).await,
             Target::Outside(host) => open_outside(&mut near, id, host, port).await,
         };
-        join(near, far?, outgoing.counter()).await
+        join(near, far?, outgoing).await
     })
 }
 
@@ -169,8 +169,9 @@ async fn open_outside(near: &mut Socket, id: &str, host: &str, port: u16) -> io:
 }
 
 /// Copies in both directions, until both have ended.
-async fn join(near: Socket, mut far: Box<dyn Stream>, sent: Sent<'_>) -> io::Result<()> {
-    let mut near = InspectReader::new(IdleLimit::new(near), |bytes| sent.add(bytes.len() as u64));
+async fn join(near: Socket, mut far: Box<dyn Stream>, outgoing: &Outgoing) -> io::Result<()> {
+    let (near, sent) = (IdleLimit::new(near, outgoing.idle.claim()), outgoing.counter());
+    let mut near = InspectReader::new(near, |bytes| sent.add(bytes.len() as u64));
     copy_bidirectional_with_sizes(&mut near, &mut far, BUFFER, BUFFER).await.map(drop)
 }
 
@@ -234,7 +235,7 @@ mod tests {
         near.readable().await?;
         server.shutdown().await?;
         let (outgoing, mut text) = (Outgoing::default(), Vec::new());
-        let mut joining = Box::pin(join(near.into(), Box::new(far), outgoing.counter()));
+        let mut joining = Box::pin(join(near.into(), Box::new(far), &outgoing));
         assert!(tokio::time::timeout(Duration::from_secs(3600), &mut joining).await.is_err());
         tokio::try_join!(joining, tokio::io::copy(&mut server, &mut text))?;
         assert_eq!(text, b"a long text");

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use proxying::IdleBudget;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -30,6 +31,7 @@ pub struct Outgoing {
     pub slots: Arc<Semaphore>,
     /// The bytes that the pod has sent on them.
     sent: Arc<AtomicU64>,
+    pub(crate) idle: IdleBudget,
 }
 
 /// The bytes that were sent on one connection, which count for its pod until this is dropped.
@@ -40,7 +42,7 @@ pub(crate) struct Sent<'a> {
 
 impl Default for Outgoing {
     fn default() -> Self {
-        Self { slots: Arc::new(Semaphore::new(MAX_CONNECTIONS)), sent: Arc::default() }
+        Self { slots: Arc::new(Semaphore::new(MAX_CONNECTIONS)), sent: Arc::default(), idle: IdleBudget::default() }
     }
 }
 

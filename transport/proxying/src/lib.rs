@@ -3,5 +3,5 @@
 mod idle;
 mod socket;
 
-pub use idle::IdleLimit;
+pub use idle::{IdleBudget, IdleLimit};
 pub use socket::Socket;

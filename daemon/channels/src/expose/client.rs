@@ -11,7 +11,6 @@ use std::{
     time::Duration,
 };
 
-use proxying::IdleLimit;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf},
     time::{Sleep, sleep, timeout},
@@ -40,7 +39,7 @@ pub(crate) enum WorkloadError {
 
 /// A client's stream.
 pub(crate) struct Client<S> {
-    stream: IdleLimit<S>,
+    stream: S,
     /// The first bytes from the client.
     head: Vec<u8>,
     /// Whether anything was sent to the client.
@@ -58,7 +57,7 @@ pub(crate) struct Client<S> {
 impl<S> Client<S> {
     pub(crate) const fn new(stream: S) -> Self {
         Self {
-            stream: IdleLimit::new(stream),
+            stream,
             head: Vec::new(),
             is_answered: false,
             host: None,
@@ -295,6 +294,7 @@ mod tests {
     async fn a_silent_client_does_not_keep_a_connection_that_the_workload_has_closed() {
         let (mut client, stream) = duplex(1 << 16);
         let (mut workload, mut stream_end) = duplex(1 << 16);
+        let stream = proxying::IdleLimit::new(stream, || false);
         let joined = tokio::spawn(async move { copy_bidirectional(&mut Client::new(stream), &mut stream_end).await });
         workload.write_all(b"bye").await.unwrap();
         workload.shutdown().await.unwrap();

@@ -17,7 +17,8 @@ pub(super) async fn carry(
     workload: &mut (impl AsyncRead + AsyncWrite + Unpin + ?Sized),
 ) -> io::Result<()> {
     let mut stream = stream.into_connection();
-    let copied = copy::both_ways(&mut IdleLimit::new(&mut stream), workload).await;
+    // The client's own node decides how many of its connections may be idle.
+    let copied = copy::both_ways(&mut IdleLimit::new(&mut stream, || true), workload).await;
     // The end of a response may still be on its way to a slow client, and must not be lost.
     if stream.has_sent_all() {
         let _ = timeout(TRANSFER_TIMEOUT, stream.close()).await;
