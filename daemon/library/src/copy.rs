@@ -106,8 +106,6 @@ impl Library {
             let free = streams.saturating_sub(running.len()) as u64;
             running.extend(copy.missing(free).into_iter().map(|piece| self.copy_piece(source, item, &copy, piece)));
             match running.next().await {
-                // On a fast link, more streams only take CPU time from the hashing, which would then finish long after the transfer.
-                Some(Ok(_)) if streams > 1 && copy.is_hashing() => streams = (streams - 1).max(2),
                 Some(duration) => streams = next_streams(streams, duration?),
                 // The last write of an interrupted copy keeps its pieces until it ends.
                 None if copy.received() < blob.size => tokio::time::sleep(WRITE_PAUSE).await,

@@ -170,11 +170,6 @@ impl Copy {
         self.transfer.received()
     }
 
-    /// Returns whether received bytes are being hashed at this moment.
-    pub fn is_hashing(&self) -> bool {
-        self.transfer.prefix.is_locked()
-    }
-
     /// Claims up to `most` pieces that are missing and that nobody has claimed, in the order of their offsets. None
     /// means that the copy is complete, or that others are fetching the rest: [`Self::finish`] tells.
     pub fn missing(&self, most: u64) -> Vec<Piece> {
