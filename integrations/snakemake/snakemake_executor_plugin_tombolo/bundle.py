@@ -17,7 +17,7 @@ from .undeclared import CHANGES
 
 SCRIPT = "step.sh"
 TEMPLATE = """set -e
-for tool in tar stat find touch; do
+for tool in tar stat find touch readlink; do
     command -v $tool >/dev/null || {{ echo "the image has no $tool: install it there" >&2; exit 127; }}
 done
 # An interrupted step starts afresh.
@@ -28,6 +28,7 @@ mkdir -m 1777 smk-tmp
 export TMPDIR="$PWD/smk-tmp" TMP="$PWD/smk-tmp" TEMPDIR="$PWD/smk-tmp" TEMP="$PWD/smk-tmp"
 cd smk-work
 {unpack}
+sh ../aliases.sh
 {precommand}
 status=0
 {run} || status=$?

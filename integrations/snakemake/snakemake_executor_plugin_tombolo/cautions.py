@@ -3,7 +3,6 @@
 import os
 import re
 from collections.abc import Iterable, Iterator
-from itertools import chain
 from pathlib import Path
 
 from . import outside_paths, remote
@@ -22,6 +21,7 @@ SESSION_VARIABLES = re.compile(
 # How shells, Python, R, Perl and Julia read a variable.
 VARIABLES = re.compile(r"""(?:\$ENV\{|\$\{*|(?:environ(?:\.get)?|getenv|ENV)[\[(])["']?(\w+)""")
 SCRIPT_SUFFIXES = {".sh", ".bash", ".py", ".r", ".rmd", ".pl", ".jl"}
+USE_RELATIVE_PATHS = "name files by paths relative to the working folder, or use an image that runs as root"
 
 
 def code(step: Step, inputs: set[Path]) -> Iterator[str]:
@@ -69,13 +69,8 @@ def before(step: Step, workflow: Workflow, survey: Survey) -> Iterator[str]:
         it for it in survey.inputs if it.suffix.lower() not in {*SCRIPT_SUFFIXES, ".smk"} and it.name != "Snakefile"
     )
     variables = [os.environ.get(it, "") for it in sent_variables(workflow)]
-    if outside_paths.names_working_folder(chain(variables, outside_paths.heads(survey.inputs))):
-        yield (
-            f"the step's files or variables contain the absolute path {Path.cwd()}, which doesn't exist at the provider: "
-            "use paths relative to the working folder"
-        )
-    paths = outside_paths.find([command, *variables], is_data=False)
-    if paths := paths | outside_paths.find(outside_paths.heads(data), is_data=True):
+    paths = outside_paths.find([command, *variables], survey.aliases, is_data=False)
+    if paths := paths | outside_paths.find(outside_paths.heads(data), survey.aliases, is_data=True):
         yield f"paths outside the working folder aren't sent ({some(paths)}): link them into it, and add them to `input:`"
 
     values = [item for it in members(step) for item in remote.values_of(it).items()] if needs_snakemake(step) else []
@@ -86,6 +81,8 @@ def before(step: Step, workflow: Workflow, survey: Survey) -> Iterator[str]:
 def after(findings: Findings) -> Iterator[str]:
     if not findings.reliable:
         yield "cannot check whether the step has used files that weren't sent: make sure that its `input:` is complete"
+    if findings.missing_aliases:
+        yield f"some absolute paths can't be created in the image ({some(findings.missing_aliases)}): {USE_RELATIVE_PATHS}"
 
 
 def listings(findings: Findings) -> tuple[str, str]:

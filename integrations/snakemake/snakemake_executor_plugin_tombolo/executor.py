@@ -3,12 +3,14 @@
 import os
 import shutil
 import threading
+from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 from snakemake_interface_common.exceptions import WorkflowError
 from snakemake_interface_executor_plugins.executors.base import AbstractExecutor, SubmittedJobInfo
 
-from . import bundle, cautions, inputs, options, results, steps, undeclared
+from . import aliases, bundle, cautions, command, inputs, options, results, steps, undeclared
 from .job import Job, ask_node
 from .steps import Step, Workflow
 from .survey import Survey, some
@@ -124,6 +126,11 @@ class Executor(AbstractExecutor):
                 "add them to `input:` and to the `output:` of any rule that creates them, use --tombolo-send, "
                 "or move them away if they are left over from an earlier run"
             )
+        if mention := next(self.mentions(findings.missing_aliases, job, survey), None):
+            problems.append(
+                f"{mention}, but that path can't be created in the image: {cautions.USE_RELATIVE_PATHS}, "
+                f"or {steps.RUN_LOCALLY}"
+            )
         results.receive(job.folder, step, not problems, self.workflow.execution_settings.keep_incomplete)
         if problems:
             return "; ".join(problems)
@@ -133,6 +140,18 @@ class Executor(AbstractExecutor):
             level, text = cautions.listings(findings)
             self.warn(step, text, level)
         return None
+
+    def mentions(self, paths: list[Path], job: Job, survey: Survey) -> Iterator[str]:
+        """Describes where the step has got one of these paths from."""
+        if not paths:
+            return
+        for name in cautions.sent_variables(self.workflow):
+            if path := aliases.named_in(os.fsencode(os.environ.get(name, "")), paths):
+                yield f"the variable {name} names {path}"
+        files = {job.bundle / command.SHELL_COMMAND: "the command", job.bundle / command.CONFIG: "the config"}
+        for file in (*files, *sorted(survey.inputs)):
+            if path := aliases.named_in_file(file, paths):
+                yield f"{files.get(file, repr(str(file)))} names {path}"
 
     def follow(self, info: SubmittedJobInfo, job: Job, arguments: list[str], survey: Survey) -> None:
         try:

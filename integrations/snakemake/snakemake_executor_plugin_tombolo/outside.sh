@@ -11,6 +11,8 @@ is_software() {
 }
 
 collect() {
+    # Such as the links of aliases.sh, which may have been created in the same tick of the clock as smk-started.
+    [ ! -L "$1" ] || case $(readlink "$1") in "$PWD"/smk-work/*) return 0 ;; esac
     if is_software "$1/" || [ -L "$1" ] || [ ! -r "$1" ]; then kind=discarded; else kind=outside; fi
     if [ -d "$1" ] && [ ! -L "$1" ] && [ -r "$1" ] && [ -x "$1" ]; then
         [ $kind = discarded ] || mkdir -p "smk-changes/outside$1"

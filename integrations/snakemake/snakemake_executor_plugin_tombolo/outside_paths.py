@@ -5,6 +5,8 @@ import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from .aliases import Aliases
+
 PATHS = re.compile(r"""(?:(?<=file://)|(?<![\w./})*-]))(?:~|\.\.|\$HOME)?/[\w.][\w./+-]*""")
 IMAGE_PATHS = re.compile(r"/(bin|dev|etc|lib|lib64|proc|sbin|sys|usr)(/.*)?|/(opt|run|var)?|(/var)?/tmp")
 # Closing tags look like paths.
@@ -22,9 +24,9 @@ def heads(files: Iterable[Path]) -> Iterator[str]:
             yield os.fsdecode(head)
 
 
-def find(texts: Iterable[str], *, is_data: bool) -> set[str]:
+def find(texts: Iterable[str], aliases: Aliases, *, is_data: bool) -> set[str]:
     """Returns paths outside the working folder. Data is full of links and other machines' paths, which often start like ours."""
-    names = {name for text in texts if "/" in text for name in PATHS.findall(TAGS.sub(" ", text))}
+    names = {name for text in texts if "/" in text for name in PATHS.findall(aliases.relative(TAGS.sub(" ", text)))}
     found = set()
     for name in names:
         part = existing_part(name)
@@ -34,16 +36,9 @@ def find(texts: Iterable[str], *, is_data: bool) -> set[str]:
             or not is_data
             and part in (name, os.path.dirname(name))
         )
-        if is_specific and is_only_here(part):
+        if is_specific and is_only_here(part, aliases):
             found.add(part)
     return found
-
-
-def names_working_folder(texts: Iterable[str]) -> bool:
-    """That folder has another path at the provider. The user's shell may know it by a link."""
-    spellings = (it for it in (os.getcwd(), os.environ.get("PWD", "/")) if os.path.realpath(it) == os.getcwd())
-    pattern = re.compile(rf"(?<![\w.])({'|'.join(map(re.escape, spellings))})(?![\w.-])")
-    return any(map(pattern.search, texts))
 
 
 def absolute(name: str) -> str:
@@ -57,6 +52,6 @@ def existing_part(name: str) -> str:
     return name
 
 
-def is_only_here(name: str) -> bool:
+def is_only_here(name: str, aliases: Aliases) -> bool:
     path = absolute(name)
-    return not Path(path).is_relative_to(Path.cwd()) and not IMAGE_PATHS.fullmatch(path)
+    return not aliases.covers(Path(path)) and not IMAGE_PATHS.fullmatch(path)

@@ -21,6 +21,8 @@ START_SURVEY = ["sh", "../survey.sh", "before"]
 OPAQUE = "<opaque>"
 # Snakemake adapts these resources to the machine, or guesses them.
 MACHINE_RESOURCES = re.compile(r"_.*|tmpdir|runtime|(mem|disk)(_mi?b)?")
+# The absolute paths that the working folder has on the user's machine. Both sides fill this in.
+FOLDER_NAMES: set[str] = set()
 
 
 def original(value: object) -> str | None:
@@ -32,13 +34,13 @@ def plain(root: object, skipped: list[object] | None = None) -> object:
     """Reduces a value to the data that can be compared between machines, and adds the rest to `skipped`."""
     # Keeping the objects stops Python from reusing their ids.
     seen: dict[int, tuple[object, str]] = {}
-    here = os.getcwd()
+    here = re.compile("|".join(map(re.escape, sorted({os.getcwd(), *FOLDER_NAMES}, key=len, reverse=True))))
 
     def reduce(value: object) -> object:
         if isinstance(value, Enum):
             return reduce([value.name, value.value])
         if value is None or isinstance(value, (str, bytes, int, float, Path)):
-            return str(original(value) or value).replace(here, ".")
+            return here.sub(".", str(original(value) or value))
         if isinstance(value, Mapping):
             return {str(reduce(key)): reduce(item) for key, item in value.items()}
         if isinstance(value, (list, tuple)):
@@ -171,6 +173,7 @@ def main() -> None:
         sys.exit(f"{NO_SNAKEMAKE} ({error})")
 
     plan = json.loads(Path(__file__).with_name("smk-plan.json").read_text())
+    FOLDER_NAMES.update(plan["folder_names"])
     targets = [TargetSpec(it["rule"], it["wildcards"]) for it in plan["steps"]]
     run: Any = JobScheduler.run
     get: Any = Checkpoint.get

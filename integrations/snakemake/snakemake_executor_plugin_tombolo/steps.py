@@ -1,7 +1,6 @@
 """Decides whether and how a step can run on another machine."""
 
 import os
-import re
 from pathlib import Path
 from typing import Any, TypeAlias
 
@@ -36,9 +35,8 @@ def needs_snakemake(step: Step) -> bool:
     """A plain shell command runs without Snakemake, which the images of most tools lack."""
     if step.is_group() or not step.is_shell or step.benchmark or step.is_shadow:
         return True
-    # `resources.tmpdir`, the working folder and the source cache have other paths at the provider.
-    has_local_paths = re.search(rf"{UNDETERMINED}|(?<![\w.]){re.escape(os.getcwd())}(?![\w.-])", step.shellcmd)
-    if has_local_paths or "{workflow.basedir" in step.rule.shellcmd or cached_sources(step):
+    # `resources.tmpdir` and the source cache have other paths at the provider.
+    if UNDETERMINED in step.shellcmd or "{workflow.basedir" in step.rule.shellcmd or cached_sources(step):
         return True
     return any(is_flagged(file, "ensure") for file in step.output)
 

@@ -16,6 +16,7 @@ from pathlib import Path
 from shlex import quote
 
 from . import undeclared
+from .aliases import Aliases
 from .steps import Step, members, products
 
 REPORT = "smk-survey"
@@ -29,6 +30,7 @@ class Findings:
     reliable: bool
     followed: set[Path]
     listed: set[Path]
+    missing_aliases: list[Path]
 
 
 class Survey:
@@ -38,6 +40,7 @@ class Survey:
         self.inputs = set(inputs)
         self.folders = {Path(), *(folder for path in (*inputs, *self.products) for folder in path.parents)}
         self.folders.update(filter(Path.is_dir, inputs))
+        self.aliases = Aliases(self.inputs | self.folders)
         with undeclared.LOCK:
             self.unsent = {it for folder in self.folders for it in self.unsent_in(folder)}
         self.empty = set(filter(is_empty_folder, self.unsent))
@@ -59,6 +62,7 @@ class Survey:
     def write(self, bundle: Path) -> None:
         for script in ("survey.sh", "outside.sh"):
             shutil.copy(Path(__file__).with_name(script), bundle)
+        self.aliases.write(bundle)
         names = "|".join(quote(f"./{it}") for it in self.products) or "''"
         function = f"is_declared() {{ case $1 in {names}) true ;; *) false ;; esac; }}\n"
         folders = " ".join(quote(f"./{it}") for it in self.partial)
@@ -78,7 +82,7 @@ class Survey:
         first, ended, second = os.fsdecode(report.read_bytes() if report.exists() else b"").partition("\nafter\n")
         before, after = access_times(first if ended else ""), access_times(second)
         followed = {it for it in before.keys() & after.keys() if before[it] != after[it]}
-        return Findings(PROBE in followed, followed & self.unsent, followed & self.partial)
+        return Findings(PROBE in followed, followed & self.unsent, followed & self.partial, self.aliases.missing(first))
 
     def used(self, findings: Findings, changes: undeclared.Changes) -> set[Path]:
         deleted = {it for it in self.unsent - self.empty if not changes.deleted.isdisjoint((it, *it.parents))}

@@ -16,7 +16,12 @@ from lab.lenders import Machine, Site
 from lab.nodes import Borrower
 
 LOOPBACK = ["/ip4/127.0.0.1/tcp/0"]
-IMAGES = {"lab/tools:1": [], "lab/snakemake:1": [sysconfig.get_path("purelib")]}
+# Each image's user, and the folder of its Python packages.
+IMAGES = {
+    "lab/tools:1": (0, []),
+    "lab/user:1": (1000, []),
+    "lab/snakemake:1": (0, [sysconfig.get_path("purelib")]),
+}
 
 
 @pytest.fixture(scope="session")
@@ -44,11 +49,11 @@ def mira(site, lenders):
         lender.node.configure("shared-images", list(IMAGES))
         invitation = lender("lend", "--to", "mira", "--cpu", "2", "--notice", "10s")
         mira("join", re.findall(r"tombolo-partner-\S+", invitation)[-1])
-    for name, packages in IMAGES.items():
+    for name, (user, packages) in IMAGES.items():
         archive = site.folder / "root.tar"
         archive.write_bytes(subprocess.check_output([Path(__file__).with_name("root"), *packages]))
         for lender in lenders:
-            lender.engine("import", "--change=ENV PATH=/bin:/usr/bin", archive, name)
+            lender.engine("import", "--change=ENV PATH=/bin:/usr/bin", f"--change=USER {user}", archive, name)
     eventually(lambda: all(it.name in mira("discover") for it in lenders))
     return mira
 

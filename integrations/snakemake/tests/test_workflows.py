@@ -205,12 +205,6 @@ def test_an_outside_path_in_a_sample_sheet_causes_a_warning(node, sheet):
     assert f"('{ROOT}')" in success()
 
 
-def test_an_absolute_path_to_an_input_causes_a_warning(node, data):
-    Path("samples").write_text(os.path.abspath("data/a"))
-    rule("input: 'samples', 'data/a'", "output: 'out'", "shell: 'cat $(cat samples) >out || true'")
-    assert "use paths relative to the working folder" in success()
-
-
 def test_text_that_only_looks_like_an_outside_path_causes_no_warning(node):
     Path("page").write_text('<root><a href="/home">../css/a.css ../../b /home/nobody/a.bam ~/~/A</a></root>')
     rule("input: 'page'", "output: 'out'", "shell: 'sed s:/home/old/data:x: page >out'")
