@@ -3,13 +3,15 @@
 Inputs travel under numbers, and results in one archive. That way, `tombolo job run` never sees a name that it could
 take for a pattern or a placeholder, or leave out as hidden.
 
-The step sees this folder as `..`. The prefix `smk-` leaves common names such as `../tmp` free for its own files.
+If the working folder can't have its usual path, the step sees this folder as `..`. The prefix `smk-` leaves common
+names such as `../tmp` free for its own files.
 """
 
 from pathlib import Path
 from shlex import quote
 
 from . import command
+from .locations import BUNDLE, Locations
 from .results import ARCHIVE
 from .steps import Step, Workflow, needs_snakemake, outputs
 from .survey import REPORT
@@ -17,22 +19,24 @@ from .undeclared import CHANGES
 
 SCRIPT = "step.sh"
 TEMPLATE = """set -e
-for tool in tar stat find touch readlink; do
+for tool in tar stat find touch sed; do
     command -v $tool >/dev/null || {{ echo "the image has no $tool: install it there" >&2; exit 127; }}
 done
 # An interrupted step starts afresh.
+[ ! -L smk-work ] || find smk-work/ -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +
 rm -rf smk-work smk-tmp smk-before not-sent smk-changes {changes} {archive}
 : >{report}
-mkdir smk-work
 mkdir -m 1777 smk-tmp
 export TMPDIR="$PWD/smk-tmp" TMP="$PWD/smk-tmp" TEMPDIR="$PWD/smk-tmp" TEMP="$PWD/smk-tmp"
-cd smk-work
+[ -w "${{XDG_CACHE_HOME:-$HOME}}" ] || export XDG_CACHE_HOME="$TMPDIR"
+{enter}
+put() {{ ln "$1" "$2" 2>/dev/null || cp -p "$1" "$2"; }}
 {unpack}
-sh ../aliases.sh
+{twins}
 {precommand}
 status=0
 {run} || status=$?
-sh ../survey.sh after
+sh {bundle}/survey.sh after
 # Snakemake creates the logs that a step hasn't written.
 for log in {logs}; do [ -e "$log" ] || : >"$log"; done
 if [ $status = 0 ] || {keep_incomplete}; then set -- {outputs}; fi
@@ -41,13 +45,15 @@ for path do
     shift
     [ ! -e "$path" ] || set -- "$@" "$path"
 done
-[ $# = 0 ] || tar -chf ../{archive} "$@"
-sh ../survey.sh changes
+[ $# = 0 ] || tar -chf {bundle}/{archive} "$@"
+sh {bundle}/survey.sh changes
 exit $status
 """
 
 
-def write(folder: Path, step: Step, workflow: Workflow, inputs: list[Path], leftovers: set[Path]) -> None:
+def write(
+    folder: Path, step: Step, workflow: Workflow, inputs: list[Path], leftovers: set[Path], locations: Locations
+) -> None:
     (folder / "smk-files").mkdir(parents=True)
     folders = {Path(it).parent for it in (*inputs, *outputs(step), *step.log)} | set(filter(Path.is_dir, inputs))
     unpack = [f"mkdir -p {literal(it)}" for it in sorted(folders)]
@@ -55,10 +61,13 @@ def write(folder: Path, step: Step, workflow: Workflow, inputs: list[Path], left
         (folder / f"smk-files/{number}").symlink_to(file.resolve())
         if file in leftovers:
             # The original must survive an interruption, and an old index must not look newer than its data.
-            unpack.append(f"cp ../smk-files/{number} {literal(file)}; touch -t 200001010000 {literal(file)}")
+            unpack.append(f"cp {BUNDLE}/smk-files/{number} {literal(file)}; touch -t 200001010000 {literal(file)}")
         else:
-            unpack.append(f"ln ../smk-files/{number} {literal(file)}")
+            unpack.append(f"put {BUNDLE}/smk-files/{number} {literal(file)}")
     script = TEMPLATE.format(
+        bundle=BUNDLE,
+        enter=locations.enter(),
+        twins=locations.create_twins(),
         archive=ARCHIVE,
         changes=CHANGES,
         report=REPORT,

@@ -21,7 +21,6 @@ SESSION_VARIABLES = re.compile(
 # How shells, Python, R, Perl and Julia read a variable.
 VARIABLES = re.compile(r"""(?:\$ENV\{|\$\{*|(?:environ(?:\.get)?|getenv|ENV)[\[(])["']?(\w+)""")
 SCRIPT_SUFFIXES = {".sh", ".bash", ".py", ".r", ".rmd", ".pl", ".jl"}
-USE_RELATIVE_PATHS = "name files by paths relative to the working folder, or use an image that runs as root"
 
 
 def code(step: Step, inputs: set[Path]) -> Iterator[str]:
@@ -69,8 +68,8 @@ def before(step: Step, workflow: Workflow, survey: Survey) -> Iterator[str]:
         it for it in survey.inputs if it.suffix.lower() not in {*SCRIPT_SUFFIXES, ".smk"} and it.name != "Snakefile"
     )
     variables = [os.environ.get(it, "") for it in sent_variables(workflow)]
-    paths = outside_paths.find([command, *variables], survey.aliases, is_data=False)
-    if paths := paths | outside_paths.find(outside_paths.heads(data), survey.aliases, is_data=True):
+    paths = outside_paths.find([command, *variables], survey.locations, is_data=False)
+    if paths := paths | outside_paths.find(outside_paths.heads(data), survey.locations, is_data=True):
         yield f"paths outside the working folder aren't sent ({some(paths)}): link them into it, and add them to `input:`"
 
     values = [item for it in members(step) for item in remote.values_of(it).items()] if needs_snakemake(step) else []
@@ -81,8 +80,6 @@ def before(step: Step, workflow: Workflow, survey: Survey) -> Iterator[str]:
 def after(findings: Findings) -> Iterator[str]:
     if not findings.reliable:
         yield "cannot check whether the step has used files that weren't sent: make sure that its `input:` is complete"
-    if findings.missing_aliases:
-        yield f"some absolute paths can't be created in the image ({some(findings.missing_aliases)}): {USE_RELATIVE_PATHS}"
 
 
 def listings(findings: Findings) -> tuple[str, str]:
@@ -94,7 +91,12 @@ def listings(findings: Findings) -> tuple[str, str]:
     )
 
 
-def about(changes: Changes, kept: Path) -> Iterator[str]:
+def about(findings: Findings, changes: Changes, kept: Path) -> Iterator[str]:
+    if findings.missing:
+        yield (
+            f"some of your folders have other paths at the provider ({some(findings.missing)}), because the image has files there "
+            "or its user can't create them: make sure that the step neither reads nor writes absolute paths"
+        )
     if changes.unsafe:
         yield f"undeclared files that could run as code ({some(changes.unsafe)}) are in {kept}: check and move them"
     if changes.outside:

@@ -11,23 +11,19 @@ import yaml
 from snakemake.io import is_flagged
 from snakemake.shell import shell
 
-from . import aliases, checkpoints, remote
+from . import checkpoints, remote
+from .locations import BUNDLE, working_folder_names
 from .steps import Step, Workflow, members
 
-# Files of the bundle.
-SHELL_COMMAND = "command"
-CONFIG = "smk-config.yaml"
 # Snakemake sets NAME_NUM_THREADS for these libraries.
 THREADED_LIBRARIES = ("OMP", "GOTO", "OPENBLAS", "MKL", "NUMEXPR")
 
 
 def in_shell(step: Step, bundle: Path) -> str:
     executable = os.path.basename(step.resources.get("shell_exec") or shell.get_executable() or "sh")
-    (bundle / SHELL_COMMAND).write_text(
-        f"{shell._get_process_prefix(executable)} {step.shellcmd} {shell._process_suffix}"
-    )
+    (bundle / "command").write_text(f"{shell._get_process_prefix(executable)} {step.shellcmd} {shell._process_suffix}")
     threads = [f"{name}_NUM_THREADS={step.threads}" for name in THREADED_LIBRARIES]
-    commands = [remote.START_SURVEY, ["env", *threads, executable, f"../{SHELL_COMMAND}"]]
+    commands = [["sh", f"{BUNDLE}/survey.sh", "before"], ["env", *threads, executable, f"{BUNDLE}/command"]]
     for file in step.output:
         if is_flagged(file, "touch"):
             commands.append(["mkdir", "-p", f"./{file}"] if file.is_directory else ["touch", f"./{file}"])
@@ -42,7 +38,13 @@ def in_snakemake(step: Step, workflow: Workflow, bundle: Path) -> str:
         f"--attempt={step.attempt}",
         f"--wrapper-prefix={workflow.workflow_settings.wrapper_prefix}",
         f"--local-groupid={step.jobid if step.is_group() else workflow.group_settings.local_groupid}",
-        *("--mode=remote", "--directory=.", f"--configfile=../{CONFIG}", "--scheduler=greedy", "--retries=0"),
+        *(
+            "--mode=remote",
+            "--directory=.",
+            f"--configfile={BUNDLE}/smk-config.yaml",
+            "--scheduler=greedy",
+            "--retries=0",
+        ),
         *("--force", "--force-use-threads", "--notemp", "--no-hooks", "--nocolor", "--latency-wait=0"),
         *("--workflow-profile=none", "--quiet", "progress", "rules", "host", "--allowed-rules", *step.rules),
     ]
@@ -68,7 +70,7 @@ def in_snakemake(step: Step, workflow: Workflow, bundle: Path) -> str:
     ]
     arguments += " ".join([defaults or "--default-resources", *guesses, *factory.get_set_resources_args()]).split()
 
-    remote.FOLDER_NAMES.update(aliases.working_folder_names())
+    remote.FOLDER_NAMES.update(working_folder_names())
     plan = {
         "folder_names": sorted(remote.FOLDER_NAMES),
         "arguments": arguments,
@@ -76,6 +78,8 @@ def in_snakemake(step: Step, workflow: Workflow, bundle: Path) -> str:
         "checkpoints": checkpoints.consulted(step, workflow),
     }
     (bundle / "smk-plan.json").write_text(json.dumps(plan))
-    (bundle / CONFIG).write_text(yaml.safe_dump(dict(workflow.config_settings.overwrite_config), sort_keys=False))
+    (bundle / "smk-config.yaml").write_text(
+        yaml.safe_dump(dict(workflow.config_settings.overwrite_config), sort_keys=False)
+    )
     shutil.copyfile(remote.__file__, bundle / "remote.py")
-    return f"if command -v python3 >/dev/null; then python3 ../remote.py; else echo {shlex.quote(remote.NO_SNAKEMAKE)}; false; fi"
+    return f"if command -v python3 >/dev/null; then python3 {BUNDLE}/remote.py; else echo {shlex.quote(remote.NO_SNAKEMAKE)}; false; fi"

@@ -3,15 +3,14 @@
 import os
 import shutil
 import threading
-from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 from snakemake_interface_common.exceptions import WorkflowError
 from snakemake_interface_executor_plugins.executors.base import AbstractExecutor, SubmittedJobInfo
 
-from . import aliases, bundle, cautions, command, inputs, options, results, steps, undeclared
+from . import bundle, cautions, inputs, options, results, steps, undeclared
 from .job import Job, ask_node
+from .locations import Locations
 from .steps import Step, Workflow
 from .survey import Survey, some
 
@@ -72,10 +71,11 @@ class Executor(AbstractExecutor):
         leftovers = undeclared.Leftovers(step, files)
         own = leftovers.read()
         files += sorted(own)
-        bundle.write(job.bundle, step, self.workflow, files, own)
+        locations = Locations(files)
+        bundle.write(job.bundle, step, self.workflow, files, own, locations)
         arguments = options.for_step(step, self.workflow, sum(it.stat().st_size for it in files))
         self.workflow.async_run(step.remove_existing_output())
-        survey = Survey(step, files, leftovers)
+        survey = Survey(step, files, leftovers, locations)
         survey.write(job.bundle)
         for caution in cautions.before(step, self.workflow, survey):
             self.warn(step, caution)
@@ -101,7 +101,7 @@ class Executor(AbstractExecutor):
             problems.append(f"exited with code {code}: {REMEDIES.get(code, 'see its output above, and its logs')}")
         findings = survey.read(job.folder)
         changes = undeclared.receive(job.folder, survey.inputs, survey.folders, survey.leftovers, job.kept)
-        for caution in cautions.about(changes, job.kept):
+        for caution in cautions.about(findings, changes, job.kept):
             self.warn(step, caution)
         if changes.edited:
             copies = f"; the changed files are in {job.kept}" if changes.edited & changes.written else ""
@@ -126,11 +126,6 @@ class Executor(AbstractExecutor):
                 "add them to `input:` and to the `output:` of any rule that creates them, use --tombolo-send, "
                 "or move them away if they are left over from an earlier run"
             )
-        if mention := next(self.mentions(findings.missing_aliases, job, survey), None):
-            problems.append(
-                f"{mention}, but that path can't be created in the image: {cautions.USE_RELATIVE_PATHS}, "
-                f"or {steps.RUN_LOCALLY}"
-            )
         results.receive(job.folder, step, not problems, self.workflow.execution_settings.keep_incomplete)
         if problems:
             return "; ".join(problems)
@@ -140,18 +135,6 @@ class Executor(AbstractExecutor):
             level, text = cautions.listings(findings)
             self.warn(step, text, level)
         return None
-
-    def mentions(self, paths: list[Path], job: Job, survey: Survey) -> Iterator[str]:
-        """Describes where the step has got one of these paths from."""
-        if not paths:
-            return
-        for name in cautions.sent_variables(self.workflow):
-            if path := aliases.named_in(os.fsencode(os.environ.get(name, "")), paths):
-                yield f"the variable {name} names {path}"
-        files = {job.bundle / command.SHELL_COMMAND: "the command", job.bundle / command.CONFIG: "the config"}
-        for file in (*files, *sorted(survey.inputs)):
-            if path := aliases.named_in_file(file, paths):
-                yield f"{files.get(file, repr(str(file)))} names {path}"
 
     def follow(self, info: SubmittedJobInfo, job: Job, arguments: list[str], survey: Survey) -> None:
         try:

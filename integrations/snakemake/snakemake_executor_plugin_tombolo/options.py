@@ -22,8 +22,9 @@ def for_step(step: Step, workflow: Workflow, input_bytes: int) -> list[str]:
         f"--image={image(step, workflow)}",
         f"--cpu={max(step.threads, 1)}",
         f"--memory={max(amount(step, 'mem_mb') or DEFAULT_MB, MINIMUM_MEMORY_MB)}M",
-        # Results exist three times: as files, in their archive, and in the copy that waits to be fetched.
-        f"--disk={input_mb + 3 * max(disk_mb, DEFAULT_MB)}M",
+        # Inputs are copied to their usual path. Results exist three times: as files, in their archive, and in the
+        # copy that waits to be fetched.
+        f"--disk={2 * input_mb + 3 * max(disk_mb, DEFAULT_MB)}M",
         f"--gpu={amount(step, 'gpu') or amount(step, 'gpus') or amount(step, 'nvidia_gpu')}",
         f"--wait={settings.wait}",
         *(f"--reach={host}" for host in settings.reach or ()),

@@ -11,8 +11,8 @@ is_software() {
 }
 
 collect() {
-    # Such as the links of aliases.sh, which may have been created in the same tick of the clock as smk-started.
-    [ ! -L "$1" ] || case $(readlink "$1") in "$PWD"/smk-work/*) return 0 ;; esac
+    # A stand-in may have been created in the same tick of the clock as smk-started.
+    [ ! -L "$1" ] || case $(readlink "$1") in "$PWD"/not-sent/*) return 0 ;; esac
     if is_software "$1/" || [ -L "$1" ] || [ ! -r "$1" ]; then kind=discarded; else kind=outside; fi
     if [ -d "$1" ] && [ ! -L "$1" ] && [ -r "$1" ] && [ -x "$1" ]; then
         [ $kind = discarded ] || mkdir -p "smk-changes/outside$1"
@@ -25,7 +25,8 @@ collect() {
 
 if [ $# = 0 ]; then
     set -- -name .cache -o -name __pycache__ -o -type s -o -type p
-    for path in /proc /sys /dev /run /var/cache '/tmp/hsperfdata_*' /etc/hosts /.tombolo /job/output/stdout /job/output/stderr \
+    work=$(cd -P smk-work && pwd | sed 's/[][*?\\]/\\&/g')
+    for path in "$work" /proc /sys /dev /run /var/cache '/tmp/hsperfdata_*' /etc/hosts /.tombolo /job/output/stdout /job/output/stderr \
         /job/unfinished "$PWD/smk-*" "$PWD/not-sent"; do
         set -- "$@" -o -path "$path"
     done

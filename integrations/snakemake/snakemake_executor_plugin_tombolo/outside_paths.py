@@ -5,10 +5,11 @@ import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from .aliases import Aliases
+from .locations import SYSTEM_PATHS, Locations
 
-PATHS = re.compile(r"""(?:(?<=file://)|(?<![\w./})*-]))(?:~|\.\.|\$HOME)?/[\w.][\w./+-]*""")
-IMAGE_PATHS = re.compile(r"/(bin|dev|etc|lib|lib64|proc|sbin|sys|usr)(/.*)?|/(opt|run|var)?|(/var)?/tmp")
+START = r"(?:(?<=file://)|(?<![\w./})*-]))"
+FIRST_NAME = r"(?:~|\.\.|\$HOME)?/[\w.]"
+REST = r"[\w./+-]*"
 # Closing tags look like paths.
 TAGS = re.compile(r"</[\w.-]+>")
 # A sample sheet or a list of files has its first path within this many bytes.
@@ -24,9 +25,13 @@ def heads(files: Iterable[Path]) -> Iterator[str]:
             yield os.fsdecode(head)
 
 
-def find(texts: Iterable[str], aliases: Aliases, *, is_data: bool) -> set[str]:
+def find(texts: Iterable[str], locations: Locations, *, is_data: bool) -> set[str]:
     """Returns paths outside the working folder. Data is full of links and other machines' paths, which often start like ours."""
-    names = {name for text in texts if "/" in text for name in PATHS.findall(aliases.relative(TAGS.sub(" ", text)))}
+    # A path usually ends at a space or a colon, but not in the name of a folder that the step gets.
+    unusual = {str(it) for it in (*locations.names, *locations.folders) if not re.fullmatch(REST, str(it))}
+    beginnings = "|".join([*map(re.escape, sorted(unusual, reverse=True)), FIRST_NAME])
+    paths = re.compile(f"{START}(?:{beginnings}){REST}")
+    names = {name for text in texts if "/" in text for name in paths.findall(TAGS.sub(" ", text))}
     found = set()
     for name in names:
         part = existing_part(name)
@@ -36,7 +41,7 @@ def find(texts: Iterable[str], aliases: Aliases, *, is_data: bool) -> set[str]:
             or not is_data
             and part in (name, os.path.dirname(name))
         )
-        if is_specific and is_only_here(part, aliases):
+        if is_specific and is_only_here(part, locations):
             found.add(part)
     return found
 
@@ -52,6 +57,6 @@ def existing_part(name: str) -> str:
     return name
 
 
-def is_only_here(name: str, aliases: Aliases) -> bool:
+def is_only_here(name: str, locations: Locations) -> bool:
     path = absolute(name)
-    return not aliases.covers(Path(path)) and not IMAGE_PATHS.fullmatch(path)
+    return not locations.covers(Path(path)) and not SYSTEM_PATHS.fullmatch(path)

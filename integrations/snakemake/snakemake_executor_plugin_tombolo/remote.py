@@ -16,12 +16,12 @@ from typing import Any
 # Stands for `resources.tmpdir` until the step is on its machine.
 UNDETERMINED = "<TBD>"
 NO_SNAKEMAKE = "this rule needs Snakemake in its image: install it there, or make the rule a plain `shell:` command"
-START_SURVEY = ["sh", "../survey.sh", "before"]
 # Stands for an object whose contents can't be compared.
 OPAQUE = "<opaque>"
 # Snakemake adapts these resources to the machine, or guesses them.
 MACHINE_RESOURCES = re.compile(r"_.*|tmpdir|runtime|(mem|disk)(_mi?b)?")
-# The absolute paths that the working folder has on the user's machine. Both sides fill this in.
+# The absolute paths that the working folder has on the user's machine. Both sides fill this in, because it may have
+# another path in the container.
 FOLDER_NAMES: set[str] = set()
 
 
@@ -160,7 +160,7 @@ def compare(actual: dict[str, Any], planned: list[dict[str, Any]]) -> None:
 @cache
 def start_survey() -> None:
     """Runs after the Snakefile has been read, because that often looks at files that only other steps need."""
-    subprocess.run(START_SURVEY, check=True)
+    subprocess.run(["sh", Path(__file__).with_name("survey.sh"), "before"], check=True)
 
 
 def main() -> None:

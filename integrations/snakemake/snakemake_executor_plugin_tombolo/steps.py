@@ -8,6 +8,7 @@ from snakemake.io import is_flagged
 from snakemake_interface_common.exceptions import WorkflowError
 from snakemake_interface_executor_plugins.settings import DeploymentMethod
 
+from .locations import working_folder_names
 from .remote import UNDETERMINED, original
 
 # Snakemake's interfaces for these lack most of the attributes that are needed to move files.
@@ -45,12 +46,15 @@ def cached_sources(step: Step) -> list[str]:
     return [name for member in members(step) for it in (*member.input, *member.params) if (name := original(it))]
 
 
-def inside(name: str) -> Path:
+def inside(name: str, *, may_be_absolute: bool = True) -> Path:
+    """Returns a path relative to the working folder."""
     path = Path(name)
+    if may_be_absolute:
+        path = next((path.relative_to(it) for it in working_folder_names() if path.is_relative_to(it)), path)
     if path.is_absolute() or ".." in path.parts or not path.parts:
         raise WorkflowError(
             f"'{name}' isn't a relative path inside the working folder: "
-            f"link it into that folder and use the link's name, or {RUN_LOCALLY}"
+            f"link it into that folder if it is elsewhere, and use its name there, or {RUN_LOCALLY}"
         )
     return path
 
@@ -79,7 +83,7 @@ def check(step: Step, workflow: Workflow) -> None:
             if file.is_storage or is_flagged(file, "update") or is_flagged(file, "before_update"):
                 raise WorkflowError(f"'{file}' uses storage() or update(), which only work locally: {RUN_LOCALLY}")
             if not original(file):
-                inside(file)
+                inside(file, may_be_absolute=file in member.input)
         if (member.rule.conda_env and DeploymentMethod.CONDA in methods) or (
             member.rule.env_modules and DeploymentMethod.ENV_MODULES in methods
         ):

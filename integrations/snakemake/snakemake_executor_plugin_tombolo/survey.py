@@ -12,11 +12,12 @@ import shutil
 import tarfile
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from itertools import count
 from pathlib import Path
 from shlex import quote
 
 from . import undeclared
-from .aliases import Aliases
+from .locations import BUNDLE, MISSING, Locations, children
 from .steps import Step, members, products
 
 REPORT = "smk-survey"
@@ -30,21 +31,23 @@ class Findings:
     reliable: bool
     followed: set[Path]
     listed: set[Path]
-    missing_aliases: list[Path]
+    # The absolute paths that couldn't be created.
+    missing: set[str]
 
 
 class Survey:
-    def __init__(self, step: Step, inputs: list[Path], leftovers: undeclared.Leftovers) -> None:
+    def __init__(self, step: Step, inputs: list[Path], leftovers: undeclared.Leftovers, locations: Locations) -> None:
+        self.locations = locations
         self.leftovers = leftovers
         self.products = products(step)
         self.inputs = set(inputs)
         self.folders = {Path(), *(folder for path in (*inputs, *self.products) for folder in path.parents)}
         self.folders.update(filter(Path.is_dir, inputs))
-        self.aliases = Aliases(self.inputs | self.folders)
         with undeclared.LOCK:
             self.unsent = {it for folder in self.folders for it in self.unsent_in(folder)}
         self.empty = set(filter(is_empty_folder, self.unsent))
-        self.partial = {it.parent for it in self.unsent - self.empty}
+        self.neighbours = locations.neighbours()
+        self.partial = {it.parent for it in (self.unsent - self.empty) | self.neighbours}
         # Snakemake follows every link while it sets up a full shadow.
         self.possible = all(it.rule.shadow_depth != "full" for it in members(step))
 
@@ -62,27 +65,31 @@ class Survey:
     def write(self, bundle: Path) -> None:
         for script in ("survey.sh", "outside.sh"):
             shutil.copy(Path(__file__).with_name(script), bundle)
-        self.aliases.write(bundle)
         names = "|".join(quote(f"./{it}") for it in self.products) or "''"
         function = f"is_declared() {{ case $1 in {names}) true ;; *) false ;; esac; }}\n"
-        folders = " ".join(quote(f"./{it}") for it in self.partial)
+        folders = " ".join(quote(os.path.join(".", it)) for it in self.partial)
         function += f'with_partial_folders() {{ "$@" {folders}; }}\n'
+        folders = " ".join(quote(str(it)) for it in self.partial if it.is_absolute())
+        function += f'find_beside_twins() {{ find . {folders} -maxdepth 1 -path "/*" "$@"; }}\n'
         (bundle / "declared.sh").write_text(function, errors="surrogateescape")
-        with tarfile.open(bundle / "stand-ins.tar", "w", format=tarfile.GNU_FORMAT) as archive:
-            for number, path in enumerate((*sorted(self.unsent), PROBE)) if self.possible else ():
-                entry = tarfile.TarInfo(str(path))
-                if path in self.empty:
-                    entry.type, entry.mode = tarfile.DIRTYPE, 0o755
-                else:
-                    entry.type, entry.linkname = tarfile.SYMTYPE, "../" * len(path.parts) + f"not-sent/{number}"
-                archive.addfile(entry)
+        numbers = count()
+        for name, paths in (("stand-ins", [*sorted(self.unsent), PROBE]), ("neighbours", sorted(self.neighbours))):
+            with tarfile.open(bundle / f"{name}.tar", "w", format=tarfile.GNU_FORMAT) as archive:
+                for path in paths if self.possible else ():
+                    entry = tarfile.TarInfo(str(path).lstrip("/"))
+                    if path in self.empty:
+                        entry.type, entry.mode = tarfile.DIRTYPE, 0o755
+                    else:
+                        entry.type, entry.linkname = tarfile.SYMTYPE, f"{BUNDLE}/not-sent/{next(numbers)}"
+                    archive.addfile(entry)
 
     def read(self, folder: Path) -> Findings:
         report = folder / REPORT
         first, ended, second = os.fsdecode(report.read_bytes() if report.exists() else b"").partition("\nafter\n")
         before, after = access_times(first if ended else ""), access_times(second)
         followed = {it for it in before.keys() & after.keys() if before[it] != after[it]}
-        return Findings(PROBE in followed, followed & self.unsent, followed & self.partial, self.aliases.missing(first))
+        missing = set(re.findall(rf"^{MISSING} (.+)", first, re.MULTILINE))
+        return Findings(PROBE in followed, followed & (self.unsent | self.neighbours), followed & self.partial, missing)
 
     def used(self, findings: Findings, changes: undeclared.Changes) -> set[Path]:
         deleted = {it for it in self.unsent - self.empty if not changes.deleted.isdisjoint((it, *it.parents))}
@@ -90,14 +97,7 @@ class Survey:
 
 
 def access_times(text: str) -> dict[Path, str]:
-    return {Path(name): time for time, name in re.findall(r"^(\d+) \./(.+)", text, re.MULTILINE)}
-
-
-def children(folder: Path) -> list[Path]:
-    try:
-        return list(folder.iterdir())
-    except OSError:
-        return []
+    return {Path(name): time for time, name in re.findall(r"^(\d+) (\.?/.+)", text, re.MULTILINE)}
 
 
 def is_empty_folder(path: Path) -> bool:

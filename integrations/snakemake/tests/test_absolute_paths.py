@@ -1,7 +1,6 @@
 """Steps that name their files by the absolute paths that those have on the user's machine."""
 
 import gzip
-import os
 import tempfile
 from pathlib import Path
 
@@ -68,14 +67,63 @@ def test_an_input_has_the_path_by_which_the_shell_knows_it(node, folder, monkeyp
     assert Path("out").read_text() == "a"
 
 
-def test_inputs_join_a_folder_that_the_image_has_too(node):
-    rule("input: 'samples'", "output: 'out'", TOOLS, f"shell: '{READ_LISTED}'")
-    with tempfile.NamedTemporaryFile("w", dir="/tmp") as file:
-        print("c", end="", file=file, flush=True)
-        Path("scratch").symlink_to("/tmp")
-        list_late(file.name)
-        success("--tombolo-send", f"scratch/{os.path.basename(file.name)}")
-    assert Path("out").read_text() == "c"
+def test_the_working_folder_is_no_link_and_results_contain_its_path(node, folder):
+    rule("input: 'data/a'", "output: 'out'", TOOLS, f"shell: 'find {folder} -type f -name a >out; pwd -P >>out'")
+    success()
+    assert Path("out").read_text() == f"{folder}/data/a\n{folder}\n"
+
+
+@pytest.mark.parametrize("body", ["shell: 'cp {input} out'", "run: shell('cp {input} out')"])
+def test_an_input_can_be_declared_by_its_absolute_path(node, folder, body):
+    rule(f"input: '{folder}/data/a'", "output: 'out'", body)
+    assert "warning" not in success()
+    assert Path("out").read_text() == "a"
+
+
+@pytest.fixture
+def reads(folder):
+    """A folder elsewhere."""
+    reads = folder.with_name("raw reads")
+    reads.mkdir()
+    for name in ("a.bam", "a.bam.bai", "b.bam"):
+        (reads / name).write_text(name)
+    return reads
+
+
+def test_linked_inputs_are_ordinary_files_at_their_real_paths(node, reads):
+    Path("reads").symlink_to(reads)
+    command = f'find "{reads}" -type f -name a.bam -exec stat -c %s {{{{}}}} + >out'
+    rule("input: 'reads'", "output: 'out'", TOOLS, f"shell: '{command}'")
+    assert "warning" not in success()
+    assert Path("out").read_text() == "5\n"
+
+
+def test_two_links_can_lead_to_the_same_folder(node, reads):
+    for name in ("normal", "tumour"):
+        Path(name).symlink_to(reads)
+    command = f'cat "{reads}/a.bam" "{reads}/b.bam" >out'
+    rule("input: 'normal/a.bam', 'tumour/b.bam'", "output: 'out'", TOOLS, f"shell: '{command}'")
+    assert "warning" not in success()
+    assert Path("out").read_text() == "a.bamb.bam"
+
+
+@pytest.mark.parametrize("command", ['cat "$file"*', '[ -f "$file.bai" ]'])
+def test_an_unsent_file_beside_a_linked_input_is_noticed(node, reads, command):
+    Path("a.bam").symlink_to(reads / "a.bam")
+    list_late(reads / "a.bam")
+    rule(
+        "input: 'samples', 'a.bam'",
+        "output: 'out'",
+        TOOLS,
+        f"shell: 'file=$(tail -n 1 samples); {command} >out || true'",
+    )
+    assert f"weren't sent ('{reads}/a.bam.bai')" in failure()
+
+
+def test_a_path_that_leaves_the_working_folder_causes_a_warning(node, folder):
+    folder.with_name("mask").touch()
+    rule("output: touch('out')", TOOLS, f"shell: 'cat {folder}/../mask || true'")
+    assert f"aren't sent ('{folder}/../mask')" in success()
 
 
 def test_an_unsent_file_is_noticed_under_its_absolute_path(node):
@@ -84,15 +132,11 @@ def test_an_unsent_file_is_noticed_under_its_absolute_path(node):
     assert "weren't sent ('data/b')" in failure()
 
 
-def test_a_step_fails_if_its_user_cannot_create_a_path_that_it_names(node, monkeypatch):
+def test_a_step_gets_a_warning_if_its_user_cannot_create_the_working_folder(node, monkeypatch):
     # Unlike /tmp, this is missing in the image, and only root could create it.
     with tempfile.TemporaryDirectory(dir="/var/tmp") as elsewhere, monkeypatch.context() as patch:
         patch.chdir(elsewhere)
         Path("a").write_text("a")
-        rule("input: 'samples', 'a'", "output: 'out'", USER, f"shell: '{READ_LISTED}'")
-        list_late(f"{elsewhere}/a")
-        assert f"'samples' names {elsewhere}" in failure()
-        assert not Path("out").exists()
-        list_late("a")
-        assert "absolute paths" in success()
+        rule("input: 'a'", "output: 'out'", USER, "shell: 'cp a out'")
+        assert f"other paths at the provider ('{elsewhere}')" in success()
         assert Path("out").read_text() == "a"

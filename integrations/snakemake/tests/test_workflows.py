@@ -166,8 +166,9 @@ def test_files_outside_the_working_folder_are_kept(node, body):
     command = "mkdir /data; echo 1 >/data/a; touch -t 200001010000 /data/a /data; echo 2 >../b; echo 3 >/tmp/c"
     rule("output: 'out'", body.format(f"{command}; mktemp; mkdir -p ~/.cache; touch out ~/.cache/x /etc/own"))
     said = success()
-    assert "('/data/a', '/job/work/b', '/tmp/c')" in said and "('/etc/own')" in said
-    assert [kept(f"outside/{it}") for it in ("data/a", "job/work/b", "tmp/c")] == [["1\n"], ["2\n"], ["3\n"]]
+    paths = ("/data/a", str(Path.cwd().with_name("b")), "/tmp/c")
+    assert repr(tuple(sorted(paths))) in said and "('/etc/own')" in said
+    assert [kept(f"outside{it}") for it in paths] == [["1\n"], ["2\n"], ["3\n"]]
 
 
 def test_common_names_beside_the_working_folder_are_kept(node):
@@ -175,7 +176,7 @@ def test_common_names_beside_the_working_folder_are_kept(node):
     command = f"for it in {' '.join(names)}; do mkdir ../$it; echo 1 >../$it/a; done"
     rule("output: touch('out')", TOOLS, f"shell: '{command}'")
     success()
-    assert kept("outside/job/work/*/a") == ["1\n"] * len(names)
+    assert kept(f"outside{Path.cwd().parent}/*/a") == ["1\n"] * len(names)
 
 
 def test_a_kept_database_has_its_empty_folders(node):
