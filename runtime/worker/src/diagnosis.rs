@@ -1,13 +1,15 @@
 //! Explains why a program couldn't start or was killed, and measures its memory.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{self, Read as _},
     path::Path,
 };
 
 use kernel::Quantity;
 use rustix::process::Signal;
+
+use crate::kernel_files;
 
 pub(crate) const SHORTAGE: &str =
     "the provider's machine ran out of memory and killed a task that was within its own limit";
@@ -21,7 +23,7 @@ pub(crate) const TOO_SLOW: &str = "the task didn't exit in time after SIGTERM an
     last checkpoint: save checkpoints regularly, or ask the lender for more time (`tombolo lend --notice`)";
 
 fn read_any(files: [&str; 2]) -> String {
-    files.iter().find_map(|file| fs::read_to_string(file).ok()).unwrap_or_default()
+    files.iter().find_map(kernel_files::read).unwrap_or_default()
 }
 
 /// Returns the bytes that this container uses, without the page cache, which Linux frees before it kills anything.

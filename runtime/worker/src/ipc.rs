@@ -2,14 +2,13 @@
 
 use std::{
     collections::BTreeSet,
-    fs,
     os::unix::process::CommandExt as _,
     process::{Command, Stdio},
 };
 
 use rustix::process::{geteuid, getpid};
 
-use crate::sudo;
+use crate::{kernel_files, sudo};
 
 /// The tables in `/proc/sysvipc`, each with the option of `ipcrm` for its objects.
 const KINDS: [(&str, &str); 3] = [("shm", "-m"), ("sem", "-s"), ("msg", "-q")];
@@ -35,8 +34,9 @@ impl Object {
 
 /// Returns the objects of this container, and none outside of a container.
 pub(crate) fn objects() -> BTreeSet<Object> {
-    let read = |name| fs::read_to_string(format!("/proc/sysvipc/{name}")).unwrap_or_default();
-    KINDS.into_iter().filter(|_| getpid().is_init()).flat_map(|(name, option)| parse(&read(name), option)).collect()
+    let read = |name| kernel_files::read(format!("/proc/sysvipc/{name}")).unwrap_or_default();
+    let is_contained = getpid().is_init();
+    KINDS.into_iter().filter(|_| is_contained).flat_map(|(name, option)| parse(&read(name), option)).collect()
 }
 
 fn parse(table: &str, option: &'static str) -> Vec<Object> {

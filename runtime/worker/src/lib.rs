@@ -18,6 +18,7 @@
 //! | `ipc.rs` | the System V objects that a task leaves behind |
 //! | `salvage.rs` | the result of a task that was killed along with its worker |
 //! | `memory_kills.rs` | whether a task or its machine has run out of memory |
+//! | `reaping.rs`, `kernel_files.rs` | waiting for child processes; reading `/proc` and `/sys` |
 //! | `sudo.rs` | cleaning up after a task that has acted as another user |
 //! | `signals.rs` | how the provider ends a task |
 //! | `result.rs`, `parcel.rs` | what a result contains; how it is stored without copying its files |
@@ -36,12 +37,14 @@ mod family;
 mod folder;
 mod ipc;
 mod journal;
+mod kernel_files;
 mod memory_kills;
 pub mod messages;
 mod originals;
 mod parcel;
 mod pause;
 mod process;
+mod reaping;
 mod result;
 mod resuming;
 mod runner;

@@ -1,10 +1,11 @@
 //! Notices when Linux kills a process for lack of memory, and whether the container's own limit was the cause.
 
 use std::{
-    fs,
     path::Path,
     time::{Duration, Instant},
 };
+
+use crate::kernel_files;
 
 /// Linux writes a report between reaching a limit and killing a process, which takes a while on a serial console.
 const KILL_DELAY: Duration = Duration::from_secs(2);
@@ -69,12 +70,14 @@ fn limit_hits(group: &Path) -> u64 {
 }
 
 fn number(group: &Path, file: &str, start: &str) -> Option<u64> {
-    fs::read_to_string(group.join(file)).ok()?.lines().find_map(|line| line.strip_prefix(start))?.parse().ok()
+    kernel_files::read(group.join(file))?.lines().find_map(|line| line.strip_prefix(start))?.parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+
+    use std::fs;
 
     use super::*;
 

@@ -105,6 +105,6 @@ impl Parcel {
     pub(crate) fn remove(&self) {
         // Either may be missing.
         let _ = fs::remove_file(&self.0);
-        let _ = folder::remove(&self.parts_folder());
+        let _ = folder::remove_any(&self.parts_folder());
     }
 }

@@ -13,7 +13,6 @@ use std::{
     sync::{
         OnceLock,
         atomic::{AtomicBool, Ordering},
-        mpsc::{self, RecvTimeoutError},
     },
     thread,
     time::{Duration, Instant},
@@ -27,8 +26,8 @@ use rear_proto::{
 use rustix::{
     buffer::spare_capacity,
     event::{PollFd, PollFlags, Timespec, poll},
-    io::{Errno, read},
-    process::{Pid, Signal, WaitOptions, WaitStatus, getpid, wait, waitpid},
+    io::read,
+    process::{Pid, Signal, WaitStatus},
 };
 
 use crate::{
@@ -39,6 +38,7 @@ use crate::{
     family::{Family, KILL_TIMEOUT, Member, OpenFiles, Others, names},
     memory_kills::{Kill, KillWatch},
     pause::Pause,
+    reaping,
 };
 
 /// The pause between two checks of a program's limits.
@@ -168,7 +168,7 @@ impl Process<'_> {
         let mut command = Command::new(program);
         command.args(args).envs(self.invocation.variables.iter().cloned()).env_remove(KEY_VARIABLE);
         self.folder.map(|folder| command.current_dir(folder));
-        reap_orphans();
+        reaping::reap_orphans();
         let others = self.owns_daemons.then(Others::now).flatten();
         let kills = KillWatch::new(Path::new("/sys/fs/cgroup"));
         let stdin = self.stdin.map(File::open).transpose()?.map_or_else(Stdio::null, Stdio::from);
@@ -210,8 +210,9 @@ impl Process<'_> {
             peak_memory: None,
         };
         let (status, cut_off, halt) = thread::scope(|scope| {
-            thread::Builder::new().spawn_scoped(scope, || self.watch(&mut watched, pipes))?;
-            let status = wait_unless_unkillable(family.leader, stop);
+            let watcher = thread::Builder::new().spawn_scoped(scope, || self.watch(&mut watched, pipes))?;
+            let may_exit = || stop.get().is_none_or(|stop| clock::now() < stop.deadline + KILL_TIMEOUT);
+            let status = reaping::wait_while(family.leader, may_exit);
             self.pause.detach();
             let halt = (self.halt)();
             has_exited.store(true, Ordering::Relaxed);
@@ -222,6 +223,7 @@ impl Process<'_> {
                 family.kill();
             }
             has_ended.store(true, Ordering::Relaxed);
+            watcher.thread().unpark();
             io::Result::Ok((status?, cut_off, halt))
         })?;
         let survivors = if cut_off.is_empty() { Vec::new() } else { family.members() };
@@ -340,7 +342,7 @@ impl Process<'_> {
             }
             if !is_open {
                 // The pipes close a moment before the end, unless the program has closed them itself.
-                thread::sleep(((clock::now() - began) / 20).clamp(Duration::from_micros(50), LAST_OUTPUT / 10));
+                thread::park_timeout(LAST_OUTPUT / 10);
                 continue;
             }
             for stream in readable(&pipes) {
@@ -401,39 +403,4 @@ fn readable(pipes: &[Option<File>; 2]) -> Vec<usize> {
         .unzip();
     let _ = poll(&mut polled, Some(&CHECK_INTERVAL));
     streams.into_iter().zip(polled).filter(|(_, polled)| !polled.revents().is_empty()).map(|(at, _)| at).collect()
-}
-
-/// Removes the zombies of earlier tasks, which `pidof` and `kill -0` would take for running processes.
-fn reap_orphans() {
-    while getpid().is_init() && matches!(wait(WaitOptions::NOHANG), Ok(Some(_))) {}
-}
-
-/// Waits for a child; `None` if it is still running long after the worker has tried to kill it.
-fn wait_unless_unkillable(child: Pid, stop: &OnceLock<Stop>) -> io::Result<Option<WaitStatus>> {
-    let (sender, exit) = mpsc::sync_channel(1);
-    if thread::Builder::new().spawn(move || sender.send(wait_for(child))).is_err() {
-        // The task has used up the container's threads.
-        return wait_for(child).map(Some);
-    }
-    while stop.get().is_none_or(|stop| clock::now() < stop.deadline + KILL_TIMEOUT) {
-        match exit.recv_timeout(KILL_TIMEOUT) {
-            Ok(status) => return status.map(Some),
-            Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => break,
-        }
-    }
-    Ok(None)
-}
-
-/// Waits for a child. The first process of a container inherits all orphans, and removes those that end meanwhile.
-fn wait_for(child: Pid) -> io::Result<WaitStatus> {
-    loop {
-        let ended =
-            if getpid().is_init() { wait(WaitOptions::empty()) } else { waitpid(Some(child), WaitOptions::empty()) };
-        match ended {
-            Ok(Some((pid, status))) if pid == child => return Ok(status),
-            Ok(_) | Err(Errno::INTR) => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
 }

@@ -1,6 +1,10 @@
 //! Recovers the result of a task whose whole container was killed for lack of memory, as always happens under gVisor.
 
-use std::{fs, io, path::PathBuf};
+use std::{
+    fs::{self, File},
+    io::{self, Write as _},
+    path::PathBuf,
+};
 
 use kernel::Time;
 use rear_proto::{
@@ -18,7 +22,7 @@ use crate::{
     result,
 };
 
-/// The record of the running task on the worker's volume.
+/// The record of the running task, which is the first line of a file on the worker's volume.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Unfinished {
     pub(crate) attempt: Attempt,
@@ -33,20 +37,29 @@ pub(crate) struct Unfinished {
 
 impl Unfinished {
     pub(crate) fn save(&self, settings: &Settings) {
-        // The task can run without its record.
-        let _ = fs::write(path(settings), serde_json::to_vec(self).unwrap_or_default());
+        write_first_line(settings, serde_json::to_vec(self).unwrap_or_default());
     }
 
     pub(crate) fn forget(settings: &Settings) {
-        let _ = fs::remove_file(path(settings));
+        write_first_line(settings, Vec::new());
     }
+}
+
+/// Overwrites the start of the file. Creating or truncating it for each task would be much slower.
+fn write_first_line(settings: &Settings, mut line: Vec<u8>) {
+    line.push(b'\n');
+    let file = File::options().write(true).create(true).truncate(false).open(path(settings));
+    // The task can run without its record.
+    let _ = file.and_then(|mut file| file.write_all(&line));
 }
 
 /// Adds the result of the unfinished task to the journal, for the next worker to hand over.
 pub(crate) fn run(settings: &Settings, memory_limit: Option<u64>) -> io::Result<()> {
-    let record = fs::read(path(settings)).map_err(|_| io::Error::other("no task was running"))?;
+    let text = fs::read(path(settings)).unwrap_or_default();
+    let record = text.split(|byte| *byte == b'\n').next().filter(|line| !line.is_empty());
+    let record = record.ok_or_else(|| io::Error::other("no task was running"))?;
     Unfinished::forget(settings);
-    let Unfinished { attempt, run, started, value, out, storage, fingerprints } = serde_json::from_slice(&record)?;
+    let Unfinished { attempt, run, started, value, out, storage, fingerprints } = serde_json::from_slice(record)?;
     let (mut journal, _) = Journal::open(settings.folder.join("results"))?;
     note(&settings.folder.join("output"), &diagnosis::out_of_memory(memory_limit))?;
     let folder = fingerprints.map(|it| Folder::reopen(settings.folder.join("work"), &out, it));

@@ -184,7 +184,7 @@ fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Durati
                 && let Some(size) = outcome.inline()
             {
                 // If a task has removed the archive, the customer finds it damaged, and has the task run again.
-                let mut bytes = Vec::new();
+                let mut bytes = Vec::with_capacity(usize::try_from(size).unwrap_or_default());
                 let _ = shared.parcel(outcome.run).send(0, &mut bytes);
                 io::copy(&mut bytes.chain(io::repeat(0)).take(size), &mut stream)?;
             }
