@@ -121,11 +121,12 @@ impl Writer {
             // Like a local run, it replaces the files from before its own start.
             self.began = self.began.max(result.started_at);
         }
-        // Results that only add new folders leave nothing behind, so they can share one temporary folder.
-        let mut is_all_new = true;
+        // Creating a temporary folder costs more than a small result, so the next one reuses it, unless something is left in it.
+        // The folders of a single task get their times, which its removal would change later.
+        let mut keeps_staging = self.count > 1;
         let failed = Path::new(FAILED).join(result.task.to_string());
         for root in self.destinations.roots().keys().filter(|root| root.join(&failed).is_dir()) {
-            is_all_new = false;
+            keeps_staging = false;
             self.discard(root, &failed).with_context(|| format!("cannot remove {}", root.join(&failed).display()))?;
         }
         // A task's new folder is assembled elsewhere, so that it appears whole.
@@ -139,25 +140,27 @@ impl Writer {
                 assembled.insert(to.folder.clone(), path);
             }
             let root = assembled.get(&to.folder).unwrap_or(&to.folder);
-            is_all_new &= *root != to.folder;
-            match staged {
+            keeps_staging &= !to.is_own || *root != to.folder;
+            match &staged {
                 Staged::Folder(attributes) => {
-                    create_folder(root, &to, attributes, result).map(|it| folders.push((to.path(), it)))
+                    create_folder(root, &to, *attributes, result).map(|it| folders.push((to.path(), it)))
                 }
                 // Its target was checked for the depth that its name says.
                 Staged::Link(_) if has_link_above(root, &to.name) => {
                     self.remarks.leave_out(&to.path());
                     Ok(())
                 }
-                Staged::File(from) | Staged::Link(from) => self.put(&from, root, &to, result, &mut written),
+                Staged::File(from) | Staged::Link(from) => self.put(from, root, &to, result, &mut written),
             }
             .with_context(|| cannot_write(&to.path()))?;
+            keeps_staging &=
+                !matches!(staged, Staged::File(from) | Staged::Link(from) if from.symlink_metadata().is_ok());
         }
         for (folder, from) in assembled {
             let moved = fs::create_dir_all(parent(&folder)).and_then(|()| fs::rename(from, &folder));
             moved.with_context(|| cannot_write(&folder))?;
         }
-        if !is_all_new {
+        if !keeps_staging {
             self.staging.clear();
         }
         // Last, because new contents need write access, and change a folder's time.

@@ -173,3 +173,21 @@ fn file_makes_way_for_a_folder_with_the_same_place() {
     Fetch::new(directory.path(), "out", 1, 1).write(false, &["out/build=rules", "out/build", "out/build/a=built"]);
     assert_eq!(["out/build.job", "out/build/a"].map(|name| read(directory.path(), name)), ["rules", "built"]);
 }
+
+#[test]
+fn tasks_share_a_temporary_folder_until_a_duplicate_is_left_in_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let folder = directory.path().join("out");
+    fs::create_dir(&folder).unwrap();
+    let mut fetch = Fetch::new(directory.path(), "out:out", 1, 3);
+    let mut temporary_after = |task, entry| {
+        let result = TaskResult { task, attempt: 1, ..TaskResult::default() };
+        fetch.0.unpack(&result, Uses { streams: [false; 2], files: true }, &*archive(&[entry]), || ()).unwrap();
+        fetch.writer().finish(&result).unwrap();
+        fs::read_dir(&folder).unwrap().map(|it| it.unwrap().path()).find(|it| it.is_dir())
+    };
+    let first = temporary_after(1, "out/a=1");
+    assert!(first.is_some());
+    assert_eq!(temporary_after(2, "out/b=2"), first);
+    assert_eq!(temporary_after(3, "out/b=2"), None);
+}
