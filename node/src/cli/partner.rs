@@ -119,8 +119,8 @@ pub(crate) enum PartnerCommand {
         #[arg(add = complete::partners())]
         name: String,
     },
-    /// Remove a partner and end all contracts with it; first, both domains must stop using each other's zones with
-    /// `zone deregister`
+    /// Remove a partner and end all contracts with it; first end any loan, and run `zone deregister` on both sides
+    /// for any other zone in use
     Remove {
         /// Your name for the partner
         #[arg(add = complete::partners())]

@@ -46,12 +46,10 @@ pub(crate) async fn token(global: &Global, command: TokenCommand) -> anyhow::Res
             }
             let NewToken { token, .. } = response::read(&created)?;
             terminal::eprint_line("use it as TOMBOLO_TOKEN, or in a header: Authorization: Bearer TOKEN");
-            if let Some(user) = user {
-                terminal::eprint_line(&format!(
-                    "{user} also needs the node's address: TOMBOLO_API={}",
-                    client.address()
-                ));
-            }
+            terminal::eprint_line(&match user {
+                Some(user) => format!("{user} also needs the node's address: TOMBOLO_API={}", client.address()),
+                None => format!("other users also need the node's address: --api {}", client.address()),
+            });
             Ok(terminal::print_line(&token)?)
         }
         TokenCommand::List(table) => tables::show(global, &tables::TOKENS, &table).await,
