@@ -24,7 +24,7 @@ pub use driver::data::{
 };
 pub use driver::datagrams::Senders;
 pub use driver::image::registry_of;
-pub use driver::library::{Library, NoLibrary, RegistryAccess, StoredImage};
+pub use driver::library::{ArrivingImage, FileBytes, ImageCopy, Library, NoLibrary, RegistryAccess, StoredImage};
 pub use driver::logs::{Clock, LogChunk, LogLine, LogStream};
 pub use driver::network::{Isolated, MorePorts, Name, NamedPort, Names, Neighbours, Network, Replicas, Route};
 pub use driver::pod::{GpuKind, Place, PodSpec, Pull};

@@ -18,10 +18,12 @@
 //! | `logins.rs` | passes registry logins from customers to providers |
 //! | `tags.rs` | tells providers the tags of their customers' images |
 //! | `workloads.rs` | gets images and files for the workloads on this node |
+//! | `arriving.rs` | streams the files of an image while they are being copied |
 //! | `allowances.rs` | limits the files of customers |
 //! | `registry.rs` | the library for container tools, and for clients of the Hugging Face hub |
 
 mod allowances;
+mod arriving;
 mod blob_locks;
 mod client;
 mod copy;

@@ -22,13 +22,14 @@ use rear_proto::{
     library::{Blob, ItemName, JOB_INPUT, Reference},
     local::Placement,
 };
-use runtime::{RegistryAccess, StoredImage, Stream};
+use runtime::{ArrivingImage, ImageCopy, RegistryAccess, StoredImage, Stream};
 use tokio::sync::{Semaphore, SemaphorePermit, SetOnce};
 use vfabric::messages::Instance;
 
 use super::{
     Library,
     allowances::{Blobs, Claimant, Claims, FileLimits},
+    arriving,
     copy::{STREAMS, Source, fetch_manifest, parse},
     logins, on_disk, platforms,
     proofs::Holders,
@@ -74,6 +75,26 @@ struct Customer<'a> {
     pieces: Semaphore,
 }
 
+/// A revision that a workload needs, with its manifest for this machine.
+struct Revision<'a> {
+    /// `None` for this node's own workloads.
+    customer: Option<Customer<'a>>,
+    item: ItemName,
+    digest: Digest,
+    manifest: Manifest,
+    /// Drivers can follow their copy until this is dropped.
+    blobs: Arc<Vec<Blob>>,
+}
+
+impl Revision<'_> {
+    fn image_config(&self) -> Result<Digest, Refusal> {
+        let config = self.manifest.config.as_ref().filter(|_| self.manifest.kind == Kind::Image);
+        config
+            .map(|it| it.digest)
+            .ok_or_else(|| Refusal::new(Code::Malformed, "the library item is not a container image"))
+    }
+}
+
 #[async_trait::async_trait]
 impl Source for Customer<'_> {
     async fn open(&self) -> Result<Box<dyn Stream>, Refusal> {
@@ -104,19 +125,36 @@ impl WorkloadLibrary {
 impl runtime::Library for WorkloadLibrary {
     async fn image(&self, id: &str, reference: &str) -> Result<StoredImage, Refusal> {
         let parts = self.0.wait().await;
-        let (_, manifest) = parts.bring(id, reference).await?;
-        let (Kind::Image, Some(config)) = (manifest.kind, &manifest.config) else {
-            return Err(Refusal::new(Code::Malformed, "the library item is not a container image"));
+        let revision = parts.find(id, reference).await?;
+        let config = revision.image_config()?;
+        parts.bring(&revision).await?;
+        let layers = revision.manifest.layers.iter().map(|layer| parts.file(layer.digest));
+        Ok(StoredImage { config: parts.file(config)?, layers: layers.collect::<Result<_, _>>()? })
+    }
+
+    async fn arriving_image<'a>(
+        &'a self,
+        id: &'a str,
+        reference: &'a str,
+    ) -> Result<(ArrivingImage, ImageCopy<'a>), Refusal> {
+        let parts = self.0.wait().await;
+        let revision = parts.find(id, reference).await?;
+        let layers = revision.manifest.layers.iter().map(|layer| layer.digest.to_string()).collect();
+        let file = |blob: &Blob| {
+            let bytes = arriving::bytes(parts.library.store(), *blob, Arc::downgrade(&revision.blobs));
+            (blob.digest.to_string(), (blob.size, bytes))
         };
-        let layers = manifest.layers.iter().map(|layer| parts.file(layer.digest));
-        Ok(StoredImage { config: parts.file(config.digest)?, layers: layers.collect::<Result<_, _>>()? })
+        let files = revision.blobs.iter().map(file).collect();
+        let image = ArrivingImage::new(revision.image_config()?.to_string(), layers, files);
+        Ok((image, Box::pin(async move { parts.bring(&revision).await })))
     }
 
     async fn folder(&self, id: &str, reference: &str) -> Result<PathBuf, Refusal> {
         let parts = self.0.wait().await;
-        let (digest, manifest) = parts.bring(id, reference).await?;
-        let files = mounted_files(&manifest)?;
-        let store = parts.library.0.store.clone();
+        let revision = parts.find(id, reference).await?;
+        let files = mounted_files(&revision.manifest)?;
+        parts.bring(&revision).await?;
+        let (store, digest) = (parts.library.0.store.clone(), revision.digest);
         let folder = on_disk(move || store.tree(digest, &files)).await?;
         // The engine mounts it, and has another working directory.
         std::path::absolute(folder).map_err(|error| Refusal::new(Code::Storage, error.to_string()))
@@ -190,9 +228,8 @@ impl Parts {
         }))
     }
 
-    /// Makes sure that all blobs of a revision are here, and that the workload's customer has them. Returns the manifest for
-    /// this machine.
-    async fn bring(&self, id: &str, reference: &str) -> Result<(Digest, Manifest), Refusal> {
+    /// Gets the manifest of a revision.
+    async fn find(&self, id: &str, reference: &str) -> Result<Revision<'_>, Refusal> {
         let key = (id.to_owned(), reference.to_owned());
         let reference: Reference = reference.parse()?;
         let digest =
@@ -222,7 +259,11 @@ impl Parts {
         let blobs =
             Arc::new(manifest.blobs().into_iter().map(|(digest, size)| Blob { digest, size }).collect::<Vec<_>>());
         self.show_progress(key, &blobs);
-        let customer = customer.as_ref();
+        Ok(Revision { customer, item: reference.item, digest, manifest, blobs })
+    }
+
+    /// Makes sure that all blobs of a revision are here, and that the workload's customer has them.
+    async fn bring(&self, Revision { customer, item, blobs, .. }: &Revision<'_>) -> Result<(), Refusal> {
         let get = |blob: Blob| async move {
             self.library.check_blob(blob.digest).await;
             match customer {
@@ -230,8 +271,7 @@ impl Parts {
                 Some(customer) => self.receive(customer, item, blob).await,
             }
         };
-        stream::iter(blobs.to_vec()).map(Ok).try_for_each_concurrent(BLOBS_AT_ONCE, get).await?;
-        Ok((digest, manifest))
+        stream::iter(blobs.to_vec()).map(Ok).try_for_each_concurrent(BLOBS_AT_ONCE, get).await
     }
 
     /// Lets drivers follow a copy until its list of blobs is dropped.

@@ -20,7 +20,7 @@ pub(super) struct Noting<'a> {
 }
 
 impl Noting<'_> {
-    async fn follow<T>(&self, id: &str, reference: &str, copy: impl Future<Output = T>) -> T {
+    pub(super) async fn follow<T>(&self, id: &str, reference: &str, copy: impl Future<Output = T>) -> T {
         let (mut copy, mut shown) = (std::pin::pin!(copy), None);
         loop {
             if let Ok(copied) = tokio::time::timeout(LOOK_INTERVAL, &mut copy).await {

@@ -14,7 +14,7 @@ use bollard::query_parameters::{CreateImageOptionsBuilder, RemoveImageOptions};
 use bollard::{Docker, models::ImageInspect};
 use driver::clock::now;
 use driver::image::{HealthCheck, Login, logins};
-use driver::library::{RegistryAccess, StoredImage};
+use driver::library::{ArrivingImage, RegistryAccess};
 use driver::logs::Logs;
 use driver::pod::Pull;
 use durable::SmallFile;
@@ -277,22 +277,32 @@ impl Images {
         }
     }
 
-    /// Loads an image of a library, unless it is there.
-    pub(super) async fn load(&self, reference: &str, stored: StoredImage, logs: &Logs) -> Result<Image, Error> {
+    /// Loads an image of a library, unless it is there. `copied` completes once the library has verified all its files.
+    pub(super) async fn load(
+        &self,
+        reference: &str,
+        image: ArrivingImage,
+        copied: impl Future<Output = ()>,
+        logs: &Logs,
+    ) -> Result<Image, Error> {
         let name = name_in_engine(reference);
         let _turn = self.turn(&name).await;
         if let Some(found) = self.find(reference).await? {
             return Ok(found);
         }
-        logs.note(&format!("unpacking {}", without_digest(reference)));
-        let sizes = stored.layers.iter().filter_map(|layer| Some(layer.metadata().ok()?.len()));
-        let bytes = sizes.fold(0, u64::saturating_add);
+        let bytes = image.bytes();
         if bytes > self.limit.load(Ordering::Relaxed) {
             return Err(refused(TOO_LARGE));
         }
         // The engine stores the archive before it unpacks it.
         self.make_room(bytes.saturating_mul(2)).await?;
-        library_images::load(&self.docker, &name, stored).await?;
+        let approval = async {
+            copied.await;
+            logs.note(&format!("unpacking {}", without_digest(reference)));
+            // The library's own copy may have taken some of that room.
+            self.make_room(bytes).await
+        };
+        library_images::load(&self.docker, &name, image, approval).await?;
         let image = self.accept(&name, true, None).await?;
         Ok(Image { bytes: image.bytes.saturating_add(bytes), ..image })
     }

@@ -4,23 +4,24 @@
 //! library makes sure that each customer has it.
 
 use std::borrow::Cow;
-use std::io::{self, BufWriter};
-use std::path::{Path, PathBuf};
+use std::io;
 use std::time::Duration;
 
 use bollard::Docker;
 use bollard::errors::Error;
 use bollard::query_parameters::ImportImageOptions;
 use bytes::Bytes;
-use driver::library::StoredImage;
+use driver::library::ArrivingImage;
 use futures::{StreamExt as _, TryStreamExt as _};
 use rear_proto::library::Reference;
 use tokio::sync::mpsc;
 
-/// Bytes of an archive that are sent at once.
-const PIECE: usize = 1 << 20;
+/// The entries of an archive are padded to a multiple of this many bytes.
+const BLOCK: u64 = 512;
 /// Time limit for the engine to unpack an image. Podman doesn't respond earlier.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(3600);
+/// The request also lasts while the files arrive. The library gives up on a copy that stalls.
+const REQUEST_TIMEOUT: Duration = Duration::from_hours(30 * 24);
 
 /// Returns the name of an image in the engine.
 pub(super) fn name_in_engine(reference: &str) -> Cow<'_, str> {
@@ -30,64 +31,84 @@ pub(super) fn name_in_engine(reference: &str) -> Cow<'_, str> {
     }
 }
 
-/// Loads an image into the engine.
-pub(super) async fn load(docker: &Docker, name: &str, image: StoredImage) -> Result<(), Error> {
+/// Sends an image's files to the engine as they arrive. The engine only unpacks them if `approval` succeeds afterwards.
+pub(super) async fn load(
+    docker: &Docker,
+    name: &str,
+    image: ArrivingImage,
+    approval: impl Future<Output = Result<(), Error>>,
+) -> Result<(), Error> {
     let (pieces, mut packed) = mpsc::channel(1);
-    let name = name.to_owned();
-    let packing =
-        tokio::task::spawn_blocking(move || pack(BufWriter::with_capacity(PIECE, Pieces(pieces)), &name, &image));
     let archive = futures::stream::poll_fn(move |context| packed.poll_recv(context)).map(Ok::<Bytes, io::Error>);
-    let docker = docker.clone().with_timeout(LOAD_TIMEOUT);
+    let docker = docker.clone().with_timeout(REQUEST_TIMEOUT);
     let loading = docker.import_image_stream(ImportImageOptions::default(), archive, None);
-    let loaded = loading.try_for_each(|_| async { Ok(()) }).await;
-    // An engine that refuses an archive closes the connection.
-    let packed = packing.await.map_err(io::Error::other).flatten();
-    loaded.and_then(|()| packed.map_err(Error::from))
+    let packing = async {
+        pack(Archive(pieces), name, image, approval).await?;
+        tokio::time::sleep(LOAD_TIMEOUT).await;
+        Err(Error::RequestTimeoutError)
+    };
+    tokio::select! {
+        loaded = loading.try_for_each(|_| async { Ok(()) }) => loaded,
+        failure = packing => failure,
+    }
 }
 
-/// Sends the written bytes.
-struct Pieces(mpsc::Sender<Bytes>);
-
-impl io::Write for Pieces {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.blocking_send(Bytes::copy_from_slice(bytes)).map_err(|_| io::ErrorKind::BrokenPipe)?;
-        Ok(bytes.len())
+/// Writes an archive in the format of `docker save`. Its manifest comes last, because no engine loads an archive without one.
+async fn pack(
+    archive: Archive,
+    name: &str,
+    ArrivingImage { config, layers, files, .. }: ArrivingImage,
+    approval: impl Future<Output = Result<(), Error>>,
+) -> Result<(), Error> {
+    for (name, (size, mut bytes)) in files {
+        archive.begin(&name, size).await?;
+        while let Some(piece) = bytes.try_next().await? {
+            archive.write(piece).await;
+        }
+        archive.pad(size).await;
     }
+    approval.await?;
+    let manifest = serde_json::json!([{ "Config": config, "RepoTags": [name], "Layers": layers }]).to_string();
+    let size = manifest.len() as u64;
+    archive.begin("manifest.json", size).await?;
+    archive.write(manifest.into()).await;
+    archive.pad(size).await;
+    // Two empty blocks mark the end.
+    archive.write(zeros(2 * BLOCK)).await;
+    Ok(())
+}
 
-    fn flush(&mut self) -> io::Result<()> {
+/// A tar archive on its way to the engine.
+struct Archive(mpsc::Sender<Bytes>);
+
+impl Archive {
+    async fn begin(&self, name: &str, size: u64) -> io::Result<()> {
+        let mut header = tar::Header::new_gnu();
+        header.set_path(name)?;
+        header.set_size(size);
+        header.set_mode(0o644);
+        header.set_cksum();
+        self.write(Bytes::copy_from_slice(header.as_bytes())).await;
         Ok(())
     }
+
+    async fn write(&self, bytes: Bytes) {
+        // An engine that refuses an archive closes the connection, and its response gives the reason.
+        let _ = self.0.send(bytes).await;
+    }
+
+    async fn pad(&self, size: u64) {
+        self.write(zeros(size.wrapping_neg() % BLOCK)).await;
+    }
 }
 
-/// Writes an archive in the format of `docker save`.
-fn pack(to: impl io::Write, name: &str, StoredImage { config, layers }: &StoredImage) -> io::Result<()> {
-    let entry = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let list = serde_json::json!([{
-        "Config": entry(config),
-        "RepoTags": [name],
-        "Layers": layers.iter().map(|layer| entry(layer)).collect::<Vec<_>>(),
-    }]);
-    let mut archive = tar::Builder::new(to);
-    // Docker reads no sparse files.
-    archive.sparse(false);
-    let list = list.to_string().into_bytes();
-    let mut header = tar::Header::new_gnu();
-    header.set_size(list.len() as u64);
-    header.set_mode(0o644);
-    archive.append_data(&mut header, "manifest.json", list.as_slice())?;
-    let mut files: Vec<&PathBuf> = layers.iter().chain([config]).collect();
-    // Several layers may have the same content.
-    files.sort();
-    files.dedup();
-    files.into_iter().try_for_each(|file| archive.append_path_with_name(file, entry(file)))?;
-    archive.into_inner().and_then(|mut to| to.flush())
+fn zeros(count: u64) -> Bytes {
+    vec![0; usize::try_from(count).unwrap_or_default()].into()
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-
-    use std::io::Read as _;
 
     use super::*;
 
@@ -97,28 +118,35 @@ mod tests {
         assert_eq!(name_in_engine("ghcr.io/a/web@sha256:00ff"), "ghcr.io/a/web@sha256:00ff");
     }
 
-    #[test]
-    fn archive_has_each_file_once_and_lists_all_layers() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = |name: &str| {
-            let path = folder.path().join(name);
-            std::fs::write(&path, name).unwrap();
-            path
+    /// Returns the name and text of each entry that the engine gets.
+    async fn entries(image: ArrivingImage, approval: Result<(), Error>) -> Vec<(String, String)> {
+        let (pieces, mut packed) = mpsc::channel(100);
+        let is_approved = approval.is_ok();
+        let result = pack(Archive(pieces), "library.internal/a:c0", image, async { approval }).await;
+        assert_eq!(result.is_ok(), is_approved);
+        let bytes = std::iter::from_fn(|| packed.try_recv().ok()).collect::<Vec<_>>().concat();
+        let read = |mut entry: tar::Entry<'_, &[u8]>| {
+            (entry.path().unwrap().display().to_string(), io::read_to_string(&mut entry).unwrap())
         };
-        let image = StoredImage { config: file("c0"), layers: vec![file("f1"), file("e2"), file("f1")] };
-        let mut bytes = Vec::new();
-        pack(&mut bytes, "library.internal/a:c0", &image).unwrap();
-        let mut archive = tar::Archive::new(bytes.as_slice());
-        let mut read = Vec::new();
-        for entry in archive.entries().unwrap() {
-            let mut entry = entry.unwrap();
-            let mut text = String::new();
-            entry.read_to_string(&mut text).unwrap();
-            read.push((entry.path().unwrap().to_string_lossy().into_owned(), text));
-        }
-        let names: Vec<_> = read.iter().map(|(name, _)| name.as_str()).collect();
-        assert_eq!(names, ["manifest.json", "c0", "e2", "f1"]);
+        tar::Archive::new(bytes.as_slice()).entries().unwrap().map(Result::unwrap).map(read).collect()
+    }
+
+    /// Each file contains its name.
+    fn image() -> ArrivingImage {
+        let file = |name: &'static str| (name.to_owned(), (2, futures::stream::iter([Ok(name.into())]).boxed()));
+        ArrivingImage::new("c0".into(), ["f1", "e2", "f1"].map(Into::into).into(), ["c0", "e2", "f1"].map(file).into())
+    }
+
+    #[tokio::test]
+    async fn archive_has_each_file_once_and_lists_all_layers() {
         let list = r#"[{"Config":"c0","Layers":["f1","e2","f1"],"RepoTags":["library.internal/a:c0"]}]"#;
-        assert_eq!((read[0].1.as_str(), read[1].1.as_str()), (list, "c0"));
+        let expected = [("c0", "c0"), ("e2", "e2"), ("f1", "f1"), ("manifest.json", list)];
+        assert_eq!(entries(image(), Ok(())).await, expected.map(|(name, text)| (name.into(), text.into())));
+    }
+
+    #[tokio::test]
+    async fn files_are_sent_before_the_approval_but_the_manifest_is_not() {
+        let sent = entries(image(), Err(Error::RequestTimeoutError)).await;
+        assert_eq!(Vec::from_iter(sent.iter().map(|(name, _)| name)), ["c0", "e2", "f1"]);
     }
 }

@@ -8,11 +8,13 @@ use driver::library::{self, Library, not_copied};
 use driver::lifecycle::Ended;
 use driver::pod::{Pull, content, limits};
 use driver::{Cause, Reason};
+use futures::future::try_join;
+use futures::{FutureExt as _, TryFutureExt as _};
 use jiff::Timestamp;
 use pod_files::keys::{file_key, written_files};
 use rear_proto::library::Reference;
 use rear_proto::pod::{Container, Value};
-use tokio::sync::watch;
+use tokio::sync::{SetOnce, watch};
 
 use super::copying::{Noting, without_digest};
 use super::devices::{self, Claim};
@@ -175,16 +177,20 @@ impl Planner<'_> {
     async fn library_image(&self, reference: &str) -> Result<Image, Ended> {
         let Workload { spec, engine, logs, .. } = self.workload;
         logs.note(&format!("copying {reference}"));
-        let stored = self.noting_library().image(&spec.id, reference).await;
-        let stored = stored.map_err(|refusal| not_copied(reference, &refusal))?;
-        engine.images.load(reference, stored, logs).await.map_err(|error| {
+        let (refused, noting) = (|refusal| not_copied(reference, &refusal), self.noting_library());
+        let (image, copy) = self.library.arriving_image(&spec.id, reference).await.map_err(refused)?;
+        let copied = SetOnce::new();
+        let copying = noting.follow(&spec.id, reference, copy).map_ok(|()| copied.set(())).map_err(refused);
+        let loading = engine.images.load(reference, image, copied.wait().map(|()| ()), logs).map_err(|error| {
             tracing::warn!(id = spec.id, %error, "cannot load an image");
             if let failure @ (PullFailure::NoRoom | PullFailure::TooLarge) = PullFailure::of(&error) {
                 return failure.end(reference, spec);
             }
             let reason = format!("cannot load image '{reference}': {}", public_message(&error));
             Ended::Failure(Reason::new(Cause::NotStarted, reason))
-        })
+        });
+        // Even if the engine has the image already, the copy must show that this customer has it.
+        Ok(try_join(copying, loading).await?.1)
     }
 
     /// Returns the `present` image if the engine has it, and otherwise gets that of the container.
@@ -194,7 +200,7 @@ impl Planner<'_> {
         {
             image
         } else if Reference::is_one(&container.image) {
-            self.runnable(container, self.library_image(&container.image).await?)?
+            self.runnable(container, Box::pin(self.library_image(&container.image)).await?)?
         } else {
             self.runnable(container, self.registry_image(container, secrets).await?)?
         };

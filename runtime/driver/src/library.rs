@@ -1,14 +1,22 @@
 //! The libraries of customers, from which pods get images and files.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
+use futures::future::{self, BoxFuture};
+use futures::stream::{self, BoxStream, TryStreamExt as _};
 use rear_proto::pod::{Pod, VolumeSource};
 use rear_proto::{Code, Refusal};
+use tokio_util::bytes::Bytes;
+use tokio_util::io::ReaderStream;
 
 use crate::lifecycle::Ended;
 use crate::{Cause, Reason};
+
+/// Bytes of a stored file that are read at once.
+const BLOCK: usize = 1 << 20;
 
 /// An image whose files are on this machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,6 +25,46 @@ pub struct StoredImage {
     pub config: PathBuf,
     /// The layers in order, compressed or not.
     pub layers: Vec<PathBuf>,
+}
+
+/// An image whose files can be read while they are being copied to this machine.
+#[non_exhaustive]
+pub struct ArrivingImage {
+    /// The name of the configuration's file.
+    pub config: String,
+    /// The names of the layers' files, in order. Several layers may have the same file.
+    pub layers: Vec<String>,
+    /// The size and the bytes of each file. They arrive in the order of their names.
+    pub files: BTreeMap<String, (u64, FileBytes)>,
+}
+
+/// The bytes of a file. The stream ends with an error if they turn out to be wrong.
+pub type FileBytes = BoxStream<'static, io::Result<Bytes>>;
+
+/// Copies the files of an [`ArrivingImage`] while it is awaited. The workload may only use the image if this succeeds.
+pub type ImageCopy<'a> = BoxFuture<'a, Result<(), Refusal>>;
+
+impl ArrivingImage {
+    /// Returns an image with these files.
+    pub const fn new(config: String, layers: Vec<String>, files: BTreeMap<String, (u64, FileBytes)>) -> Self {
+        Self { config, layers, files }
+    }
+
+    /// Returns the size of all its files.
+    pub fn bytes(&self) -> u64 {
+        self.files.values().fold(0, |sum, (size, _)| sum.saturating_add(*size))
+    }
+
+    fn open(StoredImage { config, layers }: &StoredImage) -> io::Result<Self> {
+        let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let open = |path: &PathBuf| {
+            let file = stream::once(tokio::fs::File::open(path.clone()));
+            let bytes: FileBytes = Box::pin(file.map_ok(|file| ReaderStream::with_capacity(file, BLOCK)).try_flatten());
+            Ok((name(path), (path.metadata()?.len(), bytes)))
+        };
+        let files = layers.iter().chain([config]).map(open).collect::<io::Result<_>>()?;
+        Ok(Self::new(name(config), layers.iter().map(|layer| name(layer)).collect(), files))
+    }
 }
 
 /// How a workload pulls its images from registries.
@@ -41,6 +89,19 @@ pub trait Library: Send + Sync {
     /// # Errors
     /// If the customer doesn't have it, or the copy fails.
     async fn image(&self, id: &str, reference: &str) -> Result<StoredImage, Refusal>;
+
+    /// Like [`Self::image`], but may return as soon as it knows which files the image has.
+    ///
+    /// # Errors
+    /// If the customer doesn't have the image.
+    async fn arriving_image<'a>(
+        &'a self,
+        id: &'a str,
+        reference: &'a str,
+    ) -> Result<(ArrivingImage, ImageCopy<'a>), Refusal> {
+        let image = ArrivingImage::open(&self.image(id, reference).await?);
+        Ok((image.map_err(|error| Refusal::new(Code::Storage, error.to_string()))?, Box::pin(future::ok(()))))
+    }
 
     /// Returns the folder with the files of a revision, in the same way. It stays as long as the workload may run.
     ///

@@ -12,11 +12,13 @@
 //! | the store and its folder | `store.rs`, `state.rs`, `folders.rs`, `scan.rs` |
 //! | uploads | `upload.rs`, `prefix.rs` |
 //! | copying blobs in chunks | `copy.rs`, `pieces.rs`, `unfinished.rs` |
+//! | reading a blob during its copy | `arriving.rs` |
 //! | verifying changed files | `check.rs` |
 //! | removing unused blobs | `clean.rs`, `guests.rs` |
 //! | OCI manifests | `manifest.rs` |
 //! | folders of files for workloads | `tree.rs` |
 
+mod arriving;
 mod check;
 mod clean;
 mod copy;
@@ -36,6 +38,7 @@ mod upload;
 #[cfg(test)]
 mod tests;
 
+pub use arriving::{Arrived, Arriving};
 pub use clean::Cleaned;
 pub use copy::Copy;
 pub use error::{DiskError, StoreError};

@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::FileExt as _};
 use kernel::Digest;
 
 use super::{Folder, hours, read};
-use crate::{Copy, Piece, Store, StoreError};
+use crate::{Arrived, Blob, Copy, Piece, Store, StoreError};
 
 /// 35 bytes: three pieces, and a shorter one.
 const MODEL: &[u8] = b"the weights of a model of the heart";
@@ -240,4 +240,39 @@ fn many_threads_copy_one_blob() {
     let copy = store.begin_copy(digest, 1_500, hours(1)).unwrap();
     copy.finish().unwrap();
     assert_eq!(read(&store, digest), content);
+}
+
+#[test]
+fn a_reader_follows_a_copy_up_to_its_first_gap_and_ends_once_it_is_verified() {
+    let folder = Folder::new();
+    let store = folder.open(100);
+    let mut reader = store.arriving(Blob { digest: Digest::of(MODEL), size: 35 });
+    assert_eq!(reader.read().unwrap(), Arrived::Nothing);
+    let copy = begin(&store);
+    copy.missing(4);
+    [piece(0, 4), piece(10, 10)].into_iter().for_each(|piece| write(&copy, piece));
+    assert_eq!(reader.read().unwrap(), Arrived::Bytes(MODEL[..4].to_vec()));
+    assert_eq!(reader.read().unwrap(), Arrived::Nothing);
+    [piece(4, 6), piece(20, 15)].into_iter().for_each(|piece| write(&copy, piece));
+    assert_eq!(reader.read().unwrap(), Arrived::Bytes(MODEL[4..].to_vec()));
+    assert_eq!(reader.read().unwrap(), Arrived::Nothing);
+    copy.finish().unwrap();
+    assert_eq!(reader.read().unwrap(), Arrived::All);
+}
+
+#[test]
+fn a_reader_of_wrong_bytes_fails_even_if_a_second_copy_succeeds() {
+    let folder = Folder::new();
+    let store = folder.open(100);
+    let wrong = begin(&store);
+    let mut reader = store.arriving(wrong.blob());
+    wrong.missing(4);
+    wrong.write(0, &[0; 35]).unwrap();
+    assert_eq!(reader.read().unwrap(), Arrived::Bytes(vec![0; 35]));
+    assert!(matches!(wrong.finish(), Err(StoreError::OtherContent { .. })));
+    assert_eq!(reader.read().unwrap(), Arrived::Nothing);
+    let right = begin(&store);
+    right.missing(4).into_iter().for_each(|piece| write(&right, piece));
+    right.finish().unwrap();
+    assert!(reader.read().is_err());
 }
