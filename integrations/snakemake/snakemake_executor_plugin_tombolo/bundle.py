@@ -23,11 +23,15 @@ for tool in tar stat find touch sed; do
     command -v $tool >/dev/null || {{ echo "the image has no $tool: install it there" >&2; exit 127; }}
 done
 # An interrupted step starts afresh.
-[ ! -L smk-work ] || find smk-work/ -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +
-rm -rf smk-work smk-tmp smk-before not-sent smk-changes {changes} {archive}
+[ ! -d smk-work ] || find smk-work/ -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +
+rm -rf smk-work smk-before not-sent smk-changes {changes} {archive}
 : >{report}
-mkdir -m 1777 smk-tmp
-export TMPDIR="$PWD/smk-tmp" TMP="$PWD/smk-tmp" TEMPDIR="$PWD/smk-tmp" TEMP="$PWD/smk-tmp"
+# Programs move temporary files into the working folder, so these should be on the same file system.
+rm -rf /.smk-aside smk-aside
+if mkdir /.smk-aside 2>/dev/null; then ln -s /.smk-aside smk-aside; else mkdir smk-aside; fi
+mkdir -m 1777 smk-aside/tmp smk-aside/unlisted
+TMPDIR=$(cd -P smk-aside/tmp && pwd)
+export TMPDIR TMP="$TMPDIR" TEMPDIR="$TMPDIR" TEMP="$TMPDIR"
 [ -w "${{XDG_CACHE_HOME:-$HOME}}" ] || export XDG_CACHE_HOME="$TMPDIR"
 {enter}
 put() {{ ln "$1" "$2" 2>/dev/null || cp -p "$1" "$2"; }}

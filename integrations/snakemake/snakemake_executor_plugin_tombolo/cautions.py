@@ -84,9 +84,14 @@ def after(findings: Findings) -> Iterator[str]:
 
 def listings(findings: Findings) -> tuple[str, str]:
     """Returns a level and a text. Python lists the working folder to find modules, so that alone is rarely a mistake."""
-    level = "note" if findings.listed == {Path()} else "warning"
+    level = "note" if findings.listed <= {Path()} else "warning"
+    verb, folders = (
+        ("has", findings.listed)
+        if level == "warning" or not findings.maybe_listed
+        else ("may have", findings.listed | findings.maybe_listed)
+    )
     return level, (
-        f"the step has listed folders that weren't sent in full ({some(findings.listed)}): "
+        f"the step {verb} listed folders that weren't sent in full ({some(folders)}): "
         "if it searches them, add the files that it should find to `input:`"
     )
 

@@ -18,7 +18,7 @@ from .survey import Survey, some
 INCOMPLETE = 125
 REMEDIES = {
     124: "raise the rule's `runtime`",
-    INCOMPLETE: "adjust the rule's threads or resources if the step didn't fit",
+    INCOMPLETE: "adjust the rule's threads, `mem_mb` or `disk_mb` if the step didn't fit",
     137: "raise the rule's `mem_mb` if it ran out of memory",
 }
 
@@ -71,7 +71,7 @@ class Executor(AbstractExecutor):
         leftovers = undeclared.Leftovers(step, files)
         own = leftovers.read()
         files += sorted(own)
-        locations = Locations(files)
+        locations = Locations(files, steps.products(step))
         bundle.write(job.bundle, step, self.workflow, files, own, locations)
         arguments = options.for_step(step, self.workflow, sum(it.stat().st_size for it in files))
         self.workflow.async_run(step.remove_existing_output())
@@ -103,6 +103,7 @@ class Executor(AbstractExecutor):
         changes = undeclared.receive(job.folder, survey.inputs, survey.folders, survey.leftovers, job.kept)
         for caution in cautions.about(findings, changes, job.kept):
             self.warn(step, caution)
+        changes.edited |= findings.gone & survey.locations.twins.keys()
         if changes.edited:
             copies = f"; the changed files are in {job.kept}" if changes.edited & changes.written else ""
             problems.append(
@@ -131,7 +132,7 @@ class Executor(AbstractExecutor):
             return "; ".join(problems)
         for caution in cautions.after(findings):
             self.warn(step, caution)
-        if findings.listed:
+        if findings.listed or findings.maybe_listed:
             level, text = cautions.listings(findings)
             self.warn(step, text, level)
         return None

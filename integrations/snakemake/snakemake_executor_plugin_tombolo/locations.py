@@ -19,31 +19,38 @@ MISSING = "missing"
 
 
 class Locations:
-    def __init__(self, inputs: Iterable[Path]) -> None:
+    def __init__(self, inputs: Iterable[Path], products: Iterable[Path]) -> None:
         self.names = [Path(it) for it in working_folder_names()]
         self.twins = {twin: path for path in sorted(inputs) for twin in real_paths(path) if not self.is_inside(twin)}
         self.folders = {twin if path.is_dir() else twin.parent for twin, path in self.twins.items()}
         # Like those of the working folder, their other entries get stand-ins.
-        self.watched = {it for it in self.folders if not SYSTEM_PATHS.fullmatch(str(it))}
+        own = {it for it in self.folders if not SYSTEM_PATHS.fullmatch(str(it))}
+        between = {it for folder in own for it in folder.parents if not own.isdisjoint(it.parents)}
+        self.watched = own | between
+        # These don't exist yet, so they get symbolic links.
+        self.products = {it.resolve(): it for it in products if it.resolve().parent in self.watched}
 
     def is_inside(self, path: Path) -> bool:
         return any(map(path.is_relative_to, self.names))
 
     def covers(self, path: Path) -> bool:
         """Returns whether a step either finds a path, or fails if it uses it."""
-        return self.is_inside(path) or path in self.twins or not self.watched.isdisjoint((path, path.parent))
+        is_neighbour = path.parent in self.watched and not path.name.startswith(".")
+        return self.is_inside(path) or path in self.twins or path in self.watched or is_neighbour
 
     def neighbours(self) -> set[Path]:
         """Returns the entries beside the twins. Hidden ones are left out, because the folder may be the image's home."""
-        present = {it for path in (*self.twins, *self.names) for it in (path, *path.parents)}
+        present = {it for path in (*self.twins, *self.products, *self.names) for it in (path, *path.parents)}
         entries = (it for folder in self.watched for it in children(folder))
         return {it for it in entries if it not in present and not it.name.startswith(".")}
 
     def enter(self) -> str:
         """Returns commands that create the working folder, enter it, and make `smk-work` lead to it."""
         real, *links = (quote(str(it)) for it in self.names)
+        # Programs can't be started from /dev/shm.
+        is_possible = "false" if self.names[0].is_relative_to("/dev") else "true"
         lines = [
-            f'if mkdir -p {real} 2>/dev/null && [ -w {real} ] && [ -z "$(ls -A {real})" ]; then',
+            f'if {is_possible} && mkdir -p {real} 2>/dev/null && [ -w {real} ] && [ -z "$(ls -A {real})" ]; then',
             f"    ln -s {real} smk-work",
             f"else mkdir smk-work; {report(Path.cwd())}; fi",
             "cd -P smk-work",
@@ -62,6 +69,11 @@ class Locations:
         for twin, path in self.twins.items():
             if path.is_file():
                 lines.append(f"twin {quote(f'./{path}')} {quote(str(twin))} || {report(twin.parent)}")
+        for real, path in self.products.items():
+            link = quote(str(real))
+            lines.append(
+                f'[ -L {link} ] || ln -s "$PWD"/{quote(str(path))} {link} 2>/dev/null || {report(real.parent)}'
+            )
         return "\n".join(lines)
 
 

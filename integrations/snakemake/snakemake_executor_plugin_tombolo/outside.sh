@@ -2,6 +2,9 @@
 # shellcheck disable=SC3012 # POSIX has had this comparison since 2024, and shells for much longer.
 # Collects the files that a step has written outside its working folder. It runs in the bundle's folder.
 set -e
+newline='
+'
+twins=$(cat twins)$newline
 
 is_software() {
     case $1 in
@@ -10,7 +13,13 @@ is_software() {
     esac
 }
 
+# A further hard link to an input changes the change time of its twin.
+is_twin() {
+    case $twins in *"$newline$1$newline"*) [ "$(stat -c %h "$1")" -gt 1 ] ;; *) return 1 ;; esac
+}
+
 collect() {
+    [ ! -f "$1" ] || ! is_twin "$1" || return 0
     # A stand-in may have been created in the same tick of the clock as smk-started.
     [ ! -L "$1" ] || case $(readlink "$1") in "$PWD"/not-sent/*) return 0 ;; esac
     if is_software "$1/" || [ -L "$1" ] || [ ! -r "$1" ]; then kind=discarded; else kind=outside; fi
@@ -26,7 +35,7 @@ collect() {
 if [ $# = 0 ]; then
     set -- -name .cache -o -name __pycache__ -o -type s -o -type p
     work=$(cd -P smk-work && pwd | sed 's/[][*?\\]/\\&/g')
-    for path in "$work" /proc /sys /dev /run /var/cache '/tmp/hsperfdata_*' /etc/hosts /.tombolo /job/output/stdout /job/output/stderr \
+    for path in "$work" /.smk-aside /proc /sys /dev /run /var/cache '/tmp/hsperfdata_*' /etc/hosts /.tombolo /job/output/stdout /job/output/stderr \
         /job/unfinished "$PWD/smk-*" "$PWD/not-sent"; do
         set -- "$@" -o -path "$path"
     done

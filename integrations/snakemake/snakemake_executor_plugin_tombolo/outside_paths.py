@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from .locations import SYSTEM_PATHS, Locations
+from .locations import SYSTEM_PATHS, Locations, children
 
 START = r"(?:(?<=file://)|(?<![\w./})*-]))"
 FIRST_NAME = r"(?:~|\.\.|\$HOME)?/[\w.]"
@@ -27,8 +27,10 @@ def heads(files: Iterable[Path]) -> Iterator[str]:
 
 def find(texts: Iterable[str], locations: Locations, *, is_data: bool) -> set[str]:
     """Returns paths outside the working folder. Data is full of links and other machines' paths, which often start like ours."""
-    # A path usually ends at a space or a colon, but not in the name of a folder that the step gets.
-    unusual = {str(it) for it in (*locations.names, *locations.folders) if not re.fullmatch(REST, str(it))}
+    # A path usually ends at a space or a colon, but not in the name of a folder that the step gets, or of its copy.
+    known = [*locations.names, *locations.folders]
+    known += [it for name in locations.names for it in children(name.parent) if it.name.startswith(name.name)]
+    unusual = {str(it) for it in known if not re.fullmatch(REST, str(it))}
     beginnings = "|".join([*map(re.escape, sorted(unusual, reverse=True)), FIRST_NAME])
     paths = re.compile(f"{START}(?:{beginnings}){REST}")
     names = {name for text in texts if "/" in text for name in paths.findall(TAGS.sub(" ", text))}

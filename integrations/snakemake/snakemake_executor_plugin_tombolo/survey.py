@@ -12,7 +12,6 @@ import shutil
 import tarfile
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from itertools import count
 from pathlib import Path
 from shlex import quote
 
@@ -22,6 +21,10 @@ from .steps import Step, members, products
 
 REPORT = "smk-survey"
 PROBE = Path(".snakemake/probe")
+# No step lists this folder, but the provider does when it measures the job's disk space.
+UNLISTED = Path(BUNDLE, "smk-aside/unlisted")
+# Seconds. The folders that the provider has listed have about the same access time as that one.
+WALK_TIME = 2
 BOOKKEEPING = {".snakemake", ".snakemake_timestamp", "__pycache__"}
 NAMES_SHOWN = 5
 
@@ -31,6 +34,9 @@ class Findings:
     reliable: bool
     followed: set[Path]
     listed: set[Path]
+    maybe_listed: set[Path]
+    # The entries that have disappeared.
+    gone: set[Path]
     # The absolute paths that couldn't be created.
     missing: set[str]
 
@@ -47,7 +53,7 @@ class Survey:
             self.unsent = {it for folder in self.folders for it in self.unsent_in(folder)}
         self.empty = set(filter(is_empty_folder, self.unsent))
         self.neighbours = locations.neighbours()
-        self.partial = {it.parent for it in (self.unsent - self.empty) | self.neighbours}
+        self.partial = {it.parent for it in (self.unsent - self.empty) | self.neighbours | locations.products.keys()}
         # Snakemake follows every link while it sets up a full shadow.
         self.possible = all(it.rule.shadow_depth != "full" for it in members(step))
 
@@ -67,21 +73,15 @@ class Survey:
             shutil.copy(Path(__file__).with_name(script), bundle)
         names = "|".join(quote(f"./{it}") for it in self.products) or "''"
         function = f"is_declared() {{ case $1 in {names}) true ;; *) false ;; esac; }}\n"
-        folders = " ".join(quote(os.path.join(".", it)) for it in self.partial)
+        folders = " ".join(quote(os.path.join(".", it)) for it in (*self.partial, UNLISTED))
         function += f'with_partial_folders() {{ "$@" {folders}; }}\n'
-        folders = " ".join(quote(str(it)) for it in self.partial if it.is_absolute())
+        folders = " ".join(quote(str(it)) for it in self.locations.watched)
         function += f'find_beside_twins() {{ find . {folders} -maxdepth 1 -path "/*" "$@"; }}\n'
         (bundle / "declared.sh").write_text(function, errors="surrogateescape")
-        numbers = count()
-        for name, paths in (("stand-ins", [*sorted(self.unsent), PROBE]), ("neighbours", sorted(self.neighbours))):
-            with tarfile.open(bundle / f"{name}.tar", "w", format=tarfile.GNU_FORMAT) as archive:
-                for path in paths if self.possible else ():
-                    entry = tarfile.TarInfo(str(path).lstrip("/"))
-                    if path in self.empty:
-                        entry.type, entry.mode = tarfile.DIRTYPE, 0o755
-                    else:
-                        entry.type, entry.linkname = tarfile.SYMTYPE, f"{BUNDLE}/not-sent/{next(numbers)}"
-                    archive.addfile(entry)
+        (bundle / "twins").write_bytes(b"".join(b"\n%b\n" % bytes(it) for it in self.locations.twins))
+        paths = [*sorted(self.unsent), PROBE, *sorted(self.neighbours)] if self.possible else []
+        targets = {it: None if it in self.empty else f"{BUNDLE}/not-sent/{number}" for number, it in enumerate(paths)}
+        write_stand_ins(bundle, targets)
 
     def read(self, folder: Path) -> Findings:
         report = folder / REPORT
@@ -89,15 +89,38 @@ class Survey:
         before, after = access_times(first if ended else ""), access_times(second)
         followed = {it for it in before.keys() & after.keys() if before[it] != after[it]}
         missing = set(re.findall(rf"^{MISSING} (.+)", first, re.MULTILINE))
-        return Findings(PROBE in followed, followed & (self.unsent | self.neighbours), followed & self.partial, missing)
+        listed = followed & self.partial
+        unsure = {it for it in listed if UNLISTED in followed and after[it] >= after[UNLISTED] - WALK_TIME}
+        return Findings(
+            reliable=PROBE in followed,
+            followed=followed & (self.unsent | self.neighbours),
+            listed=listed - unsure,
+            maybe_listed=unsure,
+            gone=before.keys() - after.keys(),
+            missing=missing,
+        )
 
     def used(self, findings: Findings, changes: undeclared.Changes) -> set[Path]:
         deleted = {it for it in self.unsent - self.empty if not changes.deleted.isdisjoint((it, *it.parents))}
-        return (findings.followed - changes.written) | deleted
+        return (findings.followed - changes.written) | deleted | (findings.gone & self.neighbours)
 
 
-def access_times(text: str) -> dict[Path, str]:
-    return {Path(name): time for time, name in re.findall(r"^(\d+) (\.?/.+)", text, re.MULTILINE)}
+def write_stand_ins(bundle: Path, targets: dict[Path, str | None]) -> None:
+    """Writes archives of links and empty folders, and a slower script for when some of their names are taken."""
+    for name, is_absolute in (("stand-ins", False), ("neighbours", True)):
+        with tarfile.open(bundle / f"{name}.tar", "w", format=tarfile.GNU_FORMAT) as archive:
+            for path, target in targets.items():
+                if path.is_absolute() == is_absolute:
+                    entry = tarfile.TarInfo(str(path).lstrip("/"))
+                    entry.type, entry.mode = tarfile.SYMTYPE if target else tarfile.DIRTYPE, 0o755
+                    entry.linkname = target or ""
+                    archive.addfile(entry)
+    lines = (f"stand_in {quote(os.path.join('.', path))} {target or ''}\n" for path, target in targets.items())
+    (bundle / "stand-ins.sh").write_text("".join(lines), errors="surrogateescape")
+
+
+def access_times(text: str) -> dict[Path, int]:
+    return {Path(name): int(time) for time, name in re.findall(r"^(\d+) (\.?/.+)", text, re.MULTILINE)}
 
 
 def is_empty_folder(path: Path) -> bool:

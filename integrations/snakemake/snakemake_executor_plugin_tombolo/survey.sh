@@ -18,8 +18,18 @@ with_links() {
     find . -type l -exec "$@" {} + || true
     find_beside_twins -type l -exec "$@" {} + || true
 } 2>/dev/null
-list_links() { with_links stat -c '%X %n' >>"$bundle/smk-survey"; }
+list_files() {
+    with_links stat -c '%X %n'
+    find_beside_twins -type f -exec stat -c '%X %n' {} + || true
+} >>"$bundle/smk-survey" 2>/dev/null
 list_folders() { with_partial_folders stat -c '%X %n' >>"$bundle/smk-survey" 2>/dev/null || true; }
+
+# stand_in PATH [TARGET]: creates a link, or else a folder, unless the name is taken.
+stand_in() {
+    exists "$1" && return
+    [ -d "${1%/*}/" ] || mkdir -p "${1%/*}" || return 0
+    if [ $# = 2 ]; then ln -s "$2" "$1"; else mkdir "$1"; fi || true
+} 2>/dev/null
 
 remember() {
     if is_folder "$1"; then
@@ -64,12 +74,14 @@ collect_deleted() {
 . "$bundle/declared.sh"
 case $1 in
 before)
-    tar -xkf "$bundle/stand-ins.tar" 2>/dev/null || true
-    tar -xkf "$bundle/neighbours.tar" -C / 2>/dev/null || true
+    if ! { tar -xkf "$bundle/stand-ins.tar" && tar -xkf "$bundle/neighbours.tar" -C /; } 2>/dev/null; then
+        # shellcheck source=/dev/null
+        . "$bundle/stand-ins.sh"
+    fi
     mkdir "$bundle/smk-before" "$bundle/not-sent"
     each remember .
     with_links touch -h -t 200001010000
-    list_links
+    list_files
     with_partial_folders touch -t 200001010000 2>/dev/null || true
     list_folders
     # Its change time is exact. Its modification time is earlier, because `find -cnewer` skips equal times.
@@ -81,7 +93,7 @@ after)
     [ -e .snakemake/probe ] || true
     echo after >>"$bundle/smk-survey"
     list_folders
-    list_links
+    list_files
     ;;
 changes)
     set -- written deleted links modes outside discarded

@@ -140,3 +140,56 @@ def test_a_step_gets_a_warning_if_its_user_cannot_create_the_working_folder(node
         rule("input: 'a'", "output: 'out'", USER, "shell: 'cp a out'")
         assert f"other paths at the provider ('{elsewhere}')" in success()
         assert Path("out").read_text() == "a"
+
+
+def test_an_output_in_a_linked_folder_has_its_real_path(node, reads):
+    Path("results").symlink_to(reads)
+    command = f'echo c >results/c.out; cat "{reads}"/*.out >out'
+    rule("input: 'results/a.bam'", "output: 'out', 'results/c.out'", TOOLS, f"shell: '{command} || true'")
+    success()
+    assert Path("out").read_text() == (reads / "c.out").read_text() == "c\n"
+
+
+def test_an_unsent_folder_between_linked_inputs_is_noticed(node, reads):
+    Path("reads").symlink_to(reads)
+    for run in "12":
+        (reads / "runs" / run).mkdir(parents=True)
+        (reads / "runs" / run / "x").touch()
+    rule("input: 'reads/a.bam', 'reads/runs/1/x'", "output: 'out'", TOOLS, f"""shell: 'cat "{reads}"/runs/*/x >out'""")
+    assert f"weren't sent ('{reads}/runs/2')" in failure()
+
+
+def test_an_entry_that_exists_already_does_not_hide_later_unsent_files(node):
+    Path("a-note").touch()
+    rule("output: touch('out')", TOOLS, "shell: 'cat data/b || true'")
+    assert "weren't sent ('data')" in failure("--precommand=touch a-note")
+
+
+@pytest.mark.parametrize("name, problem", [("b.bam", "weren't sent"), ("a.bam", "changed or deleted its input")])
+def test_deleting_a_file_by_its_real_path_is_noticed(node, reads, name, problem):
+    Path("a.bam").symlink_to(reads / "a.bam")
+    rule("input: 'a.bam'", "output: touch('out')", TOOLS, f"""shell: 'rm -f "{reads}/{name}"'""")
+    assert f"{problem} ('{reads}/{name}')" in failure()
+
+
+def test_paths_that_only_seem_to_be_sent_cause_a_warning(node, folder, reads):
+    Path("a.bam").symlink_to(reads / "a.bam")
+    paths = [folder.with_name(f"{folder.name} copy"), reads / ".mask"]
+    for path in paths:
+        path.touch()
+    rule("input: 'a.bam'", "output: touch('out')", TOOLS, f"""shell: 'ls "{paths[0]}" "{paths[1]}" || true'""")
+    assert f"aren't sent ('{paths[0]}', '{paths[1]}')" in success()
+
+
+def test_temporary_files_and_linked_inputs_can_be_hard_linked(node, reads):
+    Path("a.bam").symlink_to(reads / "a.bam")
+    command = "touch $TMPDIR/x; ln $TMPDIR/x one; ln a.bam two"
+    rule("input: 'a.bam'", "output: 'one', 'two'", TOOLS, f"shell: '{command}'")
+    assert "warning" not in success()
+
+
+def test_a_walk_of_the_whole_disk_is_not_taken_for_a_search_by_the_step(node):
+    # The provider does this to measure the job.
+    rule("input: 'data/a'", "output: touch('out')", TOOLS, "shell: 'du -s $TMPDIR/.. .'")
+    said = success()
+    assert "warning" not in said and "may have listed" in said
