@@ -7,7 +7,7 @@ use futures::stream;
 use rear_proto::library::Blob;
 use runtime::FileBytes;
 
-/// The pause of a reader that has caught up with the copy.
+/// How long a reader waits before checking for new bytes.
 const READ_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns the bytes of a blob. The stream waits for missing ones as long as `copy` is alive.

@@ -13,7 +13,7 @@ is_software() {
     esac
 }
 
-# A further hard link to an input changes the change time of its twin.
+# Creating another hard link to an input updates its twin's ctime, although the contents are unchanged.
 is_twin() {
     case $twins in *"$newline$1$newline"*) [ "$(stat -c %h "$1")" -gt 1 ] ;; *) return 1 ;; esac
 }

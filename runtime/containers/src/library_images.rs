@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 const BLOCK: u64 = 512;
 /// Time limit for the engine to unpack an image. Podman doesn't respond earlier.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(3600);
-/// The request also lasts while the files arrive. The library gives up on a copy that stalls.
+/// Effectively unlimited, because the request stays open during the transfer. The library detects stalled copies.
 const REQUEST_TIMEOUT: Duration = Duration::from_hours(30 * 24);
 
 /// Returns the name of an image in the engine.

@@ -15,7 +15,7 @@ use tokio_util::io::ReaderStream;
 use crate::lifecycle::Ended;
 use crate::{Cause, Reason};
 
-/// Bytes of a stored file that are read at once.
+/// The buffer size for reading stored files.
 const BLOCK: usize = 1 << 20;
 
 /// An image whose files are on this machine.

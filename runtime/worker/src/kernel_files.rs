@@ -8,6 +8,6 @@ const USUAL_SIZE: usize = 4 << 10;
 /// Returns the text of a file. These files report no size, so `fs::read_to_string` would need up to ten reads.
 pub(crate) fn read(path: impl AsRef<Path>) -> Option<String> {
     let mut text = String::with_capacity(USUAL_SIZE);
-    // Unlike a file, this doesn't ask for the size.
+    // Reading through `take` avoids a system call for the file size.
     File::open(path).ok()?.take(u64::MAX).read_to_string(&mut text).ok().map(|_| text)
 }

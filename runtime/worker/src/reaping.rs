@@ -14,7 +14,7 @@ use rustix::{
 
 use crate::family::KILL_TIMEOUT;
 
-/// A thread that waits for one child after another, because a wait has no time limit.
+/// A thread that waits for children, so that the caller can time out, which `waitpid` can't.
 struct Waiter {
     children: SyncSender<Pid>,
     exits: Receiver<io::Result<WaitStatus>>,
@@ -38,7 +38,7 @@ pub(crate) fn reap_orphans() {
     while getpid().is_init() && matches!(wait(WaitOptions::NOHANG), Ok(Some(_))) {}
 }
 
-/// Waits for a child; `None` if it is still running when there is no `hope` left.
+/// Waits for a child to exit. Gives up and returns `None` once `hope` returns false.
 pub(crate) fn wait_while(child: Pid, hope: impl Fn() -> bool) -> io::Result<Option<WaitStatus>> {
     let waiter = IDLE.take().or_else(|| Waiter::start().ok());
     let Some(waiter) = waiter.filter(|it| it.children.send(child).is_ok()) else {

@@ -12,7 +12,7 @@ use std::{
 
 use crate::{Blob, Store};
 
-/// The most bytes of one read.
+/// The maximum number of bytes per read.
 const BLOCK: u64 = 1 << 20;
 
 /// A reader of a blob that may be incomplete, or whose copy hasn't begun yet.
@@ -28,7 +28,7 @@ pub struct Arriving {
 pub enum Arrived {
     /// The next bytes.
     Bytes(Vec<u8>),
-    /// The copy has to go on first.
+    /// No new bytes are available yet.
     Nothing,
     /// All bytes have been read, and they match the digest.
     All,
@@ -42,7 +42,7 @@ impl Store {
 }
 
 impl Arriving {
-    /// Reads on. Fails if the earlier bytes have turned out to be wrong.
+    /// Reads the next block. Fails if the copy has restarted, which invalidates the bytes read so far.
     pub fn read(&mut self) -> io::Result<Arrived> {
         let Some((file, end, is_stored)) = self.find()? else { return Ok(Arrived::Nothing) };
         if let Some(earlier) = &self.file
@@ -68,7 +68,7 @@ impl Arriving {
         let state = self.store.state.lock();
         let transfer = state.copies.get(&digest).map(|known| Arc::clone(&known.transfer));
         let Some(transfer) = transfer.filter(|it| it.blob == self.blob) else { return Ok(None) };
-        // Under the lock, because the end of the copy moves the file. If that is missing, the copy fails and reports it.
+        // Under the lock, because finishing the copy renames the file. If that is missing, the copy fails and reports it.
         let file = File::open(&transfer.path).ok();
         drop(state);
         let end = transfer.pieces.lock().contiguous();
