@@ -83,7 +83,7 @@ const fn without_storage(all: &Resources, exempt: Quantity) -> Resources {
 fn new_excess(most: &Resources, before: &Resources, taken: &Resources) -> Option<String> {
     let mut over =
         Resource::ALL.into_iter().filter(|it| taken.of(*it) > most.of(*it) && taken.of(*it) > before.of(*it));
-    over.next().map(|it| format!("{it} use of {} exceeds the limit of {}", taken.of(it), most.of(it)))
+    over.next().map(|it| format!("{it} usage ({}) exceeds the limit of {}", taken.of(it), most.of(it)))
 }
 
 /// 6, *node*: everything that a partner has bought here from zones was counted against its quotas.
@@ -165,10 +165,10 @@ pub fn check_relay(managers: &Managers) -> Result<(), Violation> {
     for front in live().filter(|contract| contract.role == Side::Provider) {
         let Some(backed_by) = front.backed_by else { continue };
         if !live().any(|back| back.role == Side::Consumer && back.digest == backed_by) {
-            return violation(format!("contract {} is live, but the contract that backs it is not", front.id));
+            return violation(format!("contract {} is live, but the contract that it resells is not", front.id));
         }
         if let Some(other) = backs.insert(backed_by, front.id) {
-            return violation(format!("contracts {other} and {} are backed by the same contract", front.id));
+            return violation(format!("contracts {other} and {} both resell the same contract", front.id));
         }
     }
     let forwarding = managers.rear.living().filter(|it| matches!(it.role, rear::Role::Forwarding { .. }));
@@ -183,7 +183,7 @@ pub fn check_relay(managers: &Managers) -> Result<(), Violation> {
     for back in live().filter(|contract| contract.role == Side::Consumer) {
         let used = managers.rear.living().any(|it| it.contract == Some(back.id));
         if !used && !backs.contains_key(&back.digest) {
-            return violation(format!("bought contract {} is not used and backs no other contract", back.id));
+            return violation(format!("contract {} was bought, but is neither used nor resold", back.id));
         }
     }
     Ok(())

@@ -71,7 +71,7 @@ pub enum ArchiveError {
     #[error("the node has not signed it")]
     Signature,
     /// The rows are not the signed ones.
-    #[error("its contracts were changed or cut off after it was signed")]
+    #[error("its contents were changed or truncated after it was signed")]
     Changed,
 }
 

@@ -240,13 +240,13 @@ impl DecodedLedger {
             Table::Renewals => {
                 let RenewalRecord { renewal } = decode(table, value).map_err(|error| error.to_string())?;
                 let (id, n) = key.split_first_chunk::<16>().ok_or_else(|| damaged("has a key that is too short"))?;
-                let n = n.try_into().map_err(|_| damaged("has a key that does not name a renewal"))?;
+                let n = n.try_into().map_err(|_| damaged("has a key that is not valid for a renewal"))?;
                 self.renewals.entry(ContractId(*id)).or_default().insert(u32::from_be_bytes(n), renewal);
             }
             Table::Reservations => {
                 let hold: HoldRecord = decode(table, value).map_err(|error| error.to_string())?;
                 let name =
-                    OrderName::from_bytes(key).ok_or_else(|| damaged("has a key that does not name an order"))?;
+                    OrderName::from_bytes(key).ok_or_else(|| damaged("has a key that is not valid for an order"))?;
                 self.holds.insert(name, hold);
             }
             Table::Starts => self.removed.read_row(key, value)?,
@@ -268,24 +268,24 @@ impl DecodedLedger {
         let mut bad = |text: String| found.push(problem(id, ProblemKind::BadBacking, text));
         let back_id = ContractId::from(digest);
         let Some(back) = self.contracts.get(&back_id).filter(|back| back.record.side == Side::Consumer) else {
-            return bad(format!("contract {id} is backed by {back_id}, which this node has not bought"));
+            return bad(format!("contract {id} resells contract {back_id}, which this node has not bought"));
         };
         let (front, back_contract) = (&stored.contract, &back.contract);
         if stored.order.partition != back.order.partition {
-            bad(format!("contract {id} and {back_id}, which backs it, have different partitions"));
+            bad(format!("contract {id} resells contract {back_id}, but has different amounts of resources"));
         }
         // Each time is by the clock of that contract's seller.
         if front.start + CLOCKS < back_contract.start {
-            bad(format!("contract {id} starts before {back_id}, which backs it"));
+            bad(format!("contract {id} resells contract {back_id}, but starts before it"));
         }
         if self.end(&id, front) > self.end(&back_id, back_contract) + CLOCKS {
-            bad(format!("contract {id} ends after {back_id}, which backs it"));
+            bad(format!("contract {id} resells contract {back_id}, but ends after it"));
         }
         if back_contract.price.within(&front.price) != Some(true) {
-            bad(format!("contract {id} costs less than {back_id}, which backs it"));
+            bad(format!("contract {id} resells contract {back_id}, but has a lower price"));
         }
         if front.tunnel_key != back_contract.tunnel_key || stored.order.tunnel_key != back.order.tunnel_key {
-            bad(format!("contract {id} and {back_id}, which backs it, have different tunnel keys"));
+            bad(format!("contract {id} resells contract {back_id}, but has a different tunnel key"));
         }
     }
 
@@ -349,13 +349,13 @@ fn verify_hold(name: &OrderName, hold: &HoldRecord, found: &mut Vec<Problem>) {
     let mut bad = |text: String| found.push(Problem { contract: None, kind: ProblemKind::BadHold, text });
     let signed = hold.reserved.claimed().map(|reserved| &reserved.order);
     let Some((signed, order)) = signed.and_then(|signed| Some((signed, signed.claimed()?))) else {
-        return bad(format!("cannot read the hold of reservation {key}"));
+        return bad(format!("cannot read the signed record of reservation {key}"));
     };
     if order.buyer != name.buyer || order.key != key {
-        return bad(format!("the hold of reservation {key} belongs to another order"));
+        return bad(format!("the signed record of reservation {key} belongs to another order"));
     }
     if let Err(error) = Reserved::verify(&hold.reserved, signed, &order.buyer, &order.seller) {
-        bad(format!("the hold of reservation {key} is not valid: {error}"));
+        bad(format!("the signed record of reservation {key} is not valid: {error}"));
     }
 }
 

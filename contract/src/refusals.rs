@@ -21,7 +21,7 @@ pub(crate) fn key_reused(name: &OrderName) -> Refusal {
 /// Returns the refusal for a PURCHASE of a reservation that has ended.
 pub(crate) fn lapsed(name: &OrderName, reason: EndReason) -> Refusal {
     if reason == EndReason::Expired {
-        return Refusal::new(Code::Expired, format!("the time to purchase reservation {} has passed", name.key));
+        return Refusal::new(Code::Expired, format!("the deadline for purchasing reservation {} has passed", name.key));
     }
     order_closed(name, reason)
 }

@@ -20,7 +20,7 @@ async fn init_names_an_engine_that_it_cannot_use() {
         .unwrap();
     let notes = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{notes}");
-    for part in ["runs no containers", socket.to_str().unwrap(), "init --runtime docker"] {
+    for part in ["can't run containers", socket.to_str().unwrap(), "init --runtime docker"] {
         assert!(notes.contains(part), "{notes}");
     }
 }

@@ -32,7 +32,8 @@ impl Manager {
         self.check_clock(now, request.now)?;
         self.check_storage()?;
         let name = OrderName { buyer: *from, key: purchase.key };
-        let not_held = || Refusal::new(Code::NotFound, format!("no reservation {} is held for the sender", name.key));
+        let not_held =
+            || Refusal::new(Code::NotFound, format!("the sender has no reservation {} on this node", name.key));
         let Some(sale) = self.sales.get(&name) else {
             return Err(self.keys.closed(now, &name).map_or_else(not_held, |reason| lapsed(&name, reason)));
         };

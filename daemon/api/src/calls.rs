@@ -223,7 +223,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .list(Read, "/v1/domain/members", routes::members, "The domain's present and former nodes, this one first")
         .delete(Admin, "/v1/domain/members/{node}", routes::remove, "Removes a node from the domain")
         .get(Read, "/v1/domain/names", routes::names, "The names of the domain's nodes, by their ids")
-        .post(Admin, "/v1/domain/invite", routes::invite, "Creates a token with which one node can join")
+        .post(Admin, "/v1/domain/invite", routes::invite, "Creates a token that lets one node join")
         .post(Admin, "/v1/domain/rejoin", super::joining::rejoin, "Replaces this node's expired certificate, using a new token")
         .group("Partners")
         .list(Read, "/v1/partners", partners::list, "Partner domains")
@@ -232,7 +232,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Admin,
             "/v1/partners/invite",
             partners::invite,
-            "Creates a token with which one domain can become a partner",
+            "Creates a token that lets one domain become a partner",
         )
         .post(Admin, "/v1/partners/accept", partners::accept, "Accepts an invitation")
         .delete(Admin, "/v1/partners/{name}", partners::remove, "Ends a partnership")

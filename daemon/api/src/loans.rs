@@ -131,8 +131,8 @@ pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<L
         (true, Some(to)) if node == state.0.id => sales(&state, to, &zone).await?,
         (true, _) => {
             return Err(Problem::malformed(
-                "`deleteData` requires the borrower's name in `to`, and only works if the lent machine is the one \
-                 that this node runs on",
+                "`deleteData` requires the borrower's name in `to`, and only works for a loan of this node's own \
+                 machine",
             ));
         }
     };

@@ -115,9 +115,9 @@ kernel::settings! {
         pub redial_most: Span,
         /// Maximum number of connections, incoming and outgoing together.
         pub max_connections: u32,
-        /// Whether to listen on TCP port 443 as well, for members whose firewalls let only HTTPS out. This only takes
-        /// effect if the machine has a public IPv4 address, or if one of `external-addresses` uses port 443. `init`
-        /// turns it on for supernodes if the port is free.
+        /// Whether to listen on TCP port 443 as well, for members whose firewalls only allow outgoing HTTPS. This only
+        /// takes effect if the machine has a public IPv4 address, or if one of `external-addresses` uses port 443.
+        /// `init` turns it on for supernodes if the port is free.
         pub port_443: bool,
         /// Whether to ask the router, by UPnP, to forward this node's ports, which the whole internet can then reach. `init` sets
         /// it for supernodes and for the first node of a domain.

@@ -45,11 +45,11 @@ pub struct UsageSum {
     /// The user who ordered the capacity or, if there is no user, the domain member that ordered it. The users of other
     /// domains are unknown.
     pub user: Option<String>,
-    /// Cores times hours.
+    /// The reserved CPU, in core-hours.
     pub core_hours: f64,
     /// The reserved memory, in GiB-hours.
     pub gib_hours: f64,
-    /// GPUs times hours.
+    /// The reserved GPUs, in GPU-hours.
     pub gpu_hours: f64,
     /// The cost, as a decimal string.
     pub amount: Money,

@@ -8,7 +8,7 @@ use super::EnumValue;
 /// The results of all checks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Checkup {
-    /// Whether no check has failed.
+    /// `true` unless a check has failed.
     pub ok: bool,
     /// The checks.
     pub checks: Vec<Check>,
@@ -23,7 +23,7 @@ pub struct Check {
     pub result: Outcome,
     /// What the check found.
     pub found: String,
-    /// The way to solve the problem, if there is one.
+    /// How to fix the problem, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remedy: Option<String>,
 }

@@ -28,7 +28,7 @@ pub struct Flavour {
     pub owner: NodeId,
     /// The name of the domain that owns the offer, as chosen by that domain.
     pub domain: String,
-    /// The node at which to reserve the offer.
+    /// The node to contact to reserve the offer.
     pub provider: NodeId,
     /// The offer's total capacity, and the details specific to its kind.
     pub characteristics: Characteristics,

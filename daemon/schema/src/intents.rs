@@ -127,7 +127,7 @@ pub struct Workload {
     /// Number of times that the replica's program has restarted since this node started.
     #[serde(default)]
     pub restarts: u32,
-    /// The cause that keeps the replica from running, as a human-readable sentence.
+    /// Why the replica isn't running, as a human-readable sentence.
     #[serde(default)]
     pub problem: Option<String>,
     /// The node that runs the replica, once chosen.
@@ -344,7 +344,7 @@ pub struct Created {
     pub notes: Vec<String>,
 }
 
-/// The response to the change, deletion or restoration of an intent.
+/// The response to changing, deleting or restoring an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Submitted {
     /// The intent's id.

@@ -10,7 +10,7 @@ use super::{EnumValue, LibraryFile};
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Tasks {
-    /// The number of all tasks.
+    /// The total number of tasks.
     pub count: u32,
     /// Number of tasks that have succeeded.
     pub succeeded: u32,

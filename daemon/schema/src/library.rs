@@ -16,7 +16,7 @@ pub struct Revision {
     pub revision: String,
     /// `Draft`, `Released` or `Withdrawn`.
     pub state: EnumValue,
-    /// Why the revision is withdrawn.
+    /// Why the revision was withdrawn.
     pub reason: Option<String>,
     /// The revision's total size in bytes.
     pub bytes: u64,

@@ -65,7 +65,7 @@ impl InviteBody {
     }
 }
 
-/// A token with which a node can join the domain.
+/// A token that lets a node join the domain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Invited {
     /// The token, for `tombolo init --join`.

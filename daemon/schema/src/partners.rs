@@ -124,7 +124,7 @@ impl PartnerInviteBody {
     }
 }
 
-/// A token with which another domain can become a partner.
+/// A token that lets another domain become a partner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PartnerInvited {
     /// The token, for `tombolo partner accept` in the other domain.

@@ -73,11 +73,11 @@ pub struct SignedUse {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SignedHours {
-    /// Cores times hours.
+    /// The reserved CPU, in core-hours.
     pub core_hours: f64,
     /// The reserved memory, in GiB-hours.
     pub gib_hours: f64,
-    /// GPUs times hours.
+    /// The reserved GPUs, in GPU-hours.
     pub gpu_hours: f64,
     /// The cost in each currency, as a decimal string.
     pub amounts: BTreeMap<String, Money>,

@@ -15,7 +15,7 @@ pub struct SessionBody {
     pub ttl: Option<Span>,
 }
 
-/// A code with which a browser can log in once.
+/// A single-use code that lets a browser log in.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SessionCode {
@@ -48,7 +48,7 @@ pub struct ResumeBody {
     pub key: String,
 }
 
-/// The session of a browser.
+/// A browser session.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Session {

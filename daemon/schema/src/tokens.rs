@@ -7,7 +7,7 @@ use rear_proto::user::UserName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The rights of a token. `operate` includes `read`, and `admin` includes both.
+/// A token's permissions. `operate` includes `read`, and `admin` includes both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Scope {

@@ -111,7 +111,7 @@ pub struct ZoneUser {
     pub request: Option<String>,
 }
 
-/// A federation with whose members a zone is shared.
+/// A federation that a zone is shared with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ZoneFederation {
     /// The federation's id.

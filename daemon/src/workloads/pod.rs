@@ -97,7 +97,7 @@ pub(crate) fn pod(
     let reach = permitted_hosts(&reach, &policy.reach);
     if let Some(entry) = reach.iter().find(|entry| !is_host_name(entry)) {
         return Err(format!(
-            "containers can reach hosts by their names only, and '{entry}' in 'reach' is not a host name: replace \
+            "containers can only reach hosts by name, and '{entry}' in 'reach' is not a host name: replace \
              it with one"
         ));
     }

@@ -59,7 +59,7 @@ fn excess(excess: Excess) -> Warning {
         ),
         Excess::Number(most) => (
             format!(
-                "this node has reached its limit of {most} sets of data kept after contracts end, so the customers \
+                "this node is keeping {most} sets of data from ended contracts, which is the limit, so the customers \
                  with the most data can't add more"
             ),
             delete,

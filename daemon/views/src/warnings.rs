@@ -176,7 +176,7 @@ fn ended_loans(managers: &Managers, now: Time) -> Option<Warning> {
     );
     Some(Warning::new(
         WarningKind::Data,
-        format!("the loan has ended for the machine that stores the data of {}", listed(&names)),
+        format!("the data of {} is on a machine whose loan has ended", listed(&names)),
         remedy,
     ))
 }

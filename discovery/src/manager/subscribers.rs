@@ -78,7 +78,7 @@ impl Manager {
         if all < self.config.subscribers && of_domain < SUBSCRIBERS_PER_DOMAIN {
             return Ok(());
         }
-        let text = format!("too many subscribers: {all}, of which {of_domain} from your domain");
+        let text = format!("too many subscribers: {all} in total, including {of_domain} from your domain");
         Err(Refusal::new(Code::Overloaded, text).retry_after(self.config.subscribe_within))
     }
 }

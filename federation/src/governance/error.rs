@@ -15,7 +15,7 @@ pub enum GovernanceError {
     #[error("the proposal belongs to another federation")]
     OtherFederation,
     /// It builds on a decision that is unknown here, and may arrive later.
-    #[error("the proposal builds on decision {0}, which is unknown here")]
+    #[error("the proposal builds on decision {0}, which this node doesn't know about")]
     UnknownParent(Digest),
     /// One of its parents already builds on another.
     #[error(

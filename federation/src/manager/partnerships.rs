@@ -64,7 +64,8 @@ impl Manager {
         let mut accept = self.accept_request(token.secret)?;
         if token.expires <= cx.now {
             let text = format!(
-                "the token of domain {} has expired by this node's clock: ask for a new one, or correct the clock",
+                "the token of domain {} has expired according to this node's clock: ask for a new one, or correct \
+                 the clock",
                 display_name(&token.domain)
             );
             return Err(Refusal::new(Code::Expired, text));

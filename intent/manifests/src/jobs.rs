@@ -24,7 +24,7 @@ impl Batch {
     /// Makes the pods of a template tasks.
     fn apply(self, template: &mut Template) {
         let Self { at, tasks, parallelism, retries } = self;
-        let text = format!("{} completions are too many: use at most {MAX_TASKS}", tasks.count);
+        let text = format!("too many completions ({}): use at most {MAX_TASKS}", tasks.count);
         at.refuse_if(tasks.count > MAX_TASKS, "completions", &text);
         let wanted = parallelism.min(tasks.count);
         let slots = u16::try_from(wanted).unwrap_or(MAX_SLOTS).clamp(1, MAX_SLOTS);

@@ -118,7 +118,7 @@ impl Ports {
             at.refuse(format!("Services target more than {MAX_PORTS} of this workload's ports: remove some"));
         }
         at.note(format!(
-            "left out: the ports {}, since a workload can have at most {MAX_PORTS} ports",
+            "left out: ports {}, because a workload can have at most {MAX_PORTS} ports",
             left_out.join(", ")
         ));
         self.0.truncate(MAX_PORTS);

@@ -111,7 +111,7 @@ fn udp_ports_displace_none_of_tcp() {
     let service = "selector: { app: web }, ports: [{ name: a, port: 53, protocol: UDP }, { name: b, port: 1 }]";
     let application = converted(&with(&format!("ports: [{}]", ports.join(", ")), service));
     assert_eq!(application.intent.services, [expected("back", &[(1, 1)], &["web"])]);
-    assert!(notes(&application).contains("left out: the ports 53,"));
+    assert!(notes(&application).contains("left out: ports 53,"));
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn a_workload_has_at_most_16_ports_and_those_of_services_first() {
         converted(&with(&format!("ports: [{}]", ports.join(", ")), "selector: { app: web }, ports: [{ port: 20 }]"));
     let ports = &component(&application, "web").workload.ports;
     assert_eq!((ports.len(), ports[0].port), (16, 20));
-    assert!(notes(&application).contains("left out: the ports 16, 17, 18, 19"));
+    assert!(notes(&application).contains("left out: ports 16, 17, 18, 19"));
 }
 
 #[test]

@@ -53,7 +53,7 @@ pub(crate) struct DebugArgs {
     /// The archive to create; `-` for standard output [default: tombolo-debug-TIME.tar.gz in this folder]
     #[arg(long, value_name = "FILE", value_parser = paths())]
     output: Option<PathBuf>,
-    /// Replace names, ids and addresses by numbers
+    /// Replace names, ids and addresses with numbers
     #[arg(long)]
     anonymous: bool,
 }

@@ -35,7 +35,7 @@ pub(crate) struct LendArgs {
     /// the borrower uses for itself]
     #[arg(long, value_name = "NAME", add = complete::partners(), value_parser = partner_name)]
     to: Option<String>,
-    /// Lend to all members of this pool, creating the pool if it doesn't exist. With --to, invite a lab to the pool
+    /// Lend to all members of this pool, creating the pool if it doesn't exist. With --to, invite a domain to the pool
     /// instead; if that command creates the pool, it lends this machine too
     #[arg(long, value_name = "NAME", value_parser = pool::name)]
     pool: Option<String>,

@@ -238,7 +238,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         Some(Err(problem)) if problem.step != TrialStep::Search => {
             let command = global.command("tombolo init --runtime docker");
             terminal::eprint_line(&format!(
-                "note: this node runs no containers: {problem}. Then run `{command}` to enable containers"
+                "note: this node can't run containers: {problem}. Then run `{command}` to enable containers"
             ));
         }
         Some(Err(_)) | None => {}

@@ -55,7 +55,7 @@ pub(crate) enum PartnerCommand {
     },
     /// Request a partnership without an invitation; the other domain's operator must approve the request
     Request(RequestArgs),
-    /// List the domains that ask to become partners
+    /// List the domains that have asked to become partners
     Requests(TableArgs),
     /// Accept a domain that asked to become a partner
     Approve {

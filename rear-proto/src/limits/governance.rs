@@ -64,7 +64,7 @@ impl Proposal {
         if creates != self.federation.is_none() || creates != self.parents.is_empty() {
             return Err(malformed(
                 "the proposal",
-                "must name a federation and parents, unless it creates a federation",
+                "must name a federation and the decisions that it builds on, unless it creates a federation",
             ));
         }
         at_most("parents", self.parents.len(), MAX_PARENTS)?;

@@ -83,7 +83,7 @@ impl Published {
     pub(crate) fn check(&self) -> Result<(), Refusal> {
         self.flavour.validate()?;
         if self.flavour.provider.node != self.by {
-            return Err(malformed("the offer", "names a provider that did not sign it"));
+            return Err(malformed("the offer", "was not signed by the provider that it names"));
         }
         extensions(&self.extensions)
     }

@@ -48,7 +48,7 @@ impl Bundle {
     /// `TooLarge` or `Malformed`.
     pub fn decode(bytes: &[u8]) -> Result<Self, Refusal> {
         if bytes.len() > MAX_BUNDLE {
-            let text = format!("the contents of ConfigMaps and Secrets have more than {MAX_BUNDLE} bytes");
+            let text = format!("the contents of the ConfigMaps and Secrets exceed {MAX_BUNDLE} bytes");
             return Err(Refusal::new(Code::TooLarge, text));
         }
         let malformed = || Refusal::new(Code::Malformed, "the data is not a valid bundle of ConfigMaps and Secrets");

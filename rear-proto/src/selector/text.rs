@@ -261,7 +261,8 @@ impl<'a> Reader<'a> {
                 if in_order(&low, &high) {
                     Ok(Bounds::Between(low, high))
                 } else {
-                    Err(self.wrong("both ends of the range must be of the same kind, the smaller one first"))
+                    Err(self
+                        .wrong("both ends of the range must be of the same kind, and the smaller one must come first"))
                 }
             }
             Some(Operator::Equal | Operator::NotEqual | Operator::NotIn) | None => Ok(Bounds::Match(value(text)?)),
@@ -304,7 +305,7 @@ impl<'a> Reader<'a> {
             return self.read_quoted();
         }
         match self.take_while(is_bare) {
-            "" => Err(self.wrong("a word is expected here; put quotes around one with spaces or special characters")),
+            "" => Err(self.wrong("expected a word here; put it in quotes if it contains spaces or special characters")),
             word => Ok(word.to_owned()),
         }
     }

@@ -32,7 +32,7 @@ fn kept_data_counts_by_its_bytes_in_the_offer_and_in_the_quota() {
     assert!(n.available().ends_with("storage 9Gi"), "{}", n.available());
     assert!(
         refusal_text(&order(&mut n, allocation(2), &mira, part("4Gi")))
-            .contains("quota exceeded: the limit is storage 4Gi, and 1024Mi is in use, including kept data")
+            .contains("quota exceeded: the storage limit is 4Gi, and 1024Mi is in use, including kept data")
     );
     sell(&mut n, allocation(2), &mira, "3Gi");
 }

@@ -48,7 +48,7 @@ impl Arriving {
         if let Some(earlier) = &self.file
             && earlier.metadata()?.ino() != file.metadata()?.ino()
         {
-            return Err(io::Error::other("a file was damaged on its way, and its copy has started over"));
+            return Err(io::Error::other("a file was damaged in transit, so it is being copied again"));
         }
         if self.offset >= end {
             return Ok(if is_stored { Arrived::All } else { Arrived::Nothing });

@@ -115,7 +115,7 @@ pub enum ManifestError {
     #[error("a manifest needs at least one file")]
     NoFiles,
     /// The manifest states two sizes for one digest.
-    #[error("the manifest states two sizes for blob {0}")]
+    #[error("the manifest gives two different sizes for blob {0}")]
     TwoSizes(Digest),
 }
 

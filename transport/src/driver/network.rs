@@ -380,7 +380,7 @@ impl Driver {
                 });
             }
             StreamKind::Relay if !self.shared.pool.contains(&peer) => {
-                tracing::debug!(%peer, "refused to relay: the peer is in none of this node's pools");
+                tracing::debug!(%peer, "refused to relay: the peer isn't in any of this node's pools");
             }
             StreamKind::Tunnel | StreamKind::Library | StreamKind::Relay => {
                 // Dropping the tunnel resets it, which the peer notices immediately.

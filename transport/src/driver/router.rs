@@ -81,7 +81,7 @@ impl Driver {
     pub(super) fn handle_mapping(&mut self, event: upnp::Event) {
         match event {
             upnp::Event::NewExternalAddr { external_addr, .. } if self.router.confirm(&external_addr) => {
-                tracing::info!(address = %external_addr, "the router forwards a port to this node");
+                tracing::info!(address = %external_addr, "the router is now forwarding a port to this node");
                 self.outbox.send_event(Event::Listening { address: external_addr.to_string() });
             }
             // The next search comes long before libp2p would renew a mapping.

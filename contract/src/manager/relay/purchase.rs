@@ -30,7 +30,8 @@ impl Manager {
         trace: Trace,
     ) -> Result<(), Refusal> {
         let now = cx.now;
-        let not_held = || Refusal::new(Code::NotFound, format!("no reservation {} is held for the sender", name.key));
+        let not_held =
+            || Refusal::new(Code::NotFound, format!("the sender has no reservation {} on this node", name.key));
         let deadline = request.deadline.min(MAX_DEADLINE);
         let since = self.promises_count_from(now, request.get(AGE));
         let key = self.sales.get(&name).and_then(|sale| sale.relay).ok_or_else(not_held)?.back;

@@ -33,7 +33,7 @@ const MAX_LOGINS: usize = MAX_SESSIONS * (MAX_SESSIONS + 1);
 /// The most codes that stem from one token; the oldest ones give way.
 const MAX_CODES: usize = 64;
 
-/// A code with which a browser can log in once.
+/// A single-use code that lets a browser log in.
 pub(super) struct LoginCode {
     hash: Digest,
     opener: Caller,

@@ -62,7 +62,7 @@ pub fn unreachable_advice(configured: &[String], listening: &[String]) -> Option
     )
 }
 
-/// The address for members whose firewalls let only HTTPS out.
+/// The address for members whose firewalls only allow outgoing HTTPS.
 pub const HTTPS: &str = "/ip4/0.0.0.0/tcp/443";
 
 /// Returns whether no other program listens on the port of HTTPS. The daemon may have the right to use it although the caller doesn't.

@@ -90,7 +90,7 @@ kernel::settings! {
         /// images.
         pub kube_image_port: u16,
         /// The ClusterRole that a node running in the cluster grants itself in the namespaces that it creates, so that
-        /// it needs few rights elsewhere.
+        /// it needs few permissions elsewhere.
         ///
         /// Empty if the node's account needs none.
         pub kube_role: String,

@@ -74,11 +74,11 @@ pub(crate) struct RunArgs {
     /// as a table, with one task per row
     #[arg(long, value_name = "FILE|'PATTERN'|NAME=A,B")]
     each: Vec<String>,
-    /// Send each file or folder of --in that --each names only to its own tasks, instead of to all of them. This node must stay
-    /// online to send them
+    /// If an --each value is the path of a file or folder in --in, send that file or folder only to the tasks with that
+    /// value, instead of to all tasks. This node must stay online to send the files
     #[arg(long, requires_all = ["each", "in"])]
     scatter: bool,
-    /// Run this number of tasks
+    /// The number of tasks to run
     #[arg(long, value_name = "NUMBER", conflicts_with = "each", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_TASKS)))]
     tasks: Option<u32>,
     /// The maximum number of tasks that run at once

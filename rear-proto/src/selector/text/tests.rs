@@ -66,12 +66,13 @@ fn invalid_selectors_are_refused_with_position_and_reason() {
         ("cpu in 1", "at character 1, 'cpu in 1': write a range with two dots, such as 'in 1..4'"),
         (
             "cpu in 4..1",
-            "at character 1, 'cpu in 4..1': both ends of the range must be of the same kind, the smaller one first",
+            "at character 1, 'cpu in 4..1': both ends of the range must be of the same kind, \
+             and the smaller one must come first",
         ),
         (
             "price in 1EUR/h..2USD/h",
             "at character 1, 'price in 1EUR/h..2USD/h': both ends of the range must be of the same kind, \
-             the smaller one first",
+             and the smaller one must come first",
         ),
         (
             "cpu>=two",
@@ -88,7 +89,7 @@ fn invalid_selectors_are_refused_with_position_and_reason() {
         ),
         (
             "domain in ()",
-            "at character 1, 'domain in ()': a word is expected here; put quotes around one with spaces or \
+            "at character 1, 'domain in ()': expected a word here; put it in quotes if it contains spaces or \
              special characters",
         ),
         (

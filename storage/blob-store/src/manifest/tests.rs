@@ -115,7 +115,7 @@ fn bad_manifests_are_refused_with_the_reason() {
     assert!(with("config", json!({ "mediaType": "a", "size": -1, "digest": "x" })).contains("invalid manifest"));
     let mut other_size = descriptor("a/b", "{}", Value::Null);
     other_size["size"] = json!(3);
-    assert!(with("layers", json!([other_size])).contains("states two sizes"));
+    assert!(with("layers", json!([other_size])).contains("gives two different sizes"));
     let large = vec![b' '; MAX_BYTES + 1];
     assert!(matches!(Manifest::parse(&large), Err(ManifestError::TooLarge(_))));
 }
