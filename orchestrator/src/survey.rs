@@ -66,6 +66,15 @@ pub struct Diagnosis {
     named: Vec<(String, Obstacle)>,
     unnamed: usize,
     local_build: Option<LocalBuild>,
+    subject: Subject,
+}
+
+/// What a diagnosis is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Subject {
+    Job,
+    /// A replica that the surrounding sentence has already named.
+    Replica,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,10 +111,14 @@ impl Obstacle {
         }
     }
 
-    fn sentence(&self, name: &str) -> String {
+    fn sentence(&self, name: &str, subject: Subject) -> String {
+        let (whole, part) = match subject {
+            Subject::Job => ("the job", "a task"),
+            Subject::Replica => ("it", "it"),
+        };
         match self {
             Self::Full { resource, may_be_limit } => {
-                let limit = if *may_be_limit { ", or the loan's limit is reached" } else { "" };
+                let limit = if *may_be_limit { ", or you have reached the loan's limit" } else { "" };
                 format!("{name} is full{limit} (not enough free {})", noun(*resource))
             }
             Self::StorageInUse => format!(
@@ -114,17 +127,17 @@ impl Obstacle {
             ),
             Self::Closed(sentence) => sentence.clone(),
             Self::OverLimit(Shortage { resource, wanted, available }) => format!(
-                "the job is too large for the loan from {name}: a task needs {}, but the limit is \
+                "{whole} is too large for the loan from {name}: {part} needs {}, but the limit is \
                  {resource}={available} (request less, or ask for a higher limit)",
                 amount(*resource, *wanted)
             ),
             Self::TooSmall(Shortage { resource, wanted, available }) => format!(
-                "the job is too large for {name}: a task needs {}, but the offer has {} in total",
+                "{whole} is too large for {name}: {part} needs {}, but the offer has {} in total",
                 amount(*resource, *wanted),
                 amount(*resource, *available)
             ),
             Self::TooSmallNow(Shortage { resource, wanted, available }) => format!(
-                "a task needs {}, but the cluster of {name} offers only {} on any single machine right now",
+                "{part} needs {}, but the cluster of {name} offers only {} on any single machine right now",
                 amount(*resource, *wanted),
                 amount(*resource, *available)
             ),
@@ -204,10 +217,10 @@ impl Diagnosis {
         let (selector, local_build) = (slot_selector(intent)?, local_build(intent));
         let all = eligible(local_build.is_some(), providers)
             .map(|provider| Some((provider.name.clone(), provider.obstacle(&selector, now)?)));
-        Self::new(all.collect::<Option<_>>()?, local_build)
+        Self::new(all.collect::<Option<_>>()?, local_build, Subject::Job)
     }
 
-    /// Returns `None` unless there are offers or lenders, and no amount of free capacity would make any offer suit a selector.
+    /// Returns `None` if an offer would suit a selector once it is idle, or if the offers are merely too small.
     pub(crate) fn of_unsuitable(
         selector: &Selector,
         local_build: Option<LocalBuild>,
@@ -215,11 +228,12 @@ impl Diagnosis {
     ) -> Option<Self> {
         let mut named = Vec::new();
         for provider in eligible(local_build.is_some(), providers) {
-            let unmet: Vec<_> = provider.offers.iter().map(|offer| offer.mismatch(selector)).collect::<Option<_>>()?;
-            let nearest = unmet.into_iter().min_by_key(Obstacle::rank);
+            let obstacles = provider.offers.iter().map(|offer| offer.check_idle(selector).err());
+            let nearest = obstacles.collect::<Option<Vec<_>>>()?.into_iter().min_by_key(Obstacle::rank);
             named.push((provider.name.clone(), nearest.unwrap_or(Obstacle::NoOffer(provider.access))));
         }
-        let is_unmet = |(_, obstacle): &(String, Obstacle)| matches!(obstacle, Obstacle::Unmet(_));
+        let is_unmet =
+            |(_, obstacle): &(String, Obstacle)| matches!(obstacle, Obstacle::Unmet(_) | Obstacle::OverLimit(_));
         let is_lender = |name: &String| providers.iter().any(|it| it.name == *name && !it.limits.is_empty());
         let has_withdrawn =
             |(name, obstacle): &(String, Obstacle)| *obstacle == Obstacle::NoOffer(Access::Open) && is_lender(name);
@@ -238,10 +252,10 @@ impl Diagnosis {
                 || is_lender(name)
                 || !matches!(obstacle, Obstacle::NoOffer(Access::Open | Access::Unshared))
         });
-        Self::new(named, local_build)
+        Self::new(named, local_build, Subject::Replica)
     }
 
-    fn new(mut named: Vec<(String, Obstacle)>, local_build: Option<LocalBuild>) -> Option<Self> {
+    fn new(mut named: Vec<(String, Obstacle)>, local_build: Option<LocalBuild>, subject: Subject) -> Option<Self> {
         named.sort_by_key(|(_, obstacle)| obstacle.rank());
         if named.iter().any(|(_, obstacle)| matches!(obstacle, Obstacle::Closed(_))) {
             // The cause is known, so don't speculate about nodes that may never have offered anything.
@@ -249,7 +263,7 @@ impl Diagnosis {
         }
         let unnamed = named.len().saturating_sub(MAX_NAMED);
         named.truncate(MAX_NAMED);
-        (!named.is_empty()).then_some(Self { named, unnamed, local_build })
+        (!named.is_empty()).then_some(Self { named, unnamed, local_build, subject })
     }
 
     /// Returns whether waiting won't help unless somebody changes the job or a provider.
@@ -266,7 +280,7 @@ impl Diagnosis {
 
 impl fmt::Display for Diagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let named = self.named.iter().map(|(name, obstacle)| obstacle.sentence(name));
+        let named = self.named.iter().map(|(name, obstacle)| obstacle.sentence(name, self.subject));
         let others = (self.unnamed > 0).then(|| format!("{} more of the providers can't run it either", self.unnamed));
         let obstacles = named.chain(others).collect::<Vec<_>>().join("; ");
         match &self.local_build {

@@ -100,7 +100,7 @@ fn survey_gives_every_job_in_the_queue_the_true_reason() {
     for (provider, reason) in [
         (absent(Access::Offline), "ben is offline"),
         (offering("oci tasks", 4, 1, None), "ben is full (not enough free cores)"),
-        (offering("oci tasks", 4, 1, Some(2)), "ben is full, or the loan's limit is reached"),
+        (offering("oci tasks", 4, 1, Some(2)), "ben is full, or you have reached the loan's limit"),
         (offering("oci tasks", 4, 1, Some(1)), too_large),
         (Provider { limits: vec![cores(1)], ..absent(Access::Offline) }, too_large),
         (Provider { limits: vec![cores(1), cores(2)], ..absent(Access::Offline) }, "ben is offline"),
@@ -133,6 +133,23 @@ fn survey_names_a_lender_that_offers_nothing() {
     survey(&mut harness, &[Provider { limits: vec![cores(4)], ..absent(Access::Open) }]);
     let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();
     assert!(problem.contains("ben isn't offering any capacity"), "{problem}");
+}
+
+#[test]
+fn survey_names_the_limit_of_a_loan_that_a_server_exceeds() {
+    let mut harness = queued(server("image: box", ""));
+    let mut lender = offering("oci", 4, 4, None);
+    lender.offers[0].limit = Some(Resources { cpu: Quantity::millis(500), ..cores(4) });
+    let small = Provider { name: "carla".into(), ..offering("oci", 0, 0, None) };
+    survey(&mut harness, &[small.clone(), lender.clone()]);
+    assert_eq!(
+        harness.manager.standing(&ID).unwrap().problem.unwrap(),
+        "no provider can run web: it is too large for the loan from ben: it needs 1 core, but the limit is cpu=500m \
+         (request less, or ask for a higher limit); it is too large for carla: it needs 1 core, but the offer has 0 cores in total"
+    );
+    // Waiting helps if another provider is merely full.
+    survey(&mut harness, &[lender, Provider { name: "carla".into(), ..offering("oci", 4, 0, None) }]);
+    assert!(harness.manager.standing(&ID).unwrap().problem.unwrap().starts_with("no node for containers has 1 core"));
 }
 
 #[test]
