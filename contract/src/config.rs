@@ -31,11 +31,10 @@ kernel::settings! {
 
         // -- relaying --------------------------------------------------------------------------------------
         /// When this node resells capacity, the contract that it sells ends this much earlier than the contract that it
-        /// bought. The margin is limited to a tenth of the time that the buyer has to activate the contract
-        /// (`activate-within`).
+        /// bought. The margin is limited to a tenth of the shortest time that the contract promises, which is usually the
+        /// time that the buyer has to activate it (`activate-within`).
         ///
-        /// Thus the provider's end of a chain never ends first. The margin is at most a tenth of the shortest time
-        /// promised.
+        /// This ensures that the provider's end of a chain never ends first.
         pub nesting_margin: Span,
         /// The part of a request's timeout that a node reselling capacity reserves for its own work and for sending the
         /// response.

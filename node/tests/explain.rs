@@ -8,8 +8,8 @@ use crate::support::{FAST, Pair, borders::TwoDomains, intent, offer, page, pages
 /// Reasons to wait: the lines of an intent, its remedy, and the lines after that change.
 const CASES: [(&str, &str, &str); 9] = [
     ("replicas: 5", "set `replicas` to 4: there is capacity for that many", "replicas: 4"),
-    ("cpu: 8, memory: 64Mi", "set `resources.cpu` to 2 instead of 8: home offers that", "cpu: 2, memory: 64Mi"),
-    ("cpu: 1, memory: 9Gi", "set `resources.memory` to 2Gi instead of 9Gi: home offers that", "cpu: 1, memory: 2Gi"),
+    ("cpu: 8, memory: 64Mi", "request cpu=2 instead of 8: home offers that", "cpu: 2, memory: 64Mi"),
+    ("cpu: 1, memory: 9Gi", "request memory=2Gi instead of 9Gi: home offers that", "cpu: 1, memory: 2Gi"),
     ("price: { max: 0.001 }", "accept a `price` of 0.02EUR/h: home offers that", "price: { max: 0.02 }"),
     ("where: { location: DE }", "leave out `where.location: DE`: home offers that", ""),
     ("where: { tags: [ssd] }", "leave out `where.tags: ssd`: home offers that", ""),

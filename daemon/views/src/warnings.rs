@@ -171,7 +171,8 @@ fn ended_loans(managers: &Managers, now: Time) -> Option<Warning> {
     let intents = managers.orchestrator.waiting(now).filter(|(id, ..)| has_lost_loan(managers, id));
     let names: Vec<_> = intents.map(|(id, ..)| name(managers, &id)).collect();
     let remedy = format!(
-        "ask for a new loan, or download each volume in `tombolo volume list` with `tombolo volume export {}/VOLUME FILE`",
+        "unless the lender has deleted the data, ask for a new loan, or download each volume in `tombolo volume list` with \
+         `tombolo volume export {}/VOLUME FILE`",
         names.first()?
     );
     Some(Warning::new(

@@ -41,7 +41,7 @@ pub(crate) const RESULT_RETRIES: u8 = 8;
 /// The same for a slot whose provider has ended the contract: the later ones ask for less.
 pub(crate) const SLOT_RETRIES: u8 = 3;
 
-const LOAN_ENDED: &str = "the loan has ended. You can still download the data with `tombolo volume export`";
+const LOAN_ENDED: &str = "the loan has ended. Unless the lender has deleted the data, you can still download it with `tombolo volume export`";
 
 impl Replica {
     /// Returns whether it has persistent volumes: it declares some, or its provider has reported those of its image.

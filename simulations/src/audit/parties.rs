@@ -190,7 +190,7 @@ impl Parties {
                 ("its backing contract", "the resold contract")
             };
             let detail = format!(
-                "resold contract {} and the contract that backs it must end together, but \
+                "resold contract {} and its backing contract must end together, but \
                      {ended} has ended and {remaining} is live",
                 front.id
             );
@@ -199,7 +199,7 @@ impl Parties {
         // The two ends are by different clocks.
         let outlasts = back.is_some_and(|back| back.end < front.end || back.away < front.away);
         if is_live && outlasts && !self.clocks_off {
-            return failed("nesting", node, format!("contract {} ends after the contract that backs it", front.id));
+            return failed("nesting", node, format!("contract {} ends after its backing contract", front.id));
         }
         Ok(())
     }

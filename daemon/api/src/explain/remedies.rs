@@ -232,7 +232,7 @@ fn relax(
         Filter::Amount(resource, Bounds::AtLeast(wanted)) if *resource != Resource::Pods => {
             let has = share(*resource, flavour.available.of(*resource), count);
             let relaxed = Filter::Amount(*resource, Bounds::AtLeast(has));
-            let text = format!("set `resources.{resource}` to {has} instead of {wanted}");
+            let text = format!("request {resource}={has} instead of {wanted}");
             (has > Quantity::ZERO).then(|| (Some(relaxed), text, wanted.saturating_sub(has).nanos()))
         }
         Filter::Latency(Bounds::AtMost(wanted)) => match round_trip_ms.or(flavour.properties.latency_ms) {

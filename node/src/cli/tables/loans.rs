@@ -13,7 +13,7 @@ use crate::{
 pub(crate) const LOANS: Table<LoanStatus> = Table {
     path: "/v1/loans",
     empty: EmptyTable {
-        text: "there are no loans or open invitations",
+        text: "this domain isn't lending to anyone, and has no open invitations",
         remedy: Some("tombolo lend"),
         kept: EntriesAt::SupernodesOnly,
     },
