@@ -10,8 +10,9 @@ names such as `../tmp` free for its own files.
 from pathlib import Path
 from shlex import quote
 
-from . import command
-from .locations import BUNDLE, Locations
+from . import command, layout
+from .layout import BUNDLE
+from .locations import Locations
 from .results import ARCHIVE
 from .steps import Step, Workflow, needs_snakemake, outputs
 from .survey import REPORT
@@ -23,9 +24,12 @@ for tool in tar stat find touch sed; do
     command -v $tool >/dev/null || {{ echo "the image has no $tool: install it there" >&2; exit 127; }}
 done
 # An interrupted step starts afresh.
-[ ! -d smk-work ] || find smk-work/ -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +
-rm -rf smk-work smk-before not-sent smk-changes {changes} {archive}
+for area in smk-work smk-linked/*; do
+    [ ! -d "$area" ] || find "$area/" -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +
+done
+rm -rf smk-work smk-linked smk-before not-sent smk-changes {changes} {archive}
 : >{report}
+mkdir smk-linked
 # Programs move temporary files into the working folder, so these should be on the same file system.
 rm -rf /.smk-aside smk-aside
 if mkdir /.smk-aside 2>/dev/null; then ln -s /.smk-aside smk-aside; else mkdir smk-aside; fi
@@ -33,10 +37,7 @@ mkdir -m 1777 smk-aside/tmp smk-aside/unlisted
 TMPDIR=$(cd -P smk-aside/tmp && pwd)
 export TMPDIR TMP="$TMPDIR" TEMPDIR="$TMPDIR" TEMP="$TMPDIR"
 [ -w "${{XDG_CACHE_HOME:-$HOME}}" ] || export XDG_CACHE_HOME="$TMPDIR"
-{enter}
-put() {{ ln "$1" "$2" 2>/dev/null || cp -p "$1" "$2"; }}
 {unpack}
-{twins}
 {precommand}
 status=0
 {run} || status=$?
@@ -55,28 +56,15 @@ exit $status
 """
 
 
-def write(
-    folder: Path, step: Step, workflow: Workflow, inputs: list[Path], leftovers: set[Path], locations: Locations
-) -> None:
-    (folder / "smk-files").mkdir(parents=True)
-    folders = {Path(it).parent for it in (*inputs, *outputs(step), *step.log)} | set(filter(Path.is_dir, inputs))
-    unpack = [f"mkdir -p {literal(it)}" for it in sorted(folders)]
-    for number, file in enumerate(filter(Path.is_file, inputs)):
-        (folder / f"smk-files/{number}").symlink_to(file.resolve())
-        if file in leftovers:
-            # The original must survive an interruption, and an old index must not look newer than its data.
-            unpack.append(f"cp {BUNDLE}/smk-files/{number} {literal(file)}; touch -t 200001010000 {literal(file)}")
-        else:
-            unpack.append(f"put {BUNDLE}/smk-files/{number} {literal(file)}")
+def write(folder: Path, step: Step, workflow: Workflow, locations: Locations, leftovers: set[Path]) -> None:
+    folder.mkdir(parents=True)
     script = TEMPLATE.format(
         bundle=BUNDLE,
-        enter=locations.enter(),
-        twins=locations.create_twins(),
         archive=ARCHIVE,
         changes=CHANGES,
         report=REPORT,
         keep_incomplete="true" if workflow.execution_settings.keep_incomplete else "false",
-        unpack="\n".join(unpack),
+        unpack=layout.write(folder, locations, leftovers),
         precommand=workflow.remote_execution_settings.precommand or "",
         run=command.in_snakemake(step, workflow, folder) if needs_snakemake(step) else command.in_shell(step, folder),
         outputs=" ".join(map(literal, outputs(step))),

@@ -99,8 +99,8 @@ def listings(findings: Findings) -> tuple[str, str]:
 def about(findings: Findings, changes: Changes, kept: Path) -> Iterator[str]:
     if findings.missing:
         yield (
-            f"some of your folders have other paths at the provider ({some(findings.missing)}), because the image has files there "
-            "or its user can't create them: make sure that the step neither reads nor writes absolute paths"
+            f"some of your files or folders have other paths at the provider ({some(findings.missing)}), usually because the image "
+            "has files there or its user can't create them: make sure that the step neither reads nor writes absolute paths"
         )
     if changes.unsafe:
         yield f"undeclared files that could run as code ({some(changes.unsafe)}) are in {kept}: check and move them"

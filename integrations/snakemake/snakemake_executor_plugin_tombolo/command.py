@@ -12,7 +12,8 @@ from snakemake.io import is_flagged
 from snakemake.shell import shell
 
 from . import checkpoints, remote
-from .locations import BUNDLE, working_folder_names
+from .layout import BUNDLE
+from .locations import working_folder_names
 from .steps import Step, Workflow, members
 
 # Snakemake sets NAME_NUM_THREADS for these libraries.

@@ -72,7 +72,7 @@ class Executor(AbstractExecutor):
         own = leftovers.read()
         files += sorted(own)
         locations = Locations(files, steps.products(step))
-        bundle.write(job.bundle, step, self.workflow, files, own, locations)
+        bundle.write(job.bundle, step, self.workflow, locations, own)
         arguments = options.for_step(step, self.workflow, sum(it.stat().st_size for it in files))
         self.workflow.async_run(step.remove_existing_output())
         survey = Survey(step, files, leftovers, locations)
@@ -103,7 +103,6 @@ class Executor(AbstractExecutor):
         changes = undeclared.receive(job.folder, survey.inputs, survey.folders, survey.leftovers, job.kept)
         for caution in cautions.about(findings, changes, job.kept):
             self.warn(step, caution)
-        changes.edited |= findings.gone & survey.locations.twins.keys()
         if changes.edited:
             copies = f"; the changed files are in {job.kept}" if changes.edited & changes.written else ""
             problems.append(
@@ -116,15 +115,16 @@ class Executor(AbstractExecutor):
                 f"({some(changes.conflicting)}): move them away if they are old, give each step its own file in "
                 f"`output:` or `log:`, or {steps.RUN_LOCALLY}; its versions are in {job.kept}"
             )
-        if changes.links:
+        if links := changes.links - changes.edited:
             problems.append(
-                f"links to folders or to files that weren't sent can't come back ({some(changes.links)}): "
+                f"links to folders or to files that weren't sent can't come back ({some(links)}): "
                 f"delete them at the end of the step, or {steps.RUN_LOCALLY}"
             )
         if used := survey.used(findings, changes):
+            link = "link them into the working folder and " if any(it.is_absolute() for it in used) else ""
             problems.append(
                 f"the step has tried to use files that weren't sent ({some(used)}): "
-                "add them to `input:` and to the `output:` of any rule that creates them, use --tombolo-send, "
+                f"{link}add them to `input:` and to the `output:` of any rule that creates them, use --tombolo-send, "
                 "or move them away if they are left over from an earlier run"
             )
         results.receive(job.folder, step, not problems, self.workflow.execution_settings.keep_incomplete)

@@ -1,99 +1,147 @@
-"""Gives a step's files the absolute paths that they have on the user's machine.
+"""Works out where a step's files and symbolic links belong in its container.
 
-Sample sheets and scripts often name files that way. The working folder therefore has its usual path in the container.
-An input that is linked into it from elsewhere has a *twin*, a hard link at its real path.
+Sample sheets name files by their absolute paths, and many programs resolve links. So the container mirrors the user's
+machine: each file is at its real path, and each link that leads to it is a link there too.
 """
 
 import os
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from pathlib import Path
-from shlex import quote
 
-# The folder in which Tombolo starts a job, with the files of the bundle.
-BUNDLE = "/job/work"
 # These belong to the image, or all users share them.
 SYSTEM_PATHS = re.compile(r"/(bin|dev|etc|lib|lib64|proc|sbin|sys|usr)(/.*)?|/(opt|run|var)?|(/var)?/tmp")
-# Starts a line of the step's report about a path that couldn't be created.
-MISSING = "missing"
+
+
+@dataclass(frozen=True, order=True)
+class Area:
+    """The working folder, or a folder that is linked into it from elsewhere. Changes in these folders come back."""
+
+    # Relative to the working folder.
+    name: Path
+    real: Path
+
+
+@dataclass(frozen=True, order=True)
+class Place:
+    """Identifies a file or folder, even if several links lead to it."""
+
+    area: Area
+    relative: Path = Path()
+
+    @property
+    def name(self) -> Path:
+        return self.area.name / self.relative
+
+    def lineage(self) -> Iterator["Place"]:
+        """Yields this place, and the folders of its area that contain it."""
+        return (Place(self.area, it) for it in (self.relative, *self.relative.parents))
+
+
+@dataclass(frozen=True)
+class Link:
+    text: Path
+    # A file that is in no area has only its real path.
+    target: Place | Path
 
 
 class Locations:
-    def __init__(self, inputs: Iterable[Path], products: Iterable[Path]) -> None:
+    def __init__(self, inputs: list[Path], products: set[Path]) -> None:
         self.names = [Path(it) for it in working_folder_names()]
-        self.twins = {twin: path for path in sorted(inputs) for twin in real_paths(path) if not self.is_inside(twin)}
-        self.folders = {twin if path.is_dir() else twin.parent for twin, path in self.twins.items()}
-        # Like those of the working folder, their other entries get stand-ins.
-        own = {it for it in self.folders if not SYSTEM_PATHS.fullmatch(str(it))}
-        between = {it for folder in own for it in folder.parents if not own.isdisjoint(it.parents)}
-        self.watched = own | between
-        # These don't exist yet, so they get symbolic links.
-        self.products = {it.resolve(): it for it in products if it.resolve().parent in self.watched}
+        folders = {Path(), *(it for path in (*inputs, *products) for it in path.parents), *filter(Path.is_dir, inputs)}
+        self.areas = [Area(Path(), self.names[0]), *linked_areas(folders)]
+        self.roots = {it.real: it for it in self.areas}
+        self.folders: set[Place] = set()
+        # The input that provides each file.
+        self.files: dict[Place, Path] = {}
+        self.links: dict[Place, Link] = {}
+        # Other names for a link's target, for when that link leads through further links outside the areas.
+        self.aliases: dict[Path, Place | Path] = {}
+        # Links to a folder that contains the working folder. They become ordinary folders.
+        self.flattened: set[Path] = set()
+        for path in sorted({*folders, *inputs}):
+            self.add(path, is_folder=path in folders)
+        self.aliases = {name: it for name, it in self.aliases.items() if self.aliases.keys().isdisjoint(name.parents)}
+
+        targets = [it.target for it in self.links.values()]
+        self.outside_files = {it for it in targets if isinstance(it, Path)}
+        self.outside_files |= {name for name, it in self.aliases.items() if it not in self.folders}
+        self.outside_folders = {*(it.real for it in self.areas[1:]), *(self.aliases.keys() - self.outside_files)}
+        self.watched = watched_folders(self.outside_files, self.outside_folders)
+
+    def add(self, path: Path, *, is_folder: bool) -> None:
+        real = path.resolve()
+        place, found = self.place(path), self.find(real)
+        if is_folder:
+            self.folders.update((found or place).lineage())
+        elif found:
+            self.folders.update(it for it in found.lineage() if it != found)
+            self.files[found] = path
+        if is_folder and not found:
+            self.flattened.add(path)
+        elif found != place:
+            text = path.readlink() if path.is_symlink() else real
+            self.links[place] = Link(text, found or real)
+            named = Path(os.path.normpath(path.parent.resolve() / text))
+            if named != real and named.resolve() == real and not self.is_inside(named):
+                self.aliases[named] = found or real
+
+    def find(self, real: Path) -> Place | None:
+        root = next((it for it in (real, *real.parents) if it in self.roots), None)
+        return Place(self.roots[root], real.relative_to(root)) if root else None
+
+    def place(self, path: Path) -> Place:
+        """If the path itself is a link, this returns the place of the link instead of its target."""
+        folder = self.find(path.parent.resolve()) or self.place(path.parent)
+        return Place(folder.area, folder.relative / path.name)
+
+    def input_names(self, inputs: Iterable[Path]) -> set[Path]:
+        """Returns the names under which the step's changes to its inputs are reported."""
+        names = {(self.find(it.resolve()) or self.place(it)).name for it in inputs}
+        return names | {place.name for place, it in self.links.items() if it.target not in self.folders}
+
+    def folder_links(self) -> set[Path]:
+        places = {place for place, it in self.links.items() if it.target in self.folders}
+        return {it.name for it in (*places, *filter(None, map(self.find, self.names[1:])))}
 
     def is_inside(self, path: Path) -> bool:
-        return any(map(path.is_relative_to, self.names))
+        return self.find(path) is not None or any(map(path.is_relative_to, self.names))
 
     def covers(self, path: Path) -> bool:
         """Returns whether a step either finds a path, or fails if it uses it."""
         is_neighbour = path.parent in self.watched and not path.name.startswith(".")
-        return self.is_inside(path) or path in self.twins or path in self.watched or is_neighbour
+        is_sent = path in self.outside_files or not self.outside_folders.isdisjoint((path, *path.parents))
+        return self.is_inside(path) or is_sent or path in self.watched or is_neighbour
 
     def neighbours(self) -> set[Path]:
-        """Returns the entries beside the twins. Hidden ones are left out, because the folder may be the image's home."""
-        present = {it for path in (*self.twins, *self.products, *self.names) for it in (path, *path.parents)}
+        """Returns the unsent entries of the watched folders. Hidden ones are left out, because a folder may be the image's home."""
+        sent = (*self.outside_files, *self.outside_folders, *self.names)
+        present = {it for path in sent for it in (path, *path.parents)}
         entries = (it for folder in self.watched for it in children(folder))
         return {it for it in entries if it not in present and not it.name.startswith(".")}
 
-    def enter(self) -> str:
-        """Returns commands that create the working folder, enter it, and make `smk-work` lead to it."""
-        real, *links = (quote(str(it)) for it in self.names)
-        # Programs can't be started from /dev/shm.
-        is_possible = "false" if self.names[0].is_relative_to("/dev") else "true"
-        lines = [
-            f'if {is_possible} && mkdir -p {real} 2>/dev/null && [ -w {real} ] && [ -z "$(ls -A {real})" ]; then',
-            f"    ln -s {real} smk-work",
-            f"else mkdir smk-work; {report(Path.cwd())}; fi",
-            "cd -P smk-work",
-        ]
-        for name, link in zip(self.names[1:], links, strict=True):
-            create = f'mkdir -p {quote(str(name.parent))} && [ ! -e {link} ] && ln -s "$PWD" {link}'
-            lines.append(
-                f"if {{ [ {link} -ef . ] || {{ {create}; }}; }} 2>/dev/null; then cd {link}; else {report(name)}; fi"
-            )
-        return "\n".join(lines)
 
-    def create_twins(self) -> str:
-        """Returns commands for the unpacked working folder."""
-        lines = ['twin() { ln "$1" "$2" || { [ ! -e "$2" ] && cp -p "$1" "$2"; } || cmp -s "$1" "$2"; } 2>/dev/null']
-        lines += [f"mkdir -p {quote(str(it))} 2>/dev/null || {report(it)}" for it in sorted(self.folders)]
-        for twin, path in self.twins.items():
-            if path.is_file():
-                lines.append(f"twin {quote(f'./{path}')} {quote(str(twin))} || {report(twin.parent)}")
-        for real, path in self.products.items():
-            link = quote(str(real))
-            lines.append(
-                f'[ -L {link} ] || ln -s "$PWD"/{quote(str(path))} {link} 2>/dev/null || {report(real.parent)}'
-            )
-        return "\n".join(lines)
+def linked_areas(folders: set[Path]) -> list[Area]:
+    """A folder that is inside another linked folder belongs to that one's area."""
+    here, names = Path.cwd(), dict[Path, Path]()
+    for folder in sorted(folders):
+        real = folder.resolve()
+        if not real.is_relative_to(here) and not here.is_relative_to(real):
+            names.setdefault(real, folder)
+    return [Area(name, real) for real, name in names.items() if names.keys().isdisjoint(real.parents)]
 
 
-def report(path: Path) -> str:
-    return f"printf '%s\\n' {quote(f'{MISSING} {path}')} >>{BUNDLE}/smk-survey"
+def watched_folders(files: set[Path], folders: set[Path]) -> set[Path]:
+    """Returns the folders of files that are linked one by one, and those between them. These get stand-ins too."""
+    own = {it.parent for it in files if not SYSTEM_PATHS.fullmatch(str(it.parent))}
+    return own | {it for folder in own | folders for it in folder.parents if not own.isdisjoint(it.parents)}
 
 
 def working_folder_names() -> list[str]:
     """Returns its real path, and any other by which the user's shell knows it."""
     names = (os.getcwd(), os.path.abspath(os.environ.get("PWD", ".")))
     return [it for it in dict.fromkeys(names) if os.path.realpath(it) == os.getcwd()]
-
-
-def real_paths(path: Path) -> Iterator[Path]:
-    """Yields the path without any links, and the paths that the links on the way name."""
-    yield path.resolve()
-    for link in filter(Path.is_symlink, (path, *path.parents)):
-        named = Path(os.path.normpath(link.parent.resolve() / link.readlink()), path.relative_to(link))
-        if named.exists() and named.samefile(path):
-            yield named
 
 
 def children(folder: Path) -> list[Path]:

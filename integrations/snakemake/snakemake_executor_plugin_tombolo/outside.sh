@@ -1,10 +1,11 @@
 # shellcheck shell=sh
 # shellcheck disable=SC3012 # POSIX has had this comparison since 2024, and shells for much longer.
-# Collects the files that a step has written outside its working folder. It runs in the bundle's folder.
+# Collects the files that a step has written outside its working folder and the linked folders.
+# It runs in the bundle's folder.
 set -e
 newline='
 '
-twins=$(cat twins)$newline
+sent=$(cat sent-outside)$newline
 
 is_software() {
     case $1 in
@@ -13,13 +14,9 @@ is_software() {
     esac
 }
 
-# Creating another hard link to an input updates its twin's ctime, although the contents are unchanged.
-is_twin() {
-    case $twins in *"$newline$1$newline"*) [ "$(stat -c %h "$1")" -gt 1 ] ;; *) return 1 ;; esac
-}
-
 collect() {
-    [ ! -f "$1" ] || ! is_twin "$1" || return 0
+    # survey.sh notices changes to these files, through the links that lead to them.
+    case $sent in *"$newline$1$newline"*) return 0 ;; esac
     # A stand-in may have been created in the same tick of the clock as smk-started.
     [ ! -L "$1" ] || case $(readlink "$1") in "$PWD"/not-sent/*) return 0 ;; esac
     if is_software "$1/" || [ -L "$1" ] || [ ! -r "$1" ]; then kind=discarded; else kind=outside; fi
@@ -34,8 +31,10 @@ collect() {
 
 if [ $# = 0 ]; then
     set -- -name .cache -o -name __pycache__ -o -type s -o -type p
-    work=$(cd -P smk-work && pwd | sed 's/[][*?\\]/\\&/g')
-    for path in "$work" /.smk-aside /proc /sys /dev /run /var/cache '/tmp/hsperfdata_*' /etc/hosts /.tombolo /job/output/stdout /job/output/stderr \
+    for area in smk-work smk-linked/*; do
+        [ ! -d "$area" ] || set -- "$@" -o -path "$(cd -P "$area" && pwd | sed 's/[][*?\\]/\\&/g')"
+    done
+    for path in /.smk-aside /proc /sys /dev /run /var/cache '/tmp/hsperfdata_*' /etc/hosts /.tombolo /job/output/stdout /job/output/stderr \
         /job/unfinished "$PWD/smk-*" "$PWD/not-sent"; do
         set -- "$@" -o -path "$path"
     done

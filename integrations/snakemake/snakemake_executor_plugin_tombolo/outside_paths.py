@@ -28,7 +28,7 @@ def heads(files: Iterable[Path]) -> Iterator[str]:
 def find(texts: Iterable[str], locations: Locations, *, is_data: bool) -> set[str]:
     """Returns paths outside the working folder. Data is full of links and other machines' paths, which often start like ours."""
     # A path usually ends at a space or a colon, but not in the name of a folder that the step gets, or of its copy.
-    known = [*locations.names, *locations.folders]
+    known = [*locations.names, *locations.outside_folders, *(it.parent for it in locations.outside_files)]
     known += [it for name in locations.names for it in children(name.parent) if it.name.startswith(name.name)]
     unusual = {str(it) for it in known if not re.fullmatch(REST, str(it))}
     beginnings = "|".join([*map(re.escape, sorted(unusual, reverse=True)), FIRST_NAME])

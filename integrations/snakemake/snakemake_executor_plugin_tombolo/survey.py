@@ -16,7 +16,8 @@ from pathlib import Path
 from shlex import quote
 
 from . import undeclared
-from .locations import BUNDLE, MISSING, Locations, children
+from .layout import BUNDLE
+from .locations import Locations, children
 from .steps import Step, members, products
 
 REPORT = "smk-survey"
@@ -45,21 +46,21 @@ class Survey:
     def __init__(self, step: Step, inputs: list[Path], leftovers: undeclared.Leftovers, locations: Locations) -> None:
         self.locations = locations
         self.leftovers = leftovers
-        self.products = products(step)
-        self.inputs = set(inputs)
-        self.folders = {Path(), *(folder for path in (*inputs, *self.products) for folder in path.parents)}
-        self.folders.update(filter(Path.is_dir, inputs))
+        self.products = {locations.place(it).name for it in products(step)}
+        self.inputs = locations.input_names(inputs)
+        self.links = locations.folder_links()
+        self.folders = {it for folder in locations.folders for it in (folder.name, *folder.name.parents)}
         with undeclared.LOCK:
-            self.unsent = {it for folder in self.folders for it in self.unsent_in(folder)}
+            self.unsent = {it for folder in locations.folders for it in self.unsent_in(folder.name)}
         self.empty = set(filter(is_empty_folder, self.unsent))
         self.neighbours = locations.neighbours()
-        self.partial = {it.parent for it in (self.unsent - self.empty) | self.neighbours | locations.products.keys()}
+        self.partial = {it.parent for it in (self.unsent - self.empty) | self.neighbours}
         # Snakemake follows every link while it sets up a full shadow.
         self.possible = all(it.rule.shadow_depth != "full" for it in members(step))
 
     def unsent_in(self, folder: Path) -> Iterator[Path]:
         for path in children(folder):
-            is_sent = path in self.inputs or path in self.folders
+            is_sent = path in self.inputs or path in self.folders or path in self.links
             if is_sent or path.name in BOOKKEEPING or not self.products.isdisjoint((path, *path.parents)):
                 continue
             # Later steps must be able to add to a folder that an earlier one has created.
@@ -71,14 +72,18 @@ class Survey:
     def write(self, bundle: Path) -> None:
         for script in ("survey.sh", "outside.sh"):
             shutil.copy(Path(__file__).with_name(script), bundle)
-        names = "|".join(quote(f"./{it}") for it in self.products) or "''"
+        names = "|".join(quote(f"./{it}") for it in self.products | self.links) or "''"
         function = f"is_declared() {{ case $1 in {names}) true ;; *) false ;; esac; }}\n"
         folders = " ".join(quote(os.path.join(".", it)) for it in (*self.partial, UNLISTED))
         function += f'with_partial_folders() {{ "$@" {folders}; }}\n'
         folders = " ".join(quote(str(it)) for it in self.locations.watched)
-        function += f'find_beside_twins() {{ find . {folders} -maxdepth 1 -path "/*" "$@"; }}\n'
+        function += f'find_neighbours() {{ find . {folders} -maxdepth 1 -path "/*" "$@"; }}\n'
+        areas = [".", *(quote(f"./{it.name}") for it in self.locations.areas[1:])]
+        function += f'for_areas() {{ for area in {" ".join(areas)}; do "$@" "$area"; done; }}\n'
+        function += f'find_in_areas() {{ find {"/ ".join(areas)}/ "$@"; }}\n'
         (bundle / "declared.sh").write_text(function, errors="surrogateescape")
-        (bundle / "twins").write_bytes(b"".join(b"\n%b\n" % bytes(it) for it in self.locations.twins))
+        outside = {*self.locations.outside_files, *self.locations.aliases, *self.locations.names[1:]}
+        (bundle / "sent-outside").write_bytes(b"".join(b"\n%b\n" % bytes(it) for it in outside))
         paths = [*sorted(self.unsent), PROBE, *sorted(self.neighbours)] if self.possible else []
         targets = {it: None if it in self.empty else f"{BUNDLE}/not-sent/{number}" for number, it in enumerate(paths)}
         write_stand_ins(bundle, targets)
@@ -88,7 +93,7 @@ class Survey:
         first, ended, second = os.fsdecode(report.read_bytes() if report.exists() else b"").partition("\nafter\n")
         before, after = access_times(first if ended else ""), access_times(second)
         followed = {it for it in before.keys() & after.keys() if before[it] != after[it]}
-        missing = set(re.findall(rf"^{MISSING} (.+)", first, re.MULTILINE))
+        missing = set(re.findall(r"^missing (.+)", first, re.MULTILINE))
         listed = followed & self.partial
         unsure = {it for it in listed if UNLISTED in followed and after[it] >= after[UNLISTED] - WALK_TIME}
         return Findings(
@@ -120,7 +125,9 @@ def write_stand_ins(bundle: Path, targets: dict[Path, str | None]) -> None:
 
 
 def access_times(text: str) -> dict[Path, int]:
-    return {Path(name): int(time) for time, name in re.findall(r"^(\d+) (\.?/.+)", text, re.MULTILINE)}
+    """A linked folder appears twice, as a link and as a folder. Only the time of the folder matters."""
+    lines = re.findall(r"^(\d+) (folder|link) (\.?/.+)", text, re.MULTILINE)
+    return {Path(name): int(time) for wanted in ("link", "folder") for time, kind, name in lines if kind == wanted}
 
 
 def is_empty_folder(path: Path) -> bool:

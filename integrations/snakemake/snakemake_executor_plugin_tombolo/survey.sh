@@ -1,5 +1,6 @@
 # shellcheck shell=sh
-# Records the working folder `before` and `after` a step for survey.py, and collects its `changes` for undeclared.py.
+# Records the working folder and the linked folders `before` and `after` a step for survey.py,
+# and collects the step's `changes` for undeclared.py.
 set -e
 bundle=${0%/*}
 
@@ -15,14 +16,11 @@ exists() { [ -L "$1" ] || [ -e "$1" ]; }
 is_folder() { [ ! -L "$1" ] && [ -d "$1" ]; }
 version() { stat -L -c '%a %i %s %y' "$1"; }
 with_links() {
-    find . -type l -exec "$@" {} + || true
-    find_beside_twins -type l -exec "$@" {} + || true
+    find_in_areas -type l -exec "$@" {} + || true
+    find_neighbours -type l -exec "$@" {} + || true
 } 2>/dev/null
-list_files() {
-    with_links stat -c '%X %n'
-    find_beside_twins -type f -exec stat -c '%X %n' {} + || true
-} >>"$bundle/smk-survey" 2>/dev/null
-list_folders() { with_partial_folders stat -c '%X %n' >>"$bundle/smk-survey" 2>/dev/null || true; }
+list_links() { with_links stat -c '%X link %n' >>"$bundle/smk-survey"; }
+list_folders() { with_partial_folders stat -L -c '%X folder %n' >>"$bundle/smk-survey" 2>/dev/null || true; }
 
 # stand_in PATH [TARGET]: creates a link, or else a folder, unless the name is taken.
 stand_in() {
@@ -31,10 +29,14 @@ stand_in() {
     if [ $# = 2 ]; then ln -s "$2" "$1"; else mkdir "$1"; fi || true
 } 2>/dev/null
 
+remember_folder() {
+    mkdir -p "$bundle/smk-before/$1"
+    each remember "$1"
+}
+
 remember() {
     if is_folder "$1"; then
-        mkdir "$bundle/smk-before/$1"
-        each remember "$1"
+        remember_folder "$1"
     else
         if [ -f "$1" ]; then version "$1"; else echo; fi >"$bundle/smk-before/$1"
     fi
@@ -79,9 +81,9 @@ before)
         . "$bundle/stand-ins.sh"
     fi
     mkdir "$bundle/smk-before" "$bundle/not-sent"
-    each remember .
+    for_areas remember_folder
     with_links touch -h -t 200001010000
-    list_files
+    list_links
     with_partial_folders touch -t 200001010000 2>/dev/null || true
     list_folders
     # Its change time is exact. Its modification time is earlier, because `find -cnewer` skips equal times.
@@ -93,15 +95,15 @@ after)
     [ -e .snakemake/probe ] || true
     echo after >>"$bundle/smk-survey"
     list_folders
-    list_files
+    list_links
     ;;
 changes)
     set -- written deleted links modes outside discarded
     for kind; do mkdir -p "$bundle/smk-changes/$kind"; done
     if [ -d "$bundle/smk-before" ]; then
-        each collect_written .
+        for_areas each collect_written
         cd "$bundle/smk-before"
-        each collect_deleted .
+        for_areas each collect_deleted
         (cd "$bundle" && sh outside.sh)
     fi
     cd "$bundle/smk-changes"

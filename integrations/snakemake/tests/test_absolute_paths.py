@@ -156,7 +156,7 @@ def test_an_unsent_folder_between_linked_inputs_is_noticed(node, reads):
         (reads / "runs" / run).mkdir(parents=True)
         (reads / "runs" / run / "x").touch()
     rule("input: 'reads/a.bam', 'reads/runs/1/x'", "output: 'out'", TOOLS, f"""shell: 'cat "{reads}"/runs/*/x >out'""")
-    assert f"weren't sent ('{reads}/runs/2')" in failure()
+    assert "weren't sent ('reads/runs/2')" in failure()
 
 
 def test_an_entry_that_exists_already_does_not_hide_later_unsent_files(node):
@@ -165,11 +165,11 @@ def test_an_entry_that_exists_already_does_not_hide_later_unsent_files(node):
     assert "weren't sent ('data')" in failure("--precommand=touch a-note")
 
 
-@pytest.mark.parametrize("name, problem", [("b.bam", "weren't sent"), ("a.bam", "changed or deleted its input")])
+@pytest.mark.parametrize("name, problem", [("b.bam", "weren't sent ('{}/b.bam')"), ("a.bam", "its input ('a.bam')")])
 def test_deleting_a_file_by_its_real_path_is_noticed(node, reads, name, problem):
     Path("a.bam").symlink_to(reads / "a.bam")
     rule("input: 'a.bam'", "output: touch('out')", TOOLS, f"""shell: 'rm -f "{reads}/{name}"'""")
-    assert f"{problem} ('{reads}/{name}')" in failure()
+    assert problem.format(reads) in failure()
 
 
 def test_paths_that_only_seem_to_be_sent_cause_a_warning(node, folder, reads):

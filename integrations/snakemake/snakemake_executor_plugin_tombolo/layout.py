@@ -1,0 +1,66 @@
+"""Writes the commands that put a step's files and links where `Locations` wants them."""
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from shlex import quote
+
+from .locations import Locations, Place
+
+# The folder in which Tombolo starts a job, with the files of the bundle.
+BUNDLE = "/job/work"
+
+
+def write(bundle: Path, locations: Locations, leftovers: set[Path]) -> str:
+    """Adds the files to the bundle. Returns commands that unpack them, and then enter the working folder."""
+    shutil.copy(Path(__file__).with_name("layout.sh"), bundle)
+    (bundle / "smk-files").mkdir()
+    return "\n".join([". ./layout.sh", *Layout(bundle, locations).commands(leftovers)])
+
+
+class Layout:
+    def __init__(self, bundle: Path, locations: Locations) -> None:
+        self.bundle = bundle
+        self.locations = locations
+        self.numbers = {area: number for number, area in enumerate(locations.areas)}
+        self.sources: dict[Path, str] = {}
+
+    def commands(self, leftovers: set[Path]) -> Iterator[str]:
+        locations = self.locations
+        for area, number in self.numbers.items():
+            handle = f"smk-linked/{number}" if number else "smk-work"
+            yield f"add_area {handle} {self.word(area.real)}; smk_area{number}=$(cd -P {handle} && pwd)"
+        yield from (f"mkdir -p {self.word(it)}" for it in sorted(locations.folders))
+        yield from (f"missing {self.word(it.absolute())}" for it in sorted(locations.flattened))
+        for place, file in locations.files.items():
+            # The original must survive an interruption, and gzip refuses to work on hard links.
+            yield f"cp -p {self.send(file)} {self.word(place)}"
+            if file in leftovers:
+                # An old index must not look newer than its data.
+                yield f"touch -t 200001010000 {self.word(place)}"
+        home = Place(locations.areas[0])
+        for name, target in (*((it, home) for it in locations.names[1:]), *sorted(locations.aliases.items())):
+            yield f"add_alias {self.word(name)} {self.word(target)}"
+        for place, link in locations.links.items():
+            path, text, destination = map(self.word, (place, link.text, link.target))
+            if isinstance(link.target, Place):
+                yield f"add_link {path} {text} {destination}"
+            else:
+                yield f"add_outside_file {self.send(link.target)} {destination} {path} {text}"
+        yield "cd -P smk-work"
+        yield from (f"[ ! {it} -ef . ] || cd {it}" for it in map(self.word, locations.names[1:]))
+
+    def send(self, file: Path) -> str:
+        """Returns the name of a file in the bundle, which has only one copy of it."""
+        real = file.resolve()
+        if real not in self.sources:
+            self.sources[real] = f"smk-files/{len(self.sources)}"
+            (self.bundle / self.sources[real]).symlink_to(real)
+        return self.sources[real]
+
+    def word(self, location: Place | Path) -> str:
+        """Returns a path as a word for the shell."""
+        if isinstance(location, Path):
+            return quote(str(location))
+        rest = quote(f"/{location.relative}") if location.relative.parts else ""
+        return f'"$smk_area{self.numbers[location.area]}"{rest}'
