@@ -27,7 +27,7 @@ done
 for area in smk-work smk-linked/*; do
     [ ! -d "$area" ] || find "$area/" -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +
 done
-rm -rf smk-work smk-linked smk-before not-sent smk-changes {changes} {archive}
+rm -rf smk-work smk-linked smk-displaced smk-before not-sent smk-changes {changes} {archive}
 : >{report}
 mkdir smk-linked
 # Programs move temporary files into the working folder, so these should be on the same file system.

@@ -103,6 +103,7 @@ class Executor(AbstractExecutor):
         changes = undeclared.receive(job.folder, survey.inputs, survey.folders, survey.leftovers, job.kept)
         for caution in cautions.about(findings, changes, job.kept):
             self.warn(step, caution)
+        changes.edited |= findings.replaced & (survey.links - survey.products)
         if changes.edited:
             copies = f"; the changed files are in {job.kept}" if changes.edited & changes.written else ""
             problems.append(

@@ -2,6 +2,7 @@
 
 import shutil
 from collections.abc import Iterator
+from itertools import count
 from pathlib import Path
 from shlex import quote
 
@@ -23,10 +24,10 @@ class Layout:
         self.bundle = bundle
         self.locations = locations
         self.numbers = {area: number for number, area in enumerate(locations.areas)}
-        self.sources: dict[Path, str] = {}
+        self.file_numbers = count()
 
     def commands(self, leftovers: set[Path]) -> Iterator[str]:
-        locations = self.locations
+        locations, old_files = self.locations, {it.resolve() for it in leftovers}
         for area, number in self.numbers.items():
             handle = f"smk-linked/{number}" if number else "smk-work"
             yield f"add_area {handle} {self.word(area.real)}; smk_area{number}=$(cd -P {handle} && pwd)"
@@ -35,28 +36,25 @@ class Layout:
         for place, file in locations.files.items():
             # The original must survive an interruption, and gzip refuses to work on hard links.
             yield f"cp -p {self.send(file)} {self.word(place)}"
-            if file in leftovers:
+            if file in old_files:
                 # An old index must not look newer than its data.
                 yield f"touch -t 200001010000 {self.word(place)}"
         home = Place(locations.areas[0])
         for name, target in (*((it, home) for it in locations.names[1:]), *sorted(locations.aliases.items())):
             yield f"add_alias {self.word(name)} {self.word(target)}"
-        for place, link in locations.links.items():
-            path, text, destination = map(self.word, (place, link.text, link.target))
-            if isinstance(link.target, Place):
-                yield f"add_link {path} {text} {destination}"
-            else:
-                yield f"add_outside_file {self.send(link.target)} {destination} {path} {text}"
+        for file in sorted({it.target for it in locations.links.values() if isinstance(it.target, Path)}):
+            yield f"add_outside_file {self.send(file)} {self.word(file)}"
+        # One link may lead through another, so they are only checked once they all exist.
+        yield from (f"ln -s -- {self.word(it.text)} {self.word(place)}" for place, it in locations.links.items())
+        yield from (f"repair_link {self.word(place)} {self.word(it.target)}" for place, it in locations.links.items())
         yield "cd -P smk-work"
         yield from (f"[ ! {it} -ef . ] || cd {it}" for it in map(self.word, locations.names[1:]))
 
     def send(self, file: Path) -> str:
-        """Returns the name of a file in the bundle, which has only one copy of it."""
-        real = file.resolve()
-        if real not in self.sources:
-            self.sources[real] = f"smk-files/{len(self.sources)}"
-            (self.bundle / self.sources[real]).symlink_to(real)
-        return self.sources[real]
+        """Adds a file to the bundle, and returns its name there."""
+        name = f"smk-files/{next(self.file_numbers)}"
+        (self.bundle / name).symlink_to(file)
+        return name
 
     def word(self, location: Place | Path) -> str:
         """Returns a path as a word for the shell."""

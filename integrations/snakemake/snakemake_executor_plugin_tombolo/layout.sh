@@ -20,20 +20,18 @@ add_area() {
     fi
 }
 
-# add_outside_file SOURCE REAL_PATH PLACE TEXT: creates a file and a link to it, or else a copy in the link's place.
+# add_outside_file SOURCE REAL_PATH: creates a file that is in no area, at its real path if possible.
 add_outside_file() {
-    if make_folder "${2%/*}" && { { is_free "$2" && cp -p "$1" "$2"; } || cmp -s "$1" "$2"; } 2>/dev/null; then
-        add_link "$3" "$4" "$2"
-    else
-        cp -p "$1" "$3"
-        missing "$2"
-    fi
+    make_folder "${2%/*}" && { { is_free "$2" && cp -p "$1" "$2"; } || cmp -s "$1" "$2"; } 2>/dev/null && return
+    mkdir -p "smk-displaced${2%/*}"
+    cp -p "$1" "smk-displaced$2"
+    missing "$2"
 }
 
-# add_link PLACE TEXT TARGET: the link keeps its original text if that leads to the target here too.
-add_link() {
-    ln -s -- "$2" "$1"
-    [ "$1" -ef "$3" ] || { rm "$1" && ln -s "$3" "$1"; }
+# repair_link LINK TARGET: points a link straight at its target, unless its original text leads there already.
+repair_link() {
+    [ ! -f "smk-displaced$2" ] || set -- "$1" "$PWD/smk-displaced$2"
+    [ "$1" -ef "$2" ] || { rm "$1" && ln -s "$2" "$1"; }
 }
 
 # add_alias PATH TARGET: creates a link outside the areas.

@@ -49,18 +49,19 @@ class Link:
 class Locations:
     def __init__(self, inputs: list[Path], products: set[Path]) -> None:
         self.names = [Path(it) for it in working_folder_names()]
-        folders = {Path(), *(it for path in (*inputs, *products) for it in path.parents), *filter(Path.is_dir, inputs)}
+        paths = with_folders_and_links([Path(), *inputs, *(it.parent for it in products)])
+        folders = {it for it in paths if not it.is_file()}
         self.areas = [Area(Path(), self.names[0]), *linked_areas(folders)]
         self.roots = {it.real: it for it in self.areas}
         self.folders: set[Place] = set()
-        # The input that provides each file.
+        # The real path of each file.
         self.files: dict[Place, Path] = {}
         self.links: dict[Place, Link] = {}
         # Other names for a link's target, for when that link leads through further links outside the areas.
         self.aliases: dict[Path, Place | Path] = {}
         # Links to a folder that contains the working folder. They become ordinary folders.
         self.flattened: set[Path] = set()
-        for path in sorted({*folders, *inputs}):
+        for path in sorted(paths):
             self.add(path, is_folder=path in folders)
         self.aliases = {name: it for name, it in self.aliases.items() if self.aliases.keys().isdisjoint(name.parents)}
 
@@ -77,7 +78,7 @@ class Locations:
             self.folders.update((found or place).lineage())
         elif found:
             self.folders.update(it for it in found.lineage() if it != found)
-            self.files[found] = path
+            self.files[found] = real
         if is_folder and not found:
             self.flattened.add(path)
         elif found != place:
@@ -119,7 +120,22 @@ class Locations:
         sent = (*self.outside_files, *self.outside_folders, *self.names)
         present = {it for path in sent for it in (path, *path.parents)}
         entries = (it for folder in self.watched for it in children(folder))
-        return {it for it in entries if it not in present and not it.name.startswith(".")}
+        return {it for it in entries if it not in present and not it.name.startswith(".") and it.name != "__pycache__"}
+
+
+def with_folders_and_links(paths: list[Path]) -> set[Path]:
+    """Adds the folders above each path, and the paths in the working folder that its links lead through."""
+    found, waiting = set[Path](), list(paths)
+    while waiting:
+        if (path := waiting.pop()) in found:
+            continue
+        found.add(path)
+        waiting.append(path.parent)
+        if path.is_symlink() and path.exists():
+            named = Path(os.path.relpath(path.parent / path.readlink()))
+            if ".." not in named.parts and named.resolve() == path.resolve():
+                waiting.append(named)
+    return found
 
 
 def linked_areas(folders: set[Path]) -> list[Area]:

@@ -31,13 +31,19 @@ NAMES_SHOWN = 5
 
 
 @dataclass
+class Times:
+    access: int
+    modification: int
+
+
+@dataclass
 class Findings:
     reliable: bool
     followed: set[Path]
     listed: set[Path]
     maybe_listed: set[Path]
-    # The entries that have disappeared.
-    gone: set[Path]
+    # The links that have been deleted or replaced.
+    replaced: set[Path]
     # The absolute paths that couldn't be created.
     missing: set[str]
 
@@ -91,23 +97,28 @@ class Survey:
     def read(self, folder: Path) -> Findings:
         report = folder / REPORT
         first, ended, second = os.fsdecode(report.read_bytes() if report.exists() else b"").partition("\nafter\n")
-        before, after = access_times(first if ended else ""), access_times(second)
-        followed = {it for it in before.keys() & after.keys() if before[it] != after[it]}
         missing = set(re.findall(r"^missing (.+)", first, re.MULTILINE))
-        listed = followed & self.partial
-        unsure = {it for it in listed if UNLISTED in followed and after[it] >= after[UNLISTED] - WALK_TIME}
+        first = first if ended else ""
+        links, old_links = times(second, "link"), times(first, "link")
+        folders, old_folders = times(second, "folder"), times(first, "folder")
+        followed, listed = accessed(old_links, links), accessed(old_folders, folders)
+        unsure = {
+            it for it in listed if UNLISTED in listed and folders[it].access >= folders[UNLISTED].access - WALK_TIME
+        }
         return Findings(
             reliable=PROBE in followed,
             followed=followed & (self.unsent | self.neighbours),
-            listed=listed - unsure,
-            maybe_listed=unsure,
-            gone=before.keys() - after.keys(),
+            listed=(listed & self.partial) - unsure,
+            maybe_listed=unsure & self.partial,
+            replaced={
+                it for it, old in old_links.items() if it not in links or links[it].modification != old.modification
+            },
             missing=missing,
         )
 
     def used(self, findings: Findings, changes: undeclared.Changes) -> set[Path]:
         deleted = {it for it in self.unsent - self.empty if not changes.deleted.isdisjoint((it, *it.parents))}
-        return (findings.followed - changes.written) | deleted | (findings.gone & self.neighbours)
+        return (findings.followed - changes.written) | deleted | (findings.replaced & self.neighbours)
 
 
 def write_stand_ins(bundle: Path, targets: dict[Path, str | None]) -> None:
@@ -124,10 +135,13 @@ def write_stand_ins(bundle: Path, targets: dict[Path, str | None]) -> None:
     (bundle / "stand-ins.sh").write_text("".join(lines), errors="surrogateescape")
 
 
-def access_times(text: str) -> dict[Path, int]:
-    """A linked folder appears twice, as a link and as a folder. Only the time of the folder matters."""
-    lines = re.findall(r"^(\d+) (folder|link) (\.?/.+)", text, re.MULTILINE)
-    return {Path(name): int(time) for wanted in ("link", "folder") for time, kind, name in lines if kind == wanted}
+def times(report: str, kind: str) -> dict[Path, Times]:
+    lines = re.findall(rf"^{kind} (\d+) (\d+) (\.?/.+)", report, re.MULTILINE)
+    return {Path(name): Times(int(access), int(modification)) for access, modification, name in lines}
+
+
+def accessed(before: dict[Path, Times], after: dict[Path, Times]) -> set[Path]:
+    return {it for it in before.keys() & after.keys() if before[it].access != after[it].access}
 
 
 def is_empty_folder(path: Path) -> bool:

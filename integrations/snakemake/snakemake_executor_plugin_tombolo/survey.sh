@@ -19,8 +19,8 @@ with_links() {
     find_in_areas -type l -exec "$@" {} + || true
     find_neighbours -type l -exec "$@" {} + || true
 } 2>/dev/null
-list_links() { with_links stat -c '%X link %n' >>"$bundle/smk-survey"; }
-list_folders() { with_partial_folders stat -L -c '%X folder %n' >>"$bundle/smk-survey" 2>/dev/null || true; }
+list_links() { with_links stat -c 'link %X %Y %n' >>"$bundle/smk-survey"; }
+list_folders() { with_partial_folders stat -L -c 'folder %X %Y %n' >>"$bundle/smk-survey" 2>/dev/null || true; }
 
 # stand_in PATH [TARGET]: creates a link, or else a folder, unless the name is taken.
 stand_in() {

@@ -138,6 +138,8 @@ def is_same(path: Path, new: Path) -> bool:
 def is_unsafe(path: Path) -> bool:
     parts = [it.lower() for it in path.parts]
     is_code = parts[0] in CODE_ROOTS or path.suffix.lower() in CODE_SUFFIXES
+    # These folders may be links, so their files can have other names too.
+    is_code = is_code or any(path.resolve().is_relative_to(Path(it).resolve()) for it in CODE_ROOTS)
     return is_code or parts[0].startswith(".") or not results.TRUSTED_NAMES.isdisjoint(parts)
 
 

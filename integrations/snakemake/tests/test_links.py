@@ -27,11 +27,12 @@ def test_links_are_the_same_as_in_a_local_run(node, folder, store):
     (folder.parent / "shortcut").symlink_to(store)
     (store / "latest").symlink_to("3")
     links = {"data": "../shortcut", "second": store / "2", "first": "data/1/q", "own": "raw/r", "-s": "../single"}
+    links |= {"chain": "-s", "current": "second"}
     for name, target in links.items():
         Path(name).symlink_to(target)
     command = "for it in {input}; do realpath ./$it; readlink ./$it || stat -c %h ./$it; cat ./$it; done >out"
-    inputs = "input: 'data/latest/q', 'second/q', 'first', 'own', '-s'"
-    rule(inputs, "output: 'out'", TOOLS, f"shell: '{command}; readlink data >>out'")
+    inputs = "input: 'data/latest/q', 'second/q', 'first', 'own', '-s', 'chain', 'current/q'"
+    rule(inputs, "output: 'out'", TOOLS, f"shell: '{command}; readlink data >>out; readlink current >>out'")
     run("snakemake", "--cores=1")
     expected = Path("out").read_text()
     assert "warning" not in success("--force")
@@ -73,6 +74,33 @@ def test_replacing_an_input_by_its_real_path_fails(node, store, link, target, na
     rule(f"input: '{name}'", "output: touch('out')", TOOLS, f"""shell: 'sed -i s/1/x/ "{store}/1/q"'""")
     assert f"changed or deleted its input ('{name}')" in failure()
     assert (store / "1/q").read_text() == "1"
+
+
+@pytest.mark.parametrize("command", ["ln -sfn 2 data/latest", "rm data/latest"])
+def test_changing_a_link_that_leads_to_an_input_fails(node, store, command):
+    Path("data").symlink_to(store)
+    (store / "latest").symlink_to("1")
+    rule("input: 'data/latest/q'", "output: touch('out')", TOOLS, f"shell: '{command}'")
+    assert "changed or deleted its input ('data/latest')" in failure()
+
+
+def test_new_files_in_a_linked_folder_of_code_are_kept_aside(node):
+    Path("pipeline/config").mkdir(parents=True)
+    Path("config").symlink_to("pipeline/config")
+    rule("output: touch('out')", TOOLS, "shell: 'touch config/auto.yaml'")
+    assert "could run as code ('pipeline/config/auto.yaml')" in success()
+    assert not Path("config/auto.yaml").exists()
+
+
+def test_a_linked_script_can_import_its_neighbour_after_a_local_run(node, store):
+    Path("scripts").mkdir()
+    (store / "__pycache__").mkdir()
+    for name, text in {"main.py": "import util; print(util.X)", "util.py": "X = 7"}.items():
+        (store / name).write_text(text)
+        Path("scripts", name).symlink_to(store / name)
+    rule("output: 'out'", "shell: 'python scripts/main.py >out'")
+    success()
+    assert Path("out").read_text() == "7\n"
 
 
 def test_linked_data_works_if_the_user_cannot_create_its_real_path(node):
