@@ -14,6 +14,8 @@ pub(super) const TOO_LARGE: &str = "the image is too large for this node";
 pub(super) const OVER_BUDGET: &str = "the image is larger than your storage limit at the provider";
 /// The message for an image that would take the engine's disk below its floor.
 pub(super) const NO_ROOM: &str = "the provider's disk has too little free space for the image";
+/// The message for an image from a library whose files couldn't be read to the end.
+pub(super) const BROKEN_COPY: &str = "the copy of the image was interrupted or damaged";
 /// The message for a container that the engine has created without its GPUs.
 pub(super) const NO_DEVICES: &str = "the node's container engine ignored the request for GPUs";
 /// These work for every kind of submission.
@@ -167,7 +169,10 @@ pub(super) fn is_refused_for_good(error: &Error) -> bool {
 /// Returns the part of an error that is about the workload itself; the rest may describe this machine.
 pub(super) fn public_message(error: &Error) -> String {
     let text = message(error);
-    let known = OF_PROGRAM.into_iter().chain(["not found", TOO_LARGE, NO_DEVICES]).find_map(|start| text.find(start));
+    let known = OF_PROGRAM
+        .into_iter()
+        .chain(["not found", TOO_LARGE, NO_DEVICES, BROKEN_COPY])
+        .find_map(|start| text.find(start));
     let part = known.map(|at| text[at..].chars().take(200).collect());
     part.unwrap_or_else(|| "the provider's container engine refused it".to_owned())
 }

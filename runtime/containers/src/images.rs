@@ -1,6 +1,7 @@
 //! Images: gets them from registries, and removes those that this node has pulled a while after their last use.
 
 mod charges;
+mod claims;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -23,6 +24,7 @@ use futures::future::BoxFuture;
 use rear_proto::pod::Probe;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
+use self::claims::Claims;
 use super::copying::without_digest;
 use super::disk::{Disk, LOOK_INTERVAL};
 use super::errors::{NO_ROOM, OVER_BUDGET, PullFailure, TOO_LARGE, is_missing};
@@ -53,6 +55,7 @@ pub(super) struct Images {
     /// The references that are being pulled, loaded or removed.
     turns: Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
     recent: Mutex<RecentPulls>,
+    claims: Claims,
 }
 
 /// An image that is there.
@@ -94,7 +97,8 @@ impl Images {
         disk.budgets().charges = pulled::charges(&stored);
         let pulled = Mutex::new(stored.into_iter().map(|(image, known)| (listed_name(&image), known)).collect());
         let (limit, is_unsaved) = (AtomicU64::new(DEFAULT_LIMIT), AtomicBool::new(false));
-        Self { docker, disk, limit, pulled, file, is_unsaved, turns: Mutex::default(), recent: Mutex::default() }
+        let (turns, recent, claims) = Default::default();
+        Self { docker, disk, limit, pulled, file, is_unsaved, turns, recent, claims }
     }
 
     /// Counts a workload that uses an image, unless this machine had the image before.
@@ -168,6 +172,17 @@ impl Images {
             }
         }
         Err(refused(NO_ROOM))
+    }
+
+    /// Completes once the disk is too full, and removing unused images doesn't help.
+    async fn shortage(&self) -> Error {
+        loop {
+            self.disk.until(false).await;
+            if let Err(refusal) = self.make_room(1).await {
+                return refusal;
+            }
+            tokio::time::sleep(LOOK_INTERVAL).await;
+        }
     }
 
     /// Returns an image that has just arrived, unless it has taken the last room: its unpacked size is unknown before.
@@ -295,14 +310,17 @@ impl Images {
             return Err(refused(TOO_LARGE));
         }
         // The engine stores the archive before it unpacks it.
-        self.make_room(bytes.saturating_mul(2)).await?;
+        let _claim = self.claims.claim(bytes.saturating_mul(2), |bytes| self.make_room(bytes)).await?;
         let approval = async {
             copied.await;
             logs.note(&format!("unpacking {}", without_digest(reference)));
             // The library's own copy may have taken some of that room.
             self.make_room(bytes).await
         };
-        library_images::load(&self.docker, &name, image, approval).await?;
+        tokio::select! {
+            loaded = library_images::load(&self.docker, &name, image, approval) => loaded?,
+            refusal = self.shortage() => return Err(refusal),
+        }
         let image = self.accept(&name, true, None).await?;
         Ok(Image { bytes: image.bytes.saturating_add(bytes), ..image })
     }
@@ -381,16 +399,9 @@ impl Images {
         // A tag may have moved to a large image.
         let is_watched = is_new || self.disk.spare() > 0;
         // Podman reports no sizes. Engines end a pull when their client leaves.
-        let shortage = async {
-            loop {
-                self.disk.until(false).await;
-                self.make_room(1).await?;
-                tokio::time::sleep(LOOK_INTERVAL).await;
-            }
-        };
         tokio::select! {
             downloaded = self.download(image, credentials, budget, logs) => downloaded?,
-            refusal = shortage, if is_watched => return refusal,
+            refusal = self.shortage(), if is_watched => return Err(refusal),
         }
         self.accept(image, is_new, owner).await
     }

@@ -16,6 +16,8 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use rear_proto::library::Reference;
 use tokio::sync::mpsc;
 
+use super::errors::BROKEN_COPY;
+
 /// The entries of an archive are padded to a multiple of this many bytes.
 const BLOCK: u64 = 512;
 /// Time limit for the engine to unpack an image. Podman doesn't respond earlier.
@@ -62,7 +64,7 @@ async fn pack(
 ) -> Result<(), Error> {
     for (name, (size, mut bytes)) in files {
         archive.begin(&name, size).await?;
-        while let Some(piece) = bytes.try_next().await? {
+        while let Some(piece) = bytes.try_next().await.map_err(|error| broken_copy(&error))? {
             archive.write(piece).await;
         }
         archive.pad(size).await;
@@ -76,6 +78,12 @@ async fn pack(
     // Two empty blocks mark the end.
     archive.write(zeros(2 * BLOCK)).await;
     Ok(())
+}
+
+/// The cause may name this machine's files, so only the log gets it.
+fn broken_copy(cause: &io::Error) -> io::Error {
+    tracing::warn!(%cause, "cannot read a file of an arriving image");
+    io::Error::other(BROKEN_COPY)
 }
 
 /// A tar archive on its way to the engine.
@@ -142,6 +150,15 @@ mod tests {
         let list = r#"[{"Config":"c0","Layers":["f1","e2","f1"],"RepoTags":["library.internal/a:c0"]}]"#;
         let expected = [("c0", "c0"), ("e2", "e2"), ("f1", "f1"), ("manifest.json", list)];
         assert_eq!(entries(image(), Ok(())).await, expected.map(|(name, text)| (name.into(), text.into())));
+    }
+
+    #[tokio::test]
+    async fn broken_copy_is_not_blamed_on_the_engine() {
+        let mut image = image();
+        image.files.insert("e2".into(), (2, futures::stream::iter([Err(io::Error::other("/private"))]).boxed()));
+        let (pieces, _packed) = mpsc::channel(100);
+        let error = pack(Archive(pieces), "library.internal/a:c0", image, async { Ok(()) }).await.unwrap_err();
+        assert_eq!(crate::errors::public_message(&error), BROKEN_COPY);
     }
 
     #[tokio::test]
