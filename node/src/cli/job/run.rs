@@ -93,8 +93,8 @@ pub(crate) struct RunArgs {
     /// A shell command that runs once in each of the job's containers, before its first task
     #[arg(long, value_name = "COMMAND")]
     setup: Option<String>,
-    /// Don't reset the container between tasks, so that each task sees the files and background processes that earlier
-    /// tasks left there
+    /// Don't reset the container between tasks, so that each task sees the files that earlier tasks left there, and
+    /// the daemons that they started
     #[arg(long)]
     shared_folder: bool,
     /// The time limit for each task; a task that exceeds it gets SIGTERM, and has 30 seconds to exit
