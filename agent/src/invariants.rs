@@ -147,7 +147,7 @@ pub fn check_both_or_neither(nodes: &[&Managers]) -> Result<(), Violation> {
     match lives.into_iter().find(|(_, parties)| parties.len() != 2) {
         None => Ok(()),
         Some((contract, parties)) => {
-            let what = format!("contract {contract} is live only at the {}", parties.join(" and "));
+            let what = format!("contract {contract} is live only on the side of the {}", parties.join(" and "));
             Err(Violation { number: 4, what })
         }
     }

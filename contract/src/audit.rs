@@ -333,7 +333,7 @@ fn verify_renewals(
         }
         match Renewal::verify(signed, &record.contract.digest(), &order.buyer, &order.seller) {
             Ok((_, request)) if request.n != *n => {
-                bad(format!("renewal {n} of contract {id} was signed as number {}", request.n))
+                bad(format!("renewal {n} of contract {id} was signed as renewal {}", request.n))
             }
             Ok((renewal, _)) if renewal.at > end || renewal.at < contract.start => {
                 bad(format!("renewal {n} of contract {id} was signed outside the contract's term"));

@@ -320,8 +320,8 @@ fn silence(addresses: &[String]) -> String {
     let places = widest.filter_map(place).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ");
     let remedy = match reach {
         Reach::Machine => {
-            "That node listens only on its own machine: to join from another machine, change `listen` in its \
-             config.toml"
+            "That node only accepts connections from its own machine: to join from another machine, change `listen` \
+             in its config.toml"
         }
         Reach::Site => {
             "That node can only be reached from its own network: to join from another network, forward its port at \

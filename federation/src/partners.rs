@@ -143,7 +143,10 @@ impl Partners {
             (None, _) => Err(Refusal::new(Code::NotFound, format!("there is no partner '{name}'"))),
             // Two operators have used the same name at the same time, at different supernodes.
             (Some((one, _)), Some((other, _))) => {
-                let text = format!("there are two partners named '{name}': specify one by its key, {one} or {other}");
+                let text = format!(
+                    "there are two partners named '{name}': specify one by its key instead of its name, either \
+                     {one} or {other}"
+                );
                 Err(Refusal::new(Code::Malformed, text))
             }
         }

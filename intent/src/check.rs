@@ -106,7 +106,7 @@ impl Intent {
         if self.within.is_some() && !is_pod() {
             return wrong(
                 "within",
-                "an intent that uses the capacity of another one must have exactly one workload: a pod with one \
+                "an intent that uses the capacity of another intent must have exactly one workload: a pod with one \
                  replica",
             );
         }

@@ -20,7 +20,10 @@ impl Intent {
         for (at, Component { workload, networks, shared, .. }) in self.workloads.iter().enumerate() {
             let path = format!("spec.workloads[{at}]");
             if (self.within.is_some() || self.run.is_some()) && !(networks.is_empty() && shared.is_empty()) {
-                return wrong(path, "neither scheduled jobs nor pods on virtual nodes can take part in networks");
+                return wrong(
+                    path,
+                    "neither scheduled jobs nor pods on virtual nodes can take part in Tombolo networks",
+                );
             }
             most(&format!("{path}.networks"), "networks", networks.len(), MAX_NETWORKS)?;
             for (at, network) in networks.iter().enumerate() {

@@ -232,7 +232,7 @@ impl Component {
                 wrong(path, "WebAssembly components have no working folder: remove 'in', 'out', 'each' and 'setup'")
             }
             Image::Pod(pod) if pod.containers.len() > 1 => {
-                wrong(path, "tasks with files can only have a single container")
+                wrong(path, "tasks with files can only have a single container in their pod")
             }
             Image::Oci(_) | Image::Pod(_) => {
                 let pod = self.worker_pod(worker, Key([0; 16]));

@@ -99,7 +99,7 @@ impl Manager {
         }
         let id = IntentId(key.try_into().map_err(|_| RecordError {
             table: table.name(),
-            why: format!("a key of {} bytes is not an intent id", key.len()),
+            why: format!("a database key of {} bytes is not an intent id", key.len()),
         })?);
         let state = IntentState::restore(id, value)?;
         self.submissions = self.submissions.max(state.set.number());

@@ -75,7 +75,7 @@ codes! {
     /// The object's state no longer allows the request; the text gives the reason.
     Closed = 12, "not possible in its present state";
     /// An earlier request with the same key had other content.
-    KeyReused = 13, "the key was already used for a different request";
+    KeyReused = 13, "the idempotency key was already used for a different request";
     /// The query has come back to a node that it had passed.
     LoopDetected = 14, "the query has already passed through this node";
     /// The query has passed too many nodes.

@@ -56,7 +56,7 @@ pub(crate) async fn run(context: Arc<Context>) {
         intents.mark_unchanged();
         for (table, copies) in &mirrors {
             if let Err(error) = update(&context, *table, copies).await {
-                tracing::debug!(%error, ?table, "cannot update objects of the cluster yet");
+                tracing::debug!(%error, ?table, "couldn't update the Kubernetes objects; will try again");
             }
         }
         sleep(RETRY_PAUSE).await;

@@ -68,7 +68,7 @@ pub(crate) async fn run(context: Arc<Context>) {
     loop {
         pods.mark_unchanged();
         if let Err(error) = published.update(&services.all()).await {
-            tracing::warn!(%error, "cannot update the endpoints of remote pods yet");
+            tracing::warn!(%error, "couldn't update the endpoints of remote pods; will try again");
             tokio::time::sleep(RETRY_PAUSE).await;
             continue;
         }

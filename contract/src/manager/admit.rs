@@ -124,7 +124,8 @@ impl Manager {
         }
         if order.activate_within > *max_activate_within {
             let text = format!(
-                "the buyer asks for {} to start using the contract, but the seller allows at most {max_activate_within}",
+                "the buyer wants up to {} in which to start using the contract, but the seller allows at most \
+                 {max_activate_within}",
                 order.activate_within
             );
             return refusal(Code::TooLarge, text);

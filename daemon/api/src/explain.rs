@@ -172,7 +172,7 @@ async fn workload(
     let capacity: usize = own_capacity.chain(capacity).sum();
     let disconnected = nodes.iter().filter(|node| neighbours.lost.contains(node)).copied().collect();
     let lost = neighbours.lost.iter().take(MAX_LOST).map(|node| neighbours.member(node));
-    let lost: Vec<_> = lost.map(|name| format!("start {name}, a node of this domain: it is not connected")).collect();
+    let lost: Vec<_> = lost.map(|name| format!("start this domain's node {name}: it is not connected")).collect();
     let refused = intent.refusal().and_then(remedies::refused);
     let id = intent.id;
     let is_over_limit = state.0.agent.read(move |managers, _| managers.orchestrator.is_over_limit(&id)).await?;

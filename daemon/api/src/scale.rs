@@ -39,7 +39,8 @@ fn by_workload(
     for (name, number) in replicas {
         if resolved.insert(services::find(managers, id, &name)?.workload, number).is_some_and(|other| other != number) {
             return Err(Problem::malformed(format!(
-                "'{name}' shares its workload with another service: give both the same number of replicas"
+                "'{name}' shares its workload with another service, so they are scaled together: give both the same \
+                 number of replicas"
             )));
         }
     }

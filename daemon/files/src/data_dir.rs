@@ -54,7 +54,7 @@ impl DataDir {
         if home != path && literal.node_key().exists() && !expanded.node_key().exists() {
             tracing::warn!(
                 "using the node in {}, since there is none in {}; the first path is in a folder that is literally \
-                 named `~`, so move the node's directory to the second path",
+                 named `~`, not in your home directory. Move the node's directory to the second path",
                 Path::new(".").join(path).display(),
                 home.display()
             );

@@ -257,6 +257,6 @@ fn quota(body: &Bytes) -> anyhow::Result<Quota> {
         return Ok(Quota::whole());
     }
     let answer: ZoneRegistrationResponse = read(body)?;
-    let granted = answer.zone.first().context("the partner's response to the registration lists no zone")?;
+    let granted = answer.zone.first().context("the partner's zone registration response lists no zone")?;
     Ok(Quota { guaranteed: granted.guaranteed_resources.resources(), limit: granted.upper_limit_quota.resources() })
 }

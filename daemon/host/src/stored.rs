@@ -67,7 +67,8 @@ impl Prefix {
                 .and_then(|it| it.open_in_place(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut bytes))
                 .map_err(|_| {
                     anyhow!(
-                        "cannot decrypt the row {name}: restore the node.key file with which this ledger was written"
+                        "cannot decrypt the row {name} of the ledger: restore the node.key file that was used to \
+                         write this ledger"
                     )
                 })?;
             // The parser's own message quotes values, which may be secret.

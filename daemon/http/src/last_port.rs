@@ -23,7 +23,7 @@ pub async fn listen(configured: SocketAddr, file: &Path) -> io::Result<TcpListen
         None => TcpListener::bind(configured).await?,
     };
     if let Err(error) = file.update(format!("{}\n", listener.local_addr()?.port()).as_bytes()) {
-        tracing::warn!(%error, "cannot write {}: the port may change with a restart", file.path().display());
+        tracing::warn!(%error, "cannot write {}: the port may change after a restart", file.path().display());
     }
     Ok(listener)
 }

@@ -120,7 +120,7 @@ impl From<NodeStopping> for Problem {
 impl From<JoinError> for Problem {
     fn from(error: JoinError) -> Self {
         tracing::error!(%error, "a task of the local API failed");
-        Self::internal("a task of the daemon failed: see the daemon's log for the reason")
+        Self::internal("internal error in the daemon: see the daemon's log for the reason")
     }
 }
 

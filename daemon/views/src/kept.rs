@@ -25,7 +25,7 @@ pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = W
         );
         Some(Warning::new(WarningKind::Data, text, remedy))
     };
-    let overdue = about(KeptData::is_overdue, "this node is storing overdue data (its retention period has ended)");
+    let overdue = about(KeptData::is_overdue, "this node is storing data whose retention period has ended");
     let unknown =
         about(|it| it.expiry == Expiry::Never, "this node is storing data in volumes that its ledger has no record of");
     overdue.into_iter().chain(unknown).chain(managers.rear.excesses().map(excess))
@@ -52,7 +52,7 @@ fn excess(excess: Excess) -> Warning {
     let (text, remedy) = match excess {
         Excess::Storage(offer) => (
             format!(
-                "data that this node keeps after contracts end uses too much of the storage in offer {offer}, so \
+                "data kept from ended contracts is using too much of the storage in this node's offer {offer}, so \
                  the customers with the most data can't create new volumes"
             ),
             format!("offer more storage, raise rear.kept-storage, or {delete}"),

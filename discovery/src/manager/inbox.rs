@@ -168,7 +168,8 @@ impl Manager {
                 (SenderRole::Owner(_), FeedOffer::Signed(_)) => {
                     rejected.push((
                         None,
-                        "the offer is signed for a catalogue, but was sent directly by its owner".to_owned(),
+                        "the offer is signed for distribution by a catalogue, but was sent directly by its owner"
+                            .to_owned(),
                     ));
                 }
                 (SenderRole::Catalogue | SenderRole::Publisher(_), FeedOffer::Direct(flavour)) => {

@@ -19,7 +19,8 @@ pub enum GovernanceError {
     UnknownParent(Digest),
     /// One of its parents already builds on another.
     #[error(
-        "the proposal must list the decisions that it builds on, and none of them may build on another in the list"
+        "the proposal must list the decisions that it builds on, and none of them may build on another decision in \
+         the list"
     )]
     Parents,
     /// The federation was dissolved.
@@ -59,7 +60,7 @@ pub enum GovernanceError {
     Vote(DomainKey),
     /// The decision contains an issuer list that no signature needs, or a second one of the same domain.
     #[error(
-        "the decision contains a list of the issuers of domain {0} that is a duplicate, or isn't needed to \
+        "the decision contains a list of the issuers of domain {0}, but that list is a duplicate, or isn't needed to \
          verify any signature"
     )]
     UnneededIssuerList(DomainKey),

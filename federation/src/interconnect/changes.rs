@@ -299,7 +299,7 @@ impl Interconnect {
             ours.shares.retain(|zone, _| granted.contains(zone) || of_members.contains_key(zone))
         });
         check_unblocked(
-            format!("{} still uses zones, so those remain shared; only the unused ones were unshared", link.name),
+            format!("{} still uses some zones, so those remain shared; only the unused ones were unshared", link.name),
             obstacles,
         )
     }

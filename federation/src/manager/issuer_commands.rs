@@ -68,7 +68,10 @@ impl Manager {
     pub(super) fn remove(&mut self, cx: &mut Context<'_>, node: NodeId) -> Result<CommandResponse, Refusal> {
         let domain = self.authority("remove nodes")?;
         if node == self.me {
-            let text = format!("node {node} is this node, which cannot remove itself from domain {}", domain.name);
+            let text = format!(
+                "node {node} is the node running this command, and it cannot remove itself from domain {}",
+                domain.name
+            );
             return Err(Refusal::new(Code::Malformed, text));
         }
         if self.is_revoked(&node) {
@@ -85,7 +88,7 @@ impl Manager {
             return Err(Refusal::new(
                 Code::TooLarge,
                 "too many removed nodes: each stays on the revocation list until its certificate expires, so wait for \
-                 one to expire, and try again",
+                 one of those certificates to expire, and try again",
             ));
         }
         // The description comes first: it tells the node about its removal.

@@ -61,8 +61,9 @@ impl Manager {
     /// Refuses a key that was replaced. Its orders would lead to the data that now belongs to its heir.
     pub(super) fn check_not_replaced(&self, key: &DomainKey) -> Result<(), Refusal> {
         if self.successions.values().any(|it| it.replaced.contains(key) && !it.is_undone_for(key)) {
-            let text = "the borrower's key was replaced with `tombolo lend --replace`, so the borrowed machines can \
-                now only be used with a new key: join with a new node, in an empty data directory";
+            let text = "the borrower's key (which identifies its domain) was replaced with `tombolo lend --replace`, \
+                so the borrowed machines can now only be used with a new key: join with a new node, in an empty data \
+                directory";
             return Err(Refusal::new(Code::Closed, text));
         }
         Ok(())

@@ -122,7 +122,7 @@ pub(crate) fn read<'a>(
             "tmpfs" => Some(memory(field.at(&["tmpfs", "size"]).and_then(|size| amounts::bytes(&size)))),
             "image" if Reference::is_one(entry.source) => Some(Source::Library(entry.source.to_owned())),
             "image" => field.ok(Err(
-                "only library items, such as library.internal/heart:3, can be mounted as images: publish the \
+                "only Tombolo library items, such as library.internal/heart:3, can be mounted as images: publish the \
                  files to the library",
             )),
             other => field.ok(Err(format!("the type '{other}' is not available: use volume, bind, tmpfs or image"))),

@@ -43,7 +43,7 @@ pub(crate) fn read(probe: &Written, ports: &Ports, at: &At) -> Option<Probe> {
     let elsewhere = |host: &Option<String>| {
         host.as_deref().is_some_and(|host| !matches!(host, "" | "localhost" | "127.0.0.1" | "0.0.0.0"))
     };
-    let own_host = "left out: probes connect to the pod itself";
+    let own_host = "left out: probes connect to the pod itself, never to another host";
     let check = if let Some(ExecAction { command }) = exec {
         Check::Command(command.clone().unwrap_or_default())
     } else if let Some(HTTPGetAction { host, http_headers, path, port, scheme }) = http_get {

@@ -134,8 +134,8 @@ fn source(volume: &Written, at: &At, scope: &mut Scope<'_>) -> Option<VolumeSour
         if Reference::is_one(&reference) {
             return Some(VolumeSource::Library { reference });
         }
-        let text = "only library items, such as library.internal/heart:3, can be mounted as images: publish the files \
-         to the library";
+        let text = "only Tombolo library items, such as library.internal/heart:3, can be mounted as images: publish \
+                    the files to the library";
         at.field("image.reference").refuse(text);
         return None;
     }

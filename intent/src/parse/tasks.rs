@@ -72,7 +72,7 @@ pub(super) fn read_tasks(
             worker.scatter = at.boolean()?;
             if worker.scatter && (files.each.is_empty() || files.sources.is_empty()) {
                 return Err(at.fail(
-                    "there are no files to scatter: send the input files with 'in', and list the \
+                    "there are no files to scatter across the tasks: send the input files with 'in', and list the \
                      ones to divide among the tasks in 'each'",
                 ));
             }

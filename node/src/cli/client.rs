@@ -92,7 +92,9 @@ impl Client {
                 let dir = data.path().display();
                 let user = std::env::var("SUDO_USER").ok().filter(|_| !data.has_node().unwrap_or(true));
                 if let Some(user) = user {
-                    return NoDaemon(format!("root has no node in {dir}: leave out `sudo` to use the node of {user}"));
+                    return NoDaemon(format!(
+                        "the user root has no node in {dir}: leave out `sudo` to use the node owned by {user}"
+                    ));
                 }
                 NoDaemon(format!(
                     "no daemon is running on {dir}: start one with `{start}`, or choose another --data-dir"

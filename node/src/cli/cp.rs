@@ -70,7 +70,8 @@ pub(crate) async fn cp(global: &Global, CpArgs { from, to, replica }: CpArgs) ->
             upload(&client, replica.path(&client, name, "files").await?, &from, &path).await
         }
         _ => Err(WrongUsage(
-            "exactly one path must be NAME:PATH; if a local path contains ':', put ./ in front of it".into(),
+            "exactly one path must be in the form NAME:PATH; if a local path contains ':', put ./ in front of it"
+                .into(),
         )
         .into()),
     }

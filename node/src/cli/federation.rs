@@ -261,7 +261,8 @@ async fn only_federation(global: &Global, network: Option<&str>) -> anyhow::Resu
             anyhow::bail!("none of this domain's federations has a network named '{}'", name.escape_debug())
         }
         ([], None) => anyhow::bail!(
-            "a network needs an activated federation: create one with `tombolo federation propose create NAME --members PARTNERS`"
+            "a network needs an activated federation, but this domain isn't in one: create one with \
+             `tombolo federation propose create NAME --members PARTNERS`"
         ),
         (several, _) => {
             let names: Vec<String> = several.iter().map(|it| it.name.cell()).collect();

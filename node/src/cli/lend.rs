@@ -146,7 +146,10 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
 
 fn confirm_replacement(to: &str) -> anyhow::Result<()> {
     if io::stdin().is_terminal() && io::stderr().is_terminal() {
-        let question = format!("Stop the workloads of {to}, and transfer its loans and data to a new key?");
+        let question = format!(
+            "This stops the workloads of {to} and revokes the key that identifies it. The borrower's loans and data \
+             will be transferred to whoever uses the new invitation. Continue?"
+        );
         anyhow::ensure!(terminal::confirm(&question)?, "the loan was not changed");
     }
     Ok(())
@@ -196,7 +199,8 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
     if is_partner && token.is_some() {
         terminal::eprint_line(&format!(
             "note: {to} is already your partner, so only that domain can use this invitation. If the partner has a \
-             new key, invite it under another name, or first run `tombolo partner remove {to} --force-local`"
+             new key (for example, because it recreated its domain), invite it under another name, or first run \
+             `tombolo partner remove {to} --force-local`"
         ));
     }
     let line = invitation::Line { to, token, reconnection, was_invited, warning };

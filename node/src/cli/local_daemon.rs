@@ -47,7 +47,7 @@ impl LocalDaemon {
             // `init` and the commands for maintenance take the same lock.
             ensure!(
                 arguments.iter().any(|word| word == "run"),
-                "process {} uses {}, and is not a daemon: wait until that process has ended",
+                "process {} uses {}, but it is not a daemon: wait until that process has ended",
                 process.as_raw_pid(),
                 folder.display()
             );

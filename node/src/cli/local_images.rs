@@ -198,8 +198,8 @@ impl Plan {
                 Local::Archive(_) | Local::Requested(_) => bail!(why),
                 Local::Present(_) | Local::Built(_) => {
                     terminal::eprint_line(&format!(
-                        "note: providers will look up {} themselves instead of receiving your local image, because \
-                         {why}",
+                        "note: providers will look up the image {} themselves instead of receiving your local image, \
+                         because {why}",
                         name.cell()
                     ));
                 }

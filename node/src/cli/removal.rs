@@ -154,7 +154,10 @@ fn print_plan(data: &DataDir, holdings: &anyhow::Result<Holdings>, footprint: Op
                 item(&format!("your applications, {extent} their data on other machines: {}", listed(applications)));
             }
             if *members > 0 && data.domain_key().exists() {
-                item(&format!("the key of your domain, which still has {}", count(*members, "other node")));
+                item(&format!(
+                    "the root key of your domain, although the domain still has {}",
+                    count(*members, "other node")
+                ));
             }
         }
         Err(error) => item(&format!("the data of all its workloads (cannot list their owners: {error:#})")),

@@ -35,7 +35,9 @@ pub(crate) fn init(needs_docker: bool) -> anyhow::Result<()> {
         ensure!(has_group, "there is no group 'docker': install Docker first");
         fs::create_dir_all(Path::new(WITH_DOCKER).parent().unwrap_or(Path::new("/")))?;
         fs::write(WITH_DOCKER, "[Service]\nSupplementaryGroups=docker\n").context("cannot change the service")?;
-        terminal::eprint_line("the service is now in the docker group, which is equivalent to root access");
+        terminal::eprint_line(
+            "the Tombolo system service is now in the docker group, which is equivalent to root access",
+        );
         command.args(["-g", USER, "-G", "docker"]);
     }
     let arguments = std::env::args().skip(1).filter(|argument| argument != "--system");

@@ -53,7 +53,7 @@ impl Manager {
         if contract.is_some() && intent.job().is_some() {
             return Err(Refusal::new(
                 Code::Malformed,
-                "a job with tasks buys its own contracts: submit the job without a contract",
+                "a job with tasks buys its own contracts automatically: submit the job without a contract",
             ));
         }
         if contract.is_some() && requests != 1 {

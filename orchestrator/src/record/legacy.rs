@@ -589,7 +589,7 @@ impl Jobs {
         let tasks =
             serde_json::from_str(text).map_err(|error| format!("the tasks of '{name}' are unreadable: {error}"))?;
         let component = intent.workloads.iter_mut().find(|component| component.workload.name == *name);
-        component.ok_or_else(|| format!("there is no workload '{name}' for the tasks"))?.tasks = Some(tasks);
+        component.ok_or_else(|| format!("there is no workload '{name}' for the stored tasks"))?.tasks = Some(tasks);
         Ok(())
     }
 }

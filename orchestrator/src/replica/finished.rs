@@ -318,6 +318,6 @@ pub(crate) fn replica_of(key: &[u8]) -> Result<(IntentId, usize), RecordError> {
         let number = <[u8; 2]>::try_from(number).ok()?;
         Some((IntentId(*id), usize::from(u16::from_le_bytes(number))))
     });
-    let why = || format!("a key of {} bytes is not valid for a replica", key.len());
+    let why = || format!("a database key of {} bytes is not valid for a replica", key.len());
     names.ok_or_else(|| RecordError { table: Table::Ended.name(), why: why() })
 }

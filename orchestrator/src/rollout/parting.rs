@@ -19,7 +19,7 @@ const ANEW: &str = "save the files with `tombolo cp`, run `tombolo delete`, and 
 /// The providers that don't list their volumes, and can't copy them.
 pub(super) const NO_COPIES: &str =
     "its provider runs an earlier version of Tombolo or is a cluster without runtime.kube-image";
-const IMMOVABLE: &str = "its data can't be moved to another provider. Leave `where` as it is";
+const IMMOVABLE: &str = "its data can't be moved to another provider. Leave the `where` setting as it is";
 
 /// How a change of its intent parts a replica from its contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -25,7 +25,7 @@ impl Manager {
         provider: Option<NodeId>,
     ) {
         if self.orders.contains_key(&order.key) || self.bought.contains_key(&order.key) {
-            let text = format!("key {} was already used for another order", order.key);
+            let text = format!("idempotency key {} was already used for another order", order.key);
             return order.respond(cx, Err(Refusal::new(Code::KeyReused, text)));
         }
         if self.capacity.own(&order.flavour).is_some() {

@@ -71,7 +71,7 @@ impl Manager {
             return;
         }
         let Some(allocation) = self.by_contract.get(&contract).copied().filter(|a| self.is_virtual_node(a)) else {
-            let refusal = Refusal::new(Code::NotFound, format!("this node has no contract {contract} as a buyer"));
+            let refusal = Refusal::new(Code::NotFound, format!("this node has no purchased contract {contract}"));
             return self.fail(cx, id, refusal);
         };
         if self.origin_of(&allocation).is_some() {

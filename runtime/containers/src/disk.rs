@@ -156,7 +156,7 @@ impl Disk {
             tracing::info!(
                 free,
                 has_room,
-                "free space on the container engine's disk has crossed the configured minimum"
+                "free space on the container engine's disk has gone above or below the configured minimum"
             );
         }
         has_room

@@ -82,7 +82,7 @@ async fn pack(
 
 /// The cause may name this machine's files, so only the log gets it.
 fn broken_copy(cause: &io::Error) -> io::Error {
-    tracing::warn!(%cause, "cannot read a file of an arriving image");
+    tracing::warn!(%cause, "cannot read a file of an image that is being copied to this node");
     io::Error::other(BROKEN_COPY)
 }
 

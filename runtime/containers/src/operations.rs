@@ -195,7 +195,7 @@ impl Driver for Containers {
         }
         let is_left = |id: &str| self.workloads.get(id).is_none() && is_gone(id);
         if let Err(error) = self.engine.remove_leftovers(is_left).await {
-            tracing::warn!(%error, "cannot remove the containers of an earlier run");
+            tracing::warn!(%error, "cannot remove the containers left over from an earlier run");
         }
         self.engine.images.remove_unused(self.config.clock.as_ref().map_or(0, |clock| clock())).await;
     }

@@ -58,7 +58,7 @@ fn refusal(container: &Container, command: &PodCommand) -> Option<&'static str> 
     } else if command.one_off && container.worker {
         Some("one-off containers aren't available for jobs: use `tombolo job run`")
     } else if command.entry_point.is_some() && !command.one_off {
-        Some("only a one-off container can have another entry point: add --new")
+        Some("only a one-off container can override the entry point: add --new")
     } else {
         None
     }

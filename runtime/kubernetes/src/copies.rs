@@ -41,7 +41,7 @@ impl Copies {
                     return known.is_some_and(|known| known.resources.iter().any(|resource| resource.name == plural));
                 }
                 Err(error) => {
-                    tracing::debug!(%error, plural, "cannot list the cluster's resource kinds, and will try again");
+                    tracing::debug!(%error, plural, "couldn't list the cluster's resource kinds; will try again");
                 }
             }
             sleep(RETRY_PAUSE).await;
@@ -134,7 +134,7 @@ pub(super) async fn run(
         let result = copies.update(&wanted, None).await;
         sleep(RETRY_PAUSE).await;
         if let Err(error) = result {
-            tracing::debug!(%error, kind, "cannot update objects of the cluster yet");
+            tracing::debug!(%error, kind, "couldn't update the Kubernetes objects; will try again");
             continue;
         }
         tokio::select! {

@@ -285,6 +285,6 @@ fn reason(message: &str) -> Refused {
             ),
         )
     } else {
-        (503, known_reason(message).unwrap_or("the copy has failed in the container: try again").to_owned())
+        (503, known_reason(message).unwrap_or("copying files failed inside the container: try again").to_owned())
     }
 }

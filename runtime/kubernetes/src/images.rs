@@ -71,7 +71,7 @@ impl Images {
     pub(super) async fn run(self: Arc<Self>, cluster: Arc<Cluster>) {
         loop {
             if let Err(error) = self.run_once(&cluster).await {
-                tracing::warn!(error, "the cluster's machines can't pull images from libraries");
+                tracing::warn!(error, "the cluster's machines can't pull images from Tombolo libraries");
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
@@ -126,7 +126,11 @@ pub(super) async fn remove(cluster: &Cluster) {
     if matches!(pods, Ok(Some(_)))
         && let Err(error) = cluster.remove_namespace(&namespace).await
     {
-        tracing::warn!(namespace, error = message(&error), "cannot remove the helper pods that serve library images");
+        tracing::warn!(
+            namespace,
+            error = message(&error),
+            "cannot remove the helper pods that serve images from Tombolo libraries"
+        );
     }
 }
 
@@ -146,7 +150,7 @@ impl PodImages {
                 continue;
             }
             let Some(images) = images else {
-                let text = "this provider's cluster can't pull images from libraries: its operator must set \
+                let text = "this provider's cluster can't pull images from Tombolo libraries: its operator must set \
                      runtime.kube-image-port";
                 return Err(Ended::Final(text.to_owned()));
             };

@@ -46,7 +46,7 @@ impl Cluster {
         let inspector = inspector(&key.1, pod, container, probe, image.as_deref()).map_err(Ended::Final)?;
         let created = once_permitted(|| Box::pin(self.replace(&key.0, inspector.clone()))).await.map_err(|error| {
             tracing::warn!(pod = key.1, error = message(&error), "cannot create the helper pod that inspects an image");
-            not_started("the provider's cluster refuses the pod that inspects an image".to_owned())
+            not_started("the provider's cluster refuses the pod that Tombolo uses to inspect an image".to_owned())
         })?;
         self.pods.add(&key, created);
         let report = self.report_of(&key).await;

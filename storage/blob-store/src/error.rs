@@ -81,7 +81,7 @@ pub enum StoreError {
     #[error("blob {0} is not in the library")]
     UnknownBlob(Digest),
     /// The reader that [`Store::add`](crate::Store::add) got failed.
-    #[error("cannot read the content for the library")]
+    #[error("cannot read the content that is being added to the Tombolo library")]
     Source(#[source] io::Error),
     /// A disk operation failed.
     #[error("cannot {action}: {}", .source.reason.kind())]

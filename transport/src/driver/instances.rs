@@ -269,7 +269,8 @@ impl Driver {
         let Incoming { peer, stream, .. } = incoming;
         let Some(Ok(permit)) = self.peers.get(&peer).map(|state| state.instance_messages.clone().try_acquire_owned())
         else {
-            return tracing::debug!(%peer, "refused a message about running instances: too many are in progress");
+            return tracing::debug!(%peer, "refused a message about which instance of a node is running: too many \
+                such messages are already being handled");
         };
         let own = InstanceStatus { was_refused: self.was_refused, instance: self.shared.config.instance };
         let (shared, query_results) = (self.shared.clone(), self.query_results.0.clone());

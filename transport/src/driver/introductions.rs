@@ -332,7 +332,7 @@ impl Driver {
         // Both may have asked at once, and the peer can ask at any time.
         let is_paused = self.introductions.failures.get(&peer).is_some_and(|it| it.is_paused);
         if stage == Stage::Open && !is_paused && !self.is_connected(&peer) {
-            tracing::debug!(%peer, "cannot connect directly through the routers (hole punching failed), so traffic goes \
+            tracing::debug!(%peer, "cannot connect directly through NAT (hole punching failed), so traffic goes \
                 through a supernode");
             let failures = &mut self.introductions.failures;
             if failures.len() >= self.shared.config.limits.known_peers {

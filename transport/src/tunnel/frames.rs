@@ -42,7 +42,7 @@ impl Frame {
             1 => Ok(Self::Credit(bytes)),
             2 => Ok(Self::Returned(bytes)),
             3 => Ok(Self::End),
-            _ => Err(io::Error::new(io::ErrorKind::InvalidData, "the peer has sent an unknown frame")),
+            _ => Err(io::Error::new(io::ErrorKind::InvalidData, "the peer sent an unknown frame type")),
         }
     }
 }

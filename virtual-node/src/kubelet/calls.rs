@@ -32,7 +32,7 @@ pub(super) fn called<B>(request: &Request<B>) -> Result<Option<Called>, String> 
         "attach" => PodAction::Attach { container, streams: query.streams() },
         "portForward" => {
             let ports = query.all("port").iter().map(|port| port.parse::<u16>()).collect::<Result<_, _>>();
-            PodAction::PortForward { ports: ports.map_err(|_| "a port is not a number from 1 to 65535".to_owned())? }
+            PodAction::PortForward { ports: ports.map_err(|_| "ports must be numbers from 1 to 65535".to_owned())? }
         }
         "containerLogs" => PodAction::Logs { container, lines: query.lines()? },
         _ => return Ok(None),

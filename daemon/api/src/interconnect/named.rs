@@ -40,7 +40,8 @@ impl NamedOperator<'_> {
     pub(super) async fn found(self, state: &State) -> Result<Federator, Problem> {
         let Some(own) = own_federator(state).await? else {
             return Err(Problem::not_found(
-                "there is no self federator: this domain has no description yet, so run `tombolo federator set` first",
+                "there is no self federator (the description of this domain that partners see): run \
+                 `tombolo federator set` first",
             ));
         };
         let (id, country) = (own.id.to_string(), own.country.to_string());

@@ -51,7 +51,7 @@ pub(super) async fn run(program: &Path, contract: ContractId) -> Result<String, 
     match ended {
         Err(_) => Err(format!("took more than {} s", TIMEOUT.as_secs())),
         Ok(Err(error)) => Err(format!("could not be monitored: {error}")),
-        Ok(Ok(status)) if !status.success() => Err(format!("failed ({status}); run it by hand to see its messages")),
+        Ok(Ok(status)) if !status.success() => Err(format!("failed ({status}); run it by hand to see its output")),
         Ok(Ok(_)) if output.len() > MAX_ACCOUNT => Err(format!("printed more than {MAX_ACCOUNT} bytes")),
         Ok(Ok(_)) => String::from_utf8(output).map_err(|_| "printed something other than text".to_owned()),
     }

@@ -116,7 +116,7 @@ fn explain(port: u16, error: &io::Error, is_own: bool) -> String {
             format!("another program is using port {port} on this machine: stop it, or choose another port")
         }
         io::ErrorKind::PermissionDenied => {
-            format!("this node has no permission to listen on port {port}: choose port 1024 or higher")
+            format!("this node isn't allowed to listen on port {port}: choose port 1024 or higher")
         }
         _ => error.to_string(),
     }

@@ -142,9 +142,8 @@ async fn list_changes(
     if is_page {
         return Ok(None);
     }
-    let malformed = |_| {
-        Refusal::new(Code::Malformed, "the response of the partner's gateway is not a valid list of library changes")
-    };
+    let malformed =
+        |_| Refusal::new(Code::Malformed, "the partner's gateway did not return a valid list of library changes");
     serde_json::from_slice(&body).map(Some).map_err(malformed)
 }
 

@@ -279,7 +279,10 @@ impl GovernanceState {
         let (first, second) = (first?, second?);
         let same = first.elector == second.elector && first.proposal == digest && second.proposal == digest;
         if !same || first.decision == second.decision || *it != sort_votes(it.clone()) {
-            return Err(Refusal::new(Code::Malformed, "these votes do not contradict each other"));
+            return Err(Refusal::new(
+                Code::Malformed,
+                "invalid report of conflicting votes: these votes do not contradict each other",
+            ));
         }
         entry.conflicting_votes.insert(key, it.clone());
         changed.obsolete.extend(known.map(|known| (id, known)));

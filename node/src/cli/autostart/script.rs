@@ -55,8 +55,8 @@ impl Script {
         let program = program().context("cannot determine the path of this program")?;
         if is_in_cache(&program) {
             terminal::eprint_line(&format!(
-                "warning: {} is in a cache, so the node won't start at boot once the cache is cleared: install \
-                 Tombolo permanently, and run `tombolo node autostart on` again",
+                "warning: {} is in a cache directory, so the node won't start at boot once the cache is cleared: \
+                 install Tombolo permanently, and run `tombolo node autostart on` again",
                 program.display()
             ));
         }

@@ -93,7 +93,7 @@ fn rights(manifest: &str, role: &str) -> Vec<Right> {
 fn access(missing: &[Right]) -> Check {
     const ID: &str = "cluster";
     if missing.is_empty() {
-        return Check::ok(ID, "this node's service account has all the permissions in the chart");
+        return Check::ok(ID, "this node's service account has all the permissions listed in the Helm chart");
     }
     let names: Vec<_> = missing.iter().map(ToString::to_string).collect();
     let found = format!("this node's service account isn't allowed to {}", names.join(", "));

@@ -193,7 +193,7 @@ impl<'a> Follower<'a> {
         let tasks = job
             .tasks
             .as_ref()
-            .with_context(|| format!("{name} has no tasks: use `tombolo logs` and `tombolo wait`"))?;
+            .with_context(|| format!("{name} has no tasks: use `tombolo logs` and `tombolo wait` instead"))?;
         let files = tasks.out_files.iter().map(|name| Out::file(name));
         let outs: Vec<_> = tasks.out.iter().map(|out| out.parse()).chain(files).flatten().collect();
         // Without `out`, only `fetch` writes files.

@@ -45,7 +45,7 @@ pub(super) async fn stop(global: &Global, name: &str, detaches: bool) -> anyhow:
 pub(super) fn waiting(job: &Intent) -> Option<String> {
     let what = match job.tasks.as_ref().filter(|tasks| !tasks.ended)?.running.len() {
         0 => "for the remaining results".to_owned(),
-        running => format!("up to {STOP_GRACE} for {} to exit, then for output and files", count(running, "task")),
+        running => format!("up to {STOP_GRACE} for {} to exit, then for the output and files", count(running, "task")),
     };
     Some(format!("waiting {what} (press Ctrl-C to stop waiting)"))
 }

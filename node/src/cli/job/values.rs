@@ -40,7 +40,7 @@ pub(super) fn read(
         ensure!(count > 0, "cannot use '{source}' as the source of task values: it has no values");
         ensure!(
             count <= MAX_TASKS.into(),
-            "{count} tasks exceed the limit of {MAX_TASKS}: divide them among several jobs"
+            "{count} tasks exceed the limit of {MAX_TASKS} per job: divide them among several jobs"
         );
     }
     for name in reader.names.into_iter().filter(|name| !name.is_empty()) {
@@ -138,7 +138,10 @@ fn lines(text: &str) -> anyhow::Result<Vec<String>> {
 }
 
 fn check(task: usize, value: &str) -> anyhow::Result<()> {
-    ensure!(task <= MAX_TASKS as usize, "the tasks exceed the limit of {MAX_TASKS}: divide them among several jobs");
+    ensure!(
+        task <= MAX_TASKS as usize,
+        "the tasks exceed the limit of {MAX_TASKS} per job: divide them among several jobs"
+    );
     let size = value.len();
     ensure!(
         size <= MAX_VALUE,

@@ -118,10 +118,13 @@ impl Library {
         if has_more {
             child.kill()?;
         }
-        ensure!(child.wait()?.success() || has_more, "the engine failed to export the image: see its output above");
+        ensure!(
+            child.wait()?.success() || has_more,
+            "the container engine failed to export the image: see its output above"
+        );
         ensure!(
             !output.has_stalled(),
-            "the engine stopped responding while it exported the image: restart it, and try again"
+            "the container engine stopped responding while exporting the image: restart the engine, and try again"
         );
         imported
     }

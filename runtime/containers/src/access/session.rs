@@ -306,6 +306,6 @@ impl Session {
 
 /// Only the log gets the cause, which may describe this machine.
 fn failed(error: impl Display) -> Error {
-    tracing::warn!(%error, "cannot give access to the volumes of a pod");
+    tracing::warn!(%error, "cannot provide access to a pod's volumes");
     Error::Engine
 }

@@ -35,7 +35,7 @@ impl Routes {
         // A link disappears with the other namespace.
         self.0.retain(|_, (known, _)| links::exists(&known.link).unwrap_or(true));
         if self.0.get(&route.address).map_or(self.0.len() >= MAX_ROUTES, |(known, _)| *known != route) {
-            return Err(io::Error::other("the pod has no address left for the route"));
+            return Err(io::Error::other("the pod has no address left for a direct route to another pod"));
         }
         self.0.insert(route.address, (route.clone(), server));
         let arriving =

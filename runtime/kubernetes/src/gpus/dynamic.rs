@@ -60,7 +60,7 @@ pub(crate) async fn follow(access: ClusterAccess, devices: watch::Sender<Option<
         match read(&access).await {
             Ok(Found::Devices(found)) => break publish(found),
             Ok(Found::NoApi | Found::Denied) => {}
-            Err(error) => tracing::debug!(error, "cannot read the cluster's devices, and will try again"),
+            Err(error) => tracing::debug!(error, "couldn't read the cluster's devices; will try again"),
         }
         publish(Devices::default());
         tokio::time::sleep(RETRY_PAUSE).await;

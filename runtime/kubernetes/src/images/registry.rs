@@ -133,7 +133,7 @@ async fn answer(images: &Images, request: &Request<Incoming>) -> Answer {
             Some(path) => {
                 let range = request.headers().get(RANGE).and_then(|range| range.to_str().ok());
                 blob(&path, range).await.unwrap_or_else(|error| {
-                    tracing::warn!(%error, "cannot read a library file that a machine of the cluster is pulling");
+                    tracing::warn!(%error, "cannot read a Tombolo library file that a cluster machine is pulling");
                     empty(StatusCode::INTERNAL_SERVER_ERROR)
                 })
             }

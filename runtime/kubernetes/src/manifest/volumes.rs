@@ -147,8 +147,9 @@ pub(super) fn receiver(
     if mounts.is_empty() {
         return Ok(None);
     }
-    let program = program
-        .ok_or("this provider's cluster can't mount files from libraries: its operator must set runtime.kube-image")?;
+    let program = program.ok_or(
+        "this provider's cluster can't mount files from Tombolo libraries: its operator must set runtime.kube-image",
+    )?;
     Ok(Some(files::receiver(program, like, mounts)))
 }
 

@@ -37,7 +37,7 @@ impl PodTask {
                     tracing::warn!(
                         id = spec.id,
                         error = message(&error),
-                        "cannot remove a pod's Kubernetes objects, and will try again"
+                        "couldn't remove a pod's Kubernetes objects; will try again"
                     );
                 }
             }
@@ -82,11 +82,7 @@ impl PodTask {
                     // The pod's namespace was never created, so this node has no rights there.
                     Err(error) if code(&error) == 403 && self.is_gone(&pods).await => {}
                     Err(error) => {
-                        tracing::warn!(
-                            id = spec.id,
-                            error = message(&error),
-                            "cannot remove a pod, and will try again"
-                        );
+                        tracing::warn!(id = spec.id, error = message(&error), "couldn't remove a pod; will try again");
                         tokio::time::sleep(RETRY_PAUSE).await;
                     }
                 }

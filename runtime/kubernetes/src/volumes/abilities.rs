@@ -47,7 +47,7 @@ pub(crate) async fn follow(cluster: Arc<Cluster>, limits: watch::Sender<VolumeLi
             Ok(())
         };
         if let Err(error) = looking.await {
-            tracing::warn!(error = message(&error), "cannot find out which volumes the cluster supports");
+            tracing::warn!(error = message(&error), "cannot find out whether the cluster supports volumes");
         }
         if tokio::time::timeout(CHECK_INTERVAL, limits.closed()).await.is_ok() {
             return;

@@ -316,6 +316,6 @@ impl Drop for Helper {
 /// Only the log gets the cause, which may describe the cluster.
 #[expect(clippy::needless_pass_by_value, reason = "it is an argument of `map_err`")]
 pub(super) fn failed(error: kube::Error) -> Error {
-    tracing::warn!(error = message(&error), "cannot give access to the volumes of a workload");
+    tracing::warn!(error = message(&error), "cannot provide access to a workload's volumes");
     Error::Engine
 }

@@ -173,11 +173,11 @@ async fn workload_fails_if_the_provider_lacks_the_setting_for_libraries() {
     for (spec, text) in [
         (
             with_image(MODEL),
-            "this provider's cluster can't pull images from libraries: its operator must set runtime.kube-image-port",
+            "this provider's cluster can't pull images from Tombolo libraries: its operator must set runtime.kube-image-port",
         ),
         (
             with_files(MODEL),
-            "this provider's cluster can't mount files from libraries: its operator must set runtime.kube-image",
+            "this provider's cluster can't mount files from Tombolo libraries: its operator must set runtime.kube-image",
         ),
     ] {
         let provider = start(Setup::new(), None).await;

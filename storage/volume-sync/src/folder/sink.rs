@@ -179,7 +179,7 @@ impl Pass {
         self.outline.add(piece)?;
         self.make_room()?;
         if self.volume.is_single_file && piece.span().is_none() && piece.path.parent().is_some() {
-            return Err(Error::Failed("the volume of a mounted file can only hold regular files".to_owned()));
+            return Err(Error::Failed("a volume for a single mounted file can only hold regular files".to_owned()));
         }
         if piece.kind != Kind::Special && piece.span().is_none_or(|span| span.start == 0) {
             self.origin = self.create(piece)?;
