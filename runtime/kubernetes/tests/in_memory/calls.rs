@@ -245,5 +245,5 @@ async fn upload_fails_if_its_command_ends_without_a_confirmation() {
         show_folder(&provider).await;
         provider.api.session().await.exit(b"", None).await;
     };
-    assert_eq!(&soon(async { tokio::join!(writing, container).0 }).await, b"the copy");
+    assert_eq!(&soon(async { tokio::join!(writing, container).0 }).await, b"copying ");
 }
