@@ -397,7 +397,7 @@ impl Search {
             let text = match self.selector.service() {
                 Some(service) => format!(
                     "no node offers a service '{service}' with room for another user: check the name, or ask the \
-                     service's operator for more seats{silent}"
+                     service's operator to raise `seats` in its offer{silent}"
                 ),
                 None => match crate::conditions(&self.selector) {
                     conditions if conditions.is_empty() => format!("no offer found{silent}"),

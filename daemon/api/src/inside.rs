@@ -375,8 +375,8 @@ pub(crate) async fn restart(
             return Ok(axum::Json(Restarted { id: intent, note }));
         }
         note = Some(format!(
-            "the services that share a workload with {service} will restart too, either because {service} has ended \
-             or because the provider can't restart it separately"
+            "the services that share a workload with {service} will restart too: {service} can't be restarted alone, \
+             because it has ended or its provider doesn't support that"
         ));
     }
     let restarted = jobs::control(&state, &id, Control::Restart(place.map(|place| place.workload))).await?;

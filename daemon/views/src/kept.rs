@@ -59,8 +59,8 @@ fn excess(excess: Excess) -> Warning {
         ),
         Excess::Number(most) => (
             format!(
-                "this node is keeping {most} sets of data from ended contracts, which is the limit, so the customers \
-                 with the most data can't add more"
+                "this node is keeping {most} sets of data from ended contracts, which is the limit, so it refuses new \
+                 workloads from the customers that own the most sets"
             ),
             delete,
         ),

@@ -49,9 +49,9 @@ impl Manager {
         token: &PartnerToken,
     ) -> Result<Option<(Digest, InvitationRecord)>, Refusal> {
         let Some(me) = self.own_domain().filter(|me| is_reply(&token.secret, me)) else { return Ok(None) };
-        let text = "this command replies to an invitation that has expired, or that you have replaced or withdrawn: \
-            send the borrower the current invitation, or a new one from `tombolo lend`, and run the command that the \
-            borrower sends back";
+        let text = "the command that the borrower sent you is for an invitation that has expired, or that you have \
+             replaced or withdrawn: send the borrower the current invitation, or a new one from `tombolo lend`, and \
+             run the command that the borrower sends back";
         self.invitations.replied(&me, &token.secret, now).map(Some).ok_or_else(|| Refusal::new(Code::Expired, text))
     }
 

@@ -194,8 +194,8 @@ fn volume(
         declared.note("the provider creates a new volume, without the files from your machine");
     } else if let Some(name) = declared.get("name") {
         name.note(format!(
-            "ignored: within this application, the volume is identified by its key '{source}', so don't rename that \
-             key"
+            "ignored: within this application, the volume is identified by its key '{source}' under 'volumes'; don't \
+             rename that key, because the volume's data is stored under it"
         ));
     }
     let folder = field.get("volume").and_then(|volume| volume.word("subpath"));

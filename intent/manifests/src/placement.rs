@@ -240,7 +240,11 @@ impl Conditions {
     fn add_service(&mut self, name: &str, service: &str, at: &At) {
         match self.uses.iter().find(|known| known.name == name) {
             Some(known) if known.service == service => {}
-            Some(known) => at.refuse(format!("another workload uses '{name}' for '{}'", known.service)),
+            Some(known) => at.refuse(format!(
+                "another workload uses '{name}' for '{}', which is a different service: give each service its own \
+                 name",
+                known.service
+            )),
             None => {
                 let (name, service) = (name.to_owned(), service.to_owned());
                 self.uses.push(UsedService { name, service, ceiling: None });

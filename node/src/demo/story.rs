@@ -156,7 +156,8 @@ impl Story<'_> {
             );
             ensure!(
                 backing.is_none_or(|digest| digest == ours.digest),
-                "the previous contract is backed by {backing:?}, but the next one is {}",
+                "a contract resells the capacity of {backing:?}, but the next contract on the route to the provider \
+                 is {}",
                 ours.digest
             );
             backing = ours.backed_by;
@@ -168,7 +169,10 @@ impl Story<'_> {
                 .verbose()
                 .print_detail("", &format!("buyer and seller both store contract {id}… with the digest {digest}…"))?;
         }
-        ensure!(backing.is_none(), "the last contract must not be backed by another one: {backing:?}");
+        ensure!(
+            backing.is_none(),
+            "the provider's contract should sell the provider's own capacity, but resells that of {backing:?}"
+        );
         for (index, node) in parties.iter().enumerate() {
             let kind = match index {
                 0 => "VirtualNode",

@@ -85,7 +85,7 @@ impl Batch {
         let open = set.slots_with(|_| true);
         if set.slots_with(|slot| slot.waited < slot.stop_timeout()).is_empty() {
             if !open.is_empty() {
-                let remedy = "run 'tombolo job retry' to fetch them or to rerun their tasks";
+                let remedy = "run 'tombolo job retry' to fetch those results or compute them again";
                 reason = reason.reworded(|text| format!("{text}; some results could not be collected: {remedy}"));
             }
             return self.end_job(cx, set, placer, Status::Failed { reason });

@@ -122,9 +122,9 @@ impl Placer {
         // A compose file can't say what a service is, so its owner should see the guess.
         if replica.policy.is_guess() && replica.workload.ports.is_empty() && !replica.has_volumes() {
             let note = if replica.policy.ends_by_itself() {
-                "it is treated as a job, so if its provider becomes unreachable, the job waits before it restarts \
-                 elsewhere. The wait is as long as the job had already been running. If the workload is a server, \
-                 give it 'restart: always'"
+                "it is treated as a job, so if its provider becomes unreachable, Tombolo waits for as long as the job \
+                 had been running before restarting it elsewhere. If the workload is a server, give it 'restart: \
+                 always'"
             } else {
                 "it is treated as a server, so if its provider becomes unreachable, the workload soon starts over \
                  elsewhere. If it is a script that would lose its work, give it 'restart: \"no\"'"

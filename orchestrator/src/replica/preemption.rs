@@ -128,7 +128,7 @@ impl ReplicaSet {
         }
         let notice = replica.place()?.notice.filter(|_| self.needs_firm_contract(replica))?;
         let harm = if !replica.policy.may_repeat() {
-            ", and 'restart: never' would then make it fail".to_owned()
+            ". The workload would then fail, because it has 'restart: never'".to_owned()
         } else if replica.has_volumes() && !(replica.has_siblings && replica.has_only_image_volumes()) {
             ". The workload then stops until the machine is available again, and keeps its data".to_owned()
         } else if replica.policy.stays_with_files(replica.has_siblings) {

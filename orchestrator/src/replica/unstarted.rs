@@ -79,8 +79,8 @@ impl Placer {
         if set.contract.is_some() || replica.has_volumes() || replica.needed_data().is_some() {
             let tie = if set.contract.is_some() { "contract" } else { "data" };
             let text = format!(
-                "is taking too long to start: {why}. Its {tie} is at this provider, so it can't move: check \
-                 'tombolo logs', or ask the provider"
+                "is taking too long to start: {why}. The workload can't move, because its {tie} is at this provider: \
+                 check 'tombolo logs', or ask the provider"
             );
             set.reason = Some(format!("workload '{}' {text}", replica.workload.name).into());
             self.note_trouble(set, cx.now, index, Trouble::Data(text));

@@ -99,7 +99,7 @@ impl Revision {
                 names.retain(|name| !services.contains(&&**name));
                 continue;
             } else if tasks.is_some() {
-                "it is a job with tasks. Use `tombolo job stop`, which keeps their results"
+                "it is a job with tasks. Use `tombolo job stop`, which keeps the tasks' results"
             } else if set.intent().policy(&workload.name).runs_once() {
                 "it has 'restart: never', so it couldn't start again. Wait for it to finish, or use `tombolo delete`"
             } else {

@@ -44,9 +44,9 @@ impl Unmet {
                 return ability(format!("can't {}", describe(word)), remedy(word, offer).to_owned());
             }
             _ if Home::is_filter(filter) => {
-                let problem = "can't reach the application's other services, which must all run in one cluster or all \
-                    on standalone machines";
-                return ability(problem.to_owned(), "use `tombolo move` to move them together".to_owned());
+                let problem = "can't reach the application's other services, because services can only connect if \
+                     they all run in the same Kubernetes cluster, or all outside Kubernetes";
+                return ability(problem.to_owned(), "use `tombolo move` to move the whole application".to_owned());
             }
             // This filter comes from the image, and the next one from `where`.
             Filter::Word(Field::Architecture, WordTest::In(needed)) => {
@@ -63,7 +63,7 @@ impl Unmet {
             }
             Filter::Word(Field::Domain, WordTest::NotIn(_)) => ("is excluded".to_owned(), "where.notDomains"),
             Filter::Latency(Bounds::AtMost(most)) => {
-                (format!("isn't known to respond within {most} ms"), "where.latencyMs")
+                (format!("has a latency that is unknown or above {most} ms"), "where.latencyMs")
             }
             Filter::Gpu(wanted) => (format!("has no GPUs with {wanted}"), "where.gpu"),
             Filter::Price(_) => ("costs too much".to_owned(), "price"),
@@ -122,22 +122,23 @@ fn describe(word: &str) -> String {
 fn remedy(word: &str, offer: &Flavour) -> &'static str {
     match (word, offer.properties.is_from_cluster()) {
         (COMPONENTS, true) => "it is a Kubernetes cluster: use another provider, or a container image",
-        (COMPONENTS, false) => "its operator can add \"wasm\" to the offer's `runtimes`",
-        (CONTAINERS, _) => "its operator can install Docker or Podman, and run `tombolo init --runtime docker`",
+        (COMPONENTS, false) => "ask its operator to add \"wasm\" to the offer's `runtimes`",
+        (CONTAINERS, _) => "ask its operator to install Docker or Podman, and to run `tombolo init --runtime docker`",
         (library::IMAGES, true) => {
             "push the image to a registry, or ask the cluster's operator to set `runtime.kube-image-port`"
         }
         (library::FILES | WORKERS | WORKERS_2 | COMPOSE, true) => {
-            "the cluster's operator can upgrade Tombolo, and must set `runtime.kube-image` if Tombolo runs outside \
-             the cluster"
+            "ask the cluster's operator to upgrade Tombolo and, if it runs outside the cluster, to set \
+             `runtime.kube-image`"
         }
-        (NO_VOLUMES, _) => "the cluster's operator can add a default storage class",
+        (NO_VOLUMES, _) => "ask the cluster's operator to add a default storage class",
         (NO_ROOT, _) => {
-            "the cluster refuses containers that run as root: its operator can permit the Pod Security level `baseline`"
+            "the cluster refuses containers that run as root: ask its operator to permit the Pod Security level \
+             `baseline`"
         }
-        (ALL_PORTS, true) => "the cluster's operator can upgrade Tombolo",
-        (UDP, true) => "the cluster's operator can upgrade Tombolo, and must run it inside the cluster",
+        (ALL_PORTS, true) => "ask the cluster's operator to upgrade Tombolo",
+        (UDP, true) => "ask the cluster's operator to run a current version of Tombolo inside the cluster",
         (_, true) => "it is a Kubernetes cluster: use a provider with Docker or Podman",
-        (_, false) => "its operator can upgrade Tombolo",
+        (_, false) => "ask its operator to upgrade Tombolo",
     }
 }

@@ -185,13 +185,13 @@ impl Parties {
         let is_live = back.as_ref().is_some_and(|back| back.state.is_live());
         if front.state.is_live() != is_live {
             let (ended, remaining) = if is_live {
-                ("the resold contract", "its backing contract")
+                ("the sold contract", "the purchased contract")
             } else {
-                ("its backing contract", "the resold contract")
+                ("the purchased contract", "the sold contract")
             };
             let detail = format!(
-                "resold contract {} and its backing contract must end together, but \
-                     {ended} has ended and {remaining} is live",
+                "this node sold contract {} and bought the capacity for it from another node; both contracts must end \
+                 together, but {ended} has ended and {remaining} is still in force",
                 front.id
             );
             return failed("invariant 4", node, detail);
@@ -199,7 +199,11 @@ impl Parties {
         // The two ends are by different clocks.
         let outlasts = back.is_some_and(|back| back.end < front.end || back.away < front.away);
         if is_live && outlasts && !self.clocks_off {
-            return failed("nesting", node, format!("contract {} ends after its backing contract", front.id));
+            return failed(
+                "nesting",
+                node,
+                format!("contract {} ends after the purchased contract whose capacity it resells", front.id),
+            );
         }
         Ok(())
     }

@@ -72,7 +72,8 @@ impl Standbys {
                 "turns",
                 offer.node,
                 format!(
-                    "domain {next} has taken the place of domain {before}, which should get the lent capacity first"
+                    "domain {next} is next in the queue for the lent capacity, although it is the turn of domain \
+                     {before}"
                 ),
             );
         }

@@ -156,7 +156,10 @@ impl Tasks {
         if !(least..=most).contains(&(succeeded as usize)) || succeeded + given_up > count {
             let detail =
                 format!("job {id} counts {succeeded} successes and {given_up} failures among its {count} tasks");
-            let detail = format!("{detail}, but it has confirmed {least} of {most} reported successes");
+            let detail = format!(
+                "{detail}, but the number of successes should be between {least} (confirmed) and {most} (reported by \
+                 workers), and no task may count twice"
+            );
             return failed("tasks", node, detail);
         }
         if let Some(lost) = failures.iter().find(|it| it.cause == Cause::Lost && job.may_repeat)

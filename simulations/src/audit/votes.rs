@@ -84,7 +84,8 @@ pub(super) fn check_quiet(world: &World) -> Checked {
                         .map_or("nothing".to_owned(), |it| format!("epoch {} after {} decisions", it.epoch, it.count));
                     let (informed, epoch, count) = (world.name(informed), membership.epoch, membership.count);
                     let detail = format!(
-                        "federation {id}: this node knows {own_governance}; {informed} knows epoch {epoch} after {count} decisions"
+                        "federation {id}: two nodes disagree about its membership: this node has recorded \
+                         {own_governance}, but {informed} has recorded epoch {epoch} after {count} decisions"
                     );
                     return failed("invariant 7", node, detail);
                 }

@@ -229,7 +229,7 @@ impl Manager {
         if partition.is_zero() {
             return Err(Refusal::new(
                 Code::TooLarge,
-                "the contract has no capacity, and can only be used to read or delete data",
+                "the contract has no capacity to run workloads, and can only be used to read or delete data",
             ));
         }
         if hosted_allocation.undeployed_since(&name, version) {

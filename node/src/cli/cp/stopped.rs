@@ -32,7 +32,11 @@ pub(super) async fn locate(
     let holds = |(_, mount): &&(&Volume, &VolumeMount)| path.starts_with(&mount.path);
     let Some((volume, mount)) = mounts.iter().filter(holds).max_by_key(|(_, mount)| mount.path.len()) else {
         let may_run = service.is_none() && intent.phase == "Running" || mounts.iter().all(|it| it.0.state == "InUse");
-        ensure!(may_run, "while a service isn't running, only its volumes can be copied: {listed}");
+        ensure!(
+            may_run,
+            "while a service isn't running, only its volumes can be copied: start the service, or use a path under \
+             {listed}"
+        );
         return Ok(None);
     };
     let is_hidden = |other: &VolumeMount| other.service == mount.service && other.path != mount.path;

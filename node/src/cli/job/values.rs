@@ -68,7 +68,8 @@ impl Reader<'_> {
             let depth = |path: &str| path.trim_start_matches("./").matches('/').count();
             if let Some(deep) = found.iter().find(|name| !source.contains("**") && depth(name) > depth(source)) {
                 self.notes.push(format!(
-                    "'{source}' also matches files in subfolders, such as {deep}; to choose the files, pipe their names to --each -"
+                    "'{source}' also matches files in subfolders, such as {deep}; to leave those out, pipe the names \
+                     of the files that you want to `--each -`"
                 ));
             }
             (None, found)

@@ -164,7 +164,7 @@ fn survey_names_the_condition_that_rules_out_every_provider() {
         ("image: box", "location: FR", "isn't in FR (change `where.location`)"),
         ("image: box", "tags: [ssd]", "doesn't have the tag ssd"),
         ("image: box", "architecture: riscv64", "has the architecture"),
-        ("image: box", "latencyMs: 5", "isn't known to respond within 5 ms"),
+        ("image: box", "latencyMs: 5", "has a latency that is unknown or above 5 ms"),
         (udp, "domains: [carla]", "isn't in domain carla"),
         (udp, "notDomains: [ben]", "is excluded"),
     ] {

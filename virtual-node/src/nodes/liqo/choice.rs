@@ -18,7 +18,7 @@ pub(super) enum Reason {
     NoPods,
     #[error("Liqo doesn't offload the pod {0}: run `liqoctl offload namespace`, and create the pod again")]
     NotOffloaded(String),
-    #[error("the pod {0} runs to completion, and Liqo's quota would keep counting it until it is deleted")]
+    #[error("the pod {0} runs to completion, and a finished pod would keep using Liqo's quota until it is deleted")]
     Completes(String),
     #[error(
         "Liqo's quota would refuse the pod {0}: to use Liqo, give its container '{1}' requests for cpu and memory, and \
