@@ -93,8 +93,9 @@ extensions! {
         /// A message for the other operator, as up to 512 bytes of plain UTF-8. Sent when a domain requests a
         /// partnership without a secret.
         MESSAGE: String = 1, LOSSY_TEXT;
-        /// The id and name of a pool. Without a secret, the sender asks to become a partner as a member of this pool.
-        /// With the secret of a reply to its own invitation, the sender admits the receiver to this pool.
+        /// The id and name of a pool. If the message has no invitation secret, the sender is a member of this pool, and
+        /// asks the receiver to become its partner. If it has the secret from the receiver's reply to an invitation,
+        /// the sender is admitting the receiver to the pool.
         POOL: (FederationId, String) = 2, encoded();
     }
     accepted: Accepted, "`Accepted`" {
@@ -117,8 +118,8 @@ extensions! {
         /// of partner domains). The receiver should request access to these zones. The value for each zone is 1 if the
         /// zone is also shared with the receiver directly, and 0 otherwise.
         FOR_FEDERATIONS: Vec<u8> = 5, BYTES;
-        /// Lists the zones that the sender has registered before, out of those that the receiver shares through a
-        /// federation (extension 5 of the receiver's STATEMENT).
+        /// The receiver shares some zones through a federation, and names them in extension 5 of its own STATEMENT.
+        /// This extension lists which of those zones the sender has registered before.
         REGISTERED_FOR_FEDERATIONS: BTreeSet<ZoneId> = 6, encoded();
         /// Present if the sender automatically registers every zone that the receiver shares. Lists the zones that the
         /// sender has registered before.
@@ -230,9 +231,10 @@ extensions! {
         /// workload that the machine's owner has evicted. Orders that only fetch data or results don't have this
         /// extension.
         WORKLOAD: Key = 12, encoded();
-        /// A digest (16 bytes) of the names of the application and the replica, followed by 1 if the order may take
-        /// over data with this label from an earlier key of the same loan. A supernode sends it to a partner for its own
-        /// workloads, unless they belong to a user. The partner's supernode combines the digest with the loan's first
+        /// Labels a workload's data, so that a borrower can get the data back after replacing a lost key. The label is
+        /// a digest (16 bytes) of the names of the application and the replica. It is followed by 1 if the order may
+        /// take over data that was stored under the borrower's earlier key. A supernode only labels its own workloads,
+        /// and not those that belong to a user. The lender's supernode combines the label with the borrower's original
         /// key before passing it on to a member.
         DATA_LABEL: (Key, bool) = 13, encoded();
         /// Accompanies extension 6. Gives the most CPU that the partner's workloads may use together on the member's
