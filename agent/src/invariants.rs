@@ -107,7 +107,10 @@ pub fn check_accounted(managers: &Managers, of: impl Fn(&NodeId) -> Option<Domai
             sum(&mut taken, &managers.federation.taken(&partner, zone));
         }
         if let Err(short) = taken.holds(&sold) {
-            let what = format!("partner {partner} has bought more than was counted against its quotas: {short}");
+            let what = format!(
+                "partner {partner} has bought more capacity than this node has counted against the partner's quotas: \
+                 {short}"
+            );
             return Err(Violation { number: 6, what });
         }
     }
@@ -165,10 +168,16 @@ pub fn check_relay(managers: &Managers) -> Result<(), Violation> {
     for front in live().filter(|contract| contract.role == Side::Provider) {
         let Some(backed_by) = front.backed_by else { continue };
         if !live().any(|back| back.role == Side::Consumer && back.digest == backed_by) {
-            return violation(format!("contract {} is live, but the contract that it resells is not", front.id));
+            return violation(format!(
+                "contract {} is still in force, but the purchased contract whose capacity it resells is not",
+                front.id
+            ));
         }
         if let Some(other) = backs.insert(backed_by, front.id) {
-            return violation(format!("contracts {other} and {} both resell the same contract", front.id));
+            return violation(format!(
+                "contracts {other} and {} both resell the capacity of the same purchased contract",
+                front.id
+            ));
         }
     }
     let forwarding = managers.rear.living().filter(|it| matches!(it.role, rear::Role::Forwarding { .. }));

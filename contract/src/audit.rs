@@ -268,24 +268,43 @@ impl DecodedLedger {
         let mut bad = |text: String| found.push(problem(id, ProblemKind::BadBacking, text));
         let back_id = ContractId::from(digest);
         let Some(back) = self.contracts.get(&back_id).filter(|back| back.record.side == Side::Consumer) else {
-            return bad(format!("contract {id} resells contract {back_id}, which this node has not bought"));
+            return bad(format!(
+                "contract {id} resells the capacity of contract {back_id}, but the ledger has no record that this \
+                 node bought that capacity"
+            ));
         };
         let (front, back_contract) = (&stored.contract, &back.contract);
         if stored.order.partition != back.order.partition {
-            bad(format!("contract {id} resells contract {back_id}, but has different amounts of resources"));
+            bad(format!(
+                "contract {id} resells the capacity bought under contract {back_id}, so both must be for the same \
+                 amounts of resources, but the amounts differ"
+            ));
         }
         // Each time is by the clock of that contract's seller.
         if front.start + CLOCKS < back_contract.start {
-            bad(format!("contract {id} resells contract {back_id}, but starts before it"));
+            bad(format!(
+                "contract {id} resells the capacity bought under contract {back_id}, but starts before it, when this \
+                 node doesn't have the capacity yet"
+            ));
         }
         if self.end(&id, front) > self.end(&back_id, back_contract) + CLOCKS {
-            bad(format!("contract {id} resells contract {back_id}, but ends after it"));
+            bad(format!(
+                "contract {id} resells the capacity bought under contract {back_id}, but ends after it, when this \
+                 node no longer has the capacity"
+            ));
         }
         if back_contract.price.within(&front.price) != Some(true) {
-            bad(format!("contract {id} resells contract {back_id}, but has a lower price"));
+            bad(format!(
+                "contract {id} resells the capacity bought under contract {back_id}, but has a lower price than this \
+                 node pays for that capacity"
+            ));
         }
         if front.tunnel_key != back_contract.tunnel_key || stored.order.tunnel_key != back.order.tunnel_key {
-            bad(format!("contract {id} resells contract {back_id}, but has a different tunnel key"));
+            bad(format!(
+                "contract {id} resells the capacity bought under contract {back_id}, but the two contracts name \
+                 different encryption keys; the keys must match for traffic between the consumer and the provider to \
+                 be encrypted from end to end"
+            ));
         }
     }
 
@@ -309,8 +328,10 @@ fn verify_contract(id: ContractId, stored: &DecodedContract, domain: Option<&Dom
         let endorsement = &contract.endorsement;
         if let Err(error) = endorsement.verify(&contract.tunnel_key, &order.seller, domain, any_domain, contract.start)
         {
-            let text =
-                format!("contract {id} had no valid endorsement of its seller when the contract started: {error}");
+            let text = format!(
+                "when contract {id} started, it had no valid proof of who owns the encryption key that its \
+                     seller supplied: {error}"
+            );
             found.push(problem(id, ProblemKind::BadEndorsement, text));
         }
     }

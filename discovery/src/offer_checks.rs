@@ -53,9 +53,10 @@ pub(crate) fn rejection_reason(
             Some(format!("it belongs to {owner} and is sold by {provider}: {from} may not advertise this offer"))
         }
         OfferSource::Partner(partner) if *domain != partner => Some(format!("{from} is not a supernode of {domain}")),
-        OfferSource::Supernode if domain != own_domain && !its_own => {
-            Some(format!("offers of {domain} must be sold by {from} itself, not by {provider}"))
-        }
+        OfferSource::Supernode if domain != own_domain && !its_own => Some(format!(
+            "supernode {from} may only advertise offers of another domain ({domain}) if it resells them itself, \
+                 but this offer is sold by {provider}"
+        )),
         OfferSource::Nobody => Some(format!("{from} cannot sell offers")),
         OfferSource::Neighbour | OfferSource::Partner(_) | OfferSource::Supernode => None,
     };

@@ -30,7 +30,7 @@ pub enum JoinError {
     )]
     TokenExpired(String),
     /// The issuer's response does not prove membership.
-    #[error("the issuer's response does not prove that this node is a member of domain {domain}")]
+    #[error("the inviting node's response does not prove that this node is a member of domain {domain}")]
     Credentials {
         domain: String,
         /// The reason.
@@ -46,7 +46,10 @@ pub enum JoinError {
         got: Role,
     },
     /// The domain's description is not signed by one of its issuers.
-    #[error("the issuer sent a description of domain {0} that none of the domain's issuers has signed")]
+    #[error(
+        "the inviting node sent a description of domain {0} that isn't signed by any node that may sign for the \
+         domain"
+    )]
     Descriptor(String),
 }
 

@@ -22,7 +22,8 @@ impl Intent {
             if (self.within.is_some() || self.run.is_some()) && !(networks.is_empty() && shared.is_empty()) {
                 return wrong(
                     path,
-                    "neither scheduled jobs nor pods on virtual nodes can take part in Tombolo networks",
+                    "neither scheduled jobs nor pods on virtual nodes can take part in Tombolo networks, which \
+                     connect the workloads of several domains",
                 );
             }
             most(&format!("{path}.networks"), "networks", networks.len(), MAX_NETWORKS)?;

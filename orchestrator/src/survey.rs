@@ -291,8 +291,8 @@ impl fmt::Display for Diagnosis {
 }
 
 /// Tells the user that a job has given up its worker.
-pub const WITHOUT_WORKER: &str = "no suitable provider can run Tombolo's task worker, so each task gets a pod of its \
-     own, and new tasks only start while this node is running";
+pub const WITHOUT_WORKER: &str = "no suitable provider can run Tombolo's task worker (the program that starts a job's tasks at the provider), so \
+     each task gets a pod of its own, and new tasks only start while this node is running";
 
 /// Returns the job without its worker, if it needs none and only providers without workers suit it.
 pub fn without_worker(intent: &Intent, providers: &[Provider]) -> Option<Intent> {

@@ -207,10 +207,10 @@ pub enum EndorsementError {
     #[error(transparent)]
     Signature(#[from] SignatureError),
     /// The endorser is not a supernode.
-    #[error("{0} endorsed the tunnel key, but is not a supernode")]
+    #[error("{0} signed the contract's encryption key on behalf of its domain, but is not a supernode")]
     NotASupernode(NodeId),
     /// The endorsement is for another key.
-    #[error("the supernode's signature covers a different tunnel key")]
+    #[error("the supernode's signature is for a different encryption key than the one in the order or contract")]
     OtherKey,
     /// The domain is neither this one nor a partner.
     #[error("domain {0} is neither this domain nor a partner")]
@@ -458,10 +458,10 @@ impl PurchasedHold {
             return Err(ContractError::Start);
         }
         if contract.price != reserved.price || contract.term > reserved.term {
-            return Err(ContractError::Terms("price or term of the hold"));
+            return Err(ContractError::Terms("price or duration of the reservation"));
         }
         if contract.notice() != reserved.notice() {
-            return Err(ContractError::Terms("notice of the hold"));
+            return Err(ContractError::Terms("notice period of the reservation"));
         }
         Ok(())
     }

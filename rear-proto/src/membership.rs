@@ -163,7 +163,7 @@ pub enum CredentialsError {
     #[error("the certificate belongs to domain {0}")]
     OtherDomain(DomainKey),
     /// The certificate's issuer is not on the list.
-    #[error("{0} is not on the domain's list of issuers")]
+    #[error("the certificate was signed by {0}, which is not on the domain's list of nodes that may admit members")]
     NotAnIssuer(NodeId),
     /// The list or the certificate has expired.
     #[error("the {0} has expired")]

@@ -55,9 +55,9 @@ codes! {
     /// There is not enough capacity, or not now.
     Unavailable = 2, "not enough capacity is available";
     /// The partition is smaller than the flavour's minimum.
-    BelowMinimum = 3, "the partition is smaller than the flavour's minimum";
+    BelowMinimum = 3, "the requested amount is smaller than the offer's minimum";
     /// The partition is not the minimum plus whole steps.
-    NotAStep = 4, "the partition is not the minimum plus a whole number of steps";
+    NotAStep = 4, "the requested amount is not the offer's minimum plus a multiple of its step size";
     /// The partition or the message is larger than allowed.
     TooLarge = 5, "larger than allowed";
     /// The order's ceiling is below the price.

@@ -117,9 +117,9 @@ fn a_contract_with_another_hold_is_invalid() {
     check_reserved("hold", |reserved| {
         reserved.order = Signed::new(Order { key: Key([99; 16]), ..order(Mode::Hold) }, &buyer());
     });
-    check_reserved("price or term of the hold", |reserved| reserved.price = rate("0.1EUR/h"));
+    check_reserved("price or duration of the reservation", |reserved| reserved.price = rate("0.1EUR/h"));
     check_reserved("price", |reserved| reserved.price = rate("0.3EUR/h"));
-    check_reserved("price or term of the hold", |reserved| reserved.term = Span::secs(3599));
+    check_reserved("price or duration of the reservation", |reserved| reserved.term = Span::secs(3599));
     check_reserved("term", |reserved| reserved.term = Span::secs(3601));
     check_reserved("start", |reserved| reserved.at = Time(NOW.0 + MINUTE + 1));
     check_reserved("start", |reserved| reserved.at = Time(NOW.0 - MINUTE - 1));
@@ -219,9 +219,26 @@ fn credentials_hold_as_one_chain_for_their_bearer_and_in_time() {
     foreign.domain.key = elsewhere;
     check(foreign, own(), by, NOW, &format!("the certificate belongs to domain {elsewhere}"));
     let nobody = IssuerList { issuers: Vec::new(), ..list() };
-    check(nobody, own(), by, NOW, &format!("{} is not on the domain's list of issuers", issuer().id()));
+    check(
+        nobody,
+        own(),
+        by,
+        NOW,
+        &format!(
+            "the certificate was signed by {}, which is not on the domain's list of nodes that may admit members",
+            issuer().id()
+        ),
+    );
     let by_other = Certificate { issuer: other, ..own() };
-    check(list(), by_other, by, NOW, &format!("{other} is not on the domain's list of issuers"));
+    check(
+        list(),
+        by_other,
+        by,
+        NOW,
+        &format!(
+            "the certificate was signed by {other}, which is not on the domain's list of nodes that may admit members"
+        ),
+    );
     // A list signed with another key, and a certificate that the bearer signed in an issuer's name.
     check(list(), own(), (&issued, &issued), NOW, "signature on the tombolo issuer list 1");
     check(list(), own(), (&domain, &buyer()), NOW, "signature on the tombolo certificate 1");

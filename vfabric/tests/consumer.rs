@@ -383,7 +383,9 @@ fn remote_logs_are_requested_from_provider() {
 fn consumer_refuses_provider_requests() {
     let mut test = running();
     let closed = |ticket| {
-        format!("reply {ticket} Closed: the peering of contract {CONTRACT} is not open; send ResourceRequest first")
+        format!(
+            "reply {ticket} Closed: the connection (peering) for contract {CONTRACT} is not open; send ResourceRequest first"
+        )
     };
     test.receives(FabricRequest::Deploy(workload("evil")), &[&closed(1)])
         .receives(FabricRequest::Undeploy { workload: "web".into() }, &[&closed(2)])

@@ -86,7 +86,9 @@ fn waiting_requests_are_limited() {
 fn deploy_before_peering_is_refused() {
     let mut test = ManagerTest::new();
     let closed = |ticket| {
-        format!("reply {ticket} Closed: the peering of contract {CONTRACT} is not open; send ResourceRequest first")
+        format!(
+            "reply {ticket} Closed: the connection (peering) for contract {CONTRACT} is not open; send ResourceRequest first"
+        )
     };
     test.receives(FabricRequest::Deploy(workload("web")), &[&closed(1)])
         .receives(peering_request(), &["look up in Served(2)"]);
@@ -424,7 +426,9 @@ fn closing_allocation_accepts_no_deploy() {
     assert_eq!(test.manager.peerings().next().unwrap().state, PeeringState::Closing);
     test.receives(
         FabricRequest::Deploy(workload("api")),
-        &[&format!("reply 3 Closed: the peering of contract {CONTRACT} is not open; send ResourceRequest first")],
+        &[&format!(
+            "reply 3 Closed: the connection (peering) for contract {CONTRACT} is not open; send ResourceRequest first"
+        )],
     );
     test.receives(peering_request(), &["look up in Served(4)"]);
     let found = test.looked_up(Some(signed()));
@@ -480,7 +484,9 @@ fn restarted_provider_reports_closed_peering() {
     assert!(test.manager.restore(rear_proto::Table::Peerings, b"key", b"value").is_err());
     test.receives(
         undeploy_request("web"),
-        &[&format!("reply 1 Closed: the peering of contract {CONTRACT} is not open; send ResourceRequest first")],
+        &[&format!(
+            "reply 1 Closed: the connection (peering) for contract {CONTRACT} is not open; send ResourceRequest first"
+        )],
     );
 }
 

@@ -41,13 +41,16 @@ impl Manager {
         }
         let endorser =
             self.verify_endorsement(&reserve.endorsement, &order.tunnel_key, from, now).map_err(|error| {
-                let text = format!("the endorsement of order {} is not valid: {error}", order.key);
+                let text = format!("order {} has no valid proof of who owns its encryption key: {error}", order.key);
                 Refusal::new(Code::NotAMember, text)
             })?;
         if let Caller::Partner { domain, .. } = caller
             && endorser != *domain
         {
-            let text = format!("order {} is not endorsed by the domain that it comes from", order.key);
+            let text = format!(
+                "the encryption key in order {} is not certified by the domain that the order comes from",
+                order.key
+            );
             return Err(Refusal::new(Code::NotAMember, text));
         }
         self.check_clock(now, reserve.now)?;

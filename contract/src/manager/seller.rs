@@ -173,7 +173,10 @@ impl Manager {
             self.end_sale(cx, earlier, EndReason::Lost, Notify::Yes, None);
         }
         let Some(allocation) = self.sales.get(name).map(|sale| sale.allocation) else { return };
-        let refusal = Refusal::new(Code::Overloaded, "the buyer's earlier contract for the same data is still ending");
+        let refusal = Refusal::new(
+            Code::Overloaded,
+            "the buyer's stored data still belongs to an earlier contract, which is ending: repeat the order shortly",
+        );
         self.denied(cx, allocation, refusal.retry_after(RETURN_PAUSE));
     }
 

@@ -43,7 +43,10 @@ pub(crate) async fn reply(state: State, Json(body): Json<BorrowBody>) -> Answer<
     let reply = invitations::issue(&state, OperatorCommand::Reply(Box::new(token), to.clone())).await?;
     let reply = reply.ok_or_else(unexpected_result)?;
     if reply.inviter.addresses.is_empty() {
-        return Err(Problem::malformed("this node has no address that other nodes can reach"));
+        return Err(Problem::malformed(
+            "this node has no address that other nodes can reach: check `listen` and `external-addresses` in \
+             config.toml",
+        ));
     }
     Ok(axum::Json(InvitationReply { token: reply.to_string(), to }))
 }

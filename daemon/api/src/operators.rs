@@ -49,7 +49,9 @@ pub(super) async fn check_connection(state: &State, name: &str) -> Result<(), Pr
 async fn check_gateway(state: &State) -> Result<(), Problem> {
     state.0.gateway.as_ref().ok_or_else(no_gateway)?;
     if !state.0.agent.read(|managers, _| managers.federation.interconnect().federator().is_some()).await? {
-        return Err(Problem::malformed("this domain has no description yet: run `tombolo federator set` first"));
+        return Err(Problem::malformed(
+            "this domain has no description for partners to see yet: run `tombolo federator set` first",
+        ));
     }
     Ok(())
 }

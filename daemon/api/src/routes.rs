@@ -187,7 +187,7 @@ pub(crate) async fn update(
     Json(body): Json<SubmitBody>,
 ) -> Answer<Submitted> {
     if body.contract.is_some() {
-        return Err(Refusal::new(Code::Malformed, "the contract of an active intent can't be changed").into());
+        return Err(Refusal::new(Code::Malformed, "an active intent can't be switched to a different contract").into());
     }
     let id = resolve::intent(&state, &id).await?;
     let mut intent = posted_intent::read(&state, body.intent).await?;

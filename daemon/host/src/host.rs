@@ -262,7 +262,8 @@ impl<D: Executor> Host<D> {
             None => {}
             Some(Jump::Ahead(by)) => {
                 tracing::warn!(
-                    "the clock jumped ahead by {by}: contracts are given one extra lease period before they can expire"
+                    "the clock jumped ahead by {by}: to give other nodes time to confirm their contracts, no \
+                     contract will expire for one lease period (the time that a contract lasts without confirmation)"
                 );
                 self.handle(Event::ClockJumped, pending)?;
                 // Stored before anything that uses the new time: the clock may be wrong, and be corrected while the

@@ -178,7 +178,8 @@ impl Library {
                 %item,
                 %digest,
                 %refusal,
-                "a partner's revision lists a file, but this node cannot verify that the partner has that file"
+                "a library item from a partner lists a file, but this node cannot verify that the partner has that \
+                 file"
             );
             false
         });

@@ -43,7 +43,7 @@ pub enum GovernanceError {
     #[error("the initiator must be a member of the federation that it creates")]
     InitiatorNotMember,
     /// The signer was not an issuer of its domain.
-    #[error("node {by} is not an issuer of domain {domain}")]
+    #[error("node {by} is not one of the nodes that may sign for domain {domain}")]
     NoIssuer {
         /// The domain that it signed for.
         domain: DomainKey,
@@ -60,8 +60,8 @@ pub enum GovernanceError {
     Vote(DomainKey),
     /// The decision contains an issuer list that no signature needs, or a second one of the same domain.
     #[error(
-        "the decision contains a list of the issuers of domain {0}, but that list is a duplicate, or isn't needed to \
-         verify any signature"
+        "the decision contains a list of the nodes that may sign for domain {0}, but that list is a duplicate, or \
+         isn't needed to verify any signature"
     )]
     UnneededIssuerList(DomainKey),
     /// The votes lead to another outcome.

@@ -95,7 +95,8 @@ impl Manager {
         let is_described = self.sign_description(cx);
         self.handle_removal(cx, node, until);
         if !is_described {
-            let text = "the domain's description cannot be updated: sign a new issuer list with the domain's key";
+            let text = "the domain's description, which tells members about removed nodes, cannot be updated: use the \
+                 domain's key to sign a new issuer list (the list of nodes that may admit and remove members)";
             return Err(Refusal::new(Code::Unavailable, text));
         }
         Ok(CommandResponse::Removed)
@@ -110,7 +111,8 @@ impl Manager {
         }
         let issuers: Vec<String> = trust.issuers().issuers.iter().map(ToString::to_string).collect();
         let text = format!(
-            "this node is not an issuer of domain {} and cannot {to_do}: run the command on {}",
+            "this node is not an issuer of domain {} (a node that manages membership) and cannot {to_do}: run the \
+             command on {}",
             domain.name,
             issuers.join(" or ")
         );

@@ -281,8 +281,12 @@ impl Manager {
             let domain = DomainKey(record::key32(table, domain)?);
             let record::StoredPartnerRecord { partner } = rear_proto::record::decode(table, value)?;
             let trust = DomainTrust::new(&partner.list).filter(|trust| trust.domain().key == domain);
-            let mut trust =
-                trust.ok_or_else(|| record::damaged(table, "the signature of a partner's issuer list is invalid"))?;
+            let mut trust = trust.ok_or_else(|| {
+                record::damaged(
+                    table,
+                    "a partner's list of the nodes that may admit its members has an invalid signature",
+                )
+            })?;
             if let Some(descriptor) = &partner.descriptor {
                 // Expired removals are dropped at the start, when the time is known.
                 trust.learn_descriptor(descriptor, Time::default());

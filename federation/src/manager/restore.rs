@@ -81,8 +81,12 @@ impl Manager {
         let table = Table::Membership;
         if key == record::OWN {
             let OwnRecord { credentials: Credentials { list, certificate } } = decode(table, value)?;
-            let trust = DomainTrust::new(&list)
-                .ok_or_else(|| record::damaged(table, "the signature of this domain's issuer list is invalid"))?;
+            let trust = DomainTrust::new(&list).ok_or_else(|| {
+                record::damaged(
+                    table,
+                    "this domain's list of the nodes that may admit members has an invalid signature",
+                )
+            })?;
             self.trust = Some(trust);
             self.role = certificate.claimed().map_or(Role::Node, |own| own.role);
             self.own = Some(certificate);

@@ -76,23 +76,36 @@ impl Manager {
     fn certificate_warning(&self, now: Time, trust: &DomainTrust, own: &Certificate) -> Option<Warning> {
         let name = &trust.domain().name;
         if trust.issuers().expires <= now {
-            let text = format!("the issuer list of domain {name} has expired");
+            let text = format!(
+                "the issuer list of domain {name} (the signed list of nodes that may admit members) has expired, so \
+                 no node can prove that it is a member"
+            );
             return Some(Warning::new(WarningKind::Issuers, text, "sign a new one with the domain's key"));
         }
         let (text, remedy) = if own.expires <= now {
             (
-                format!("this node's certificate has expired, and no issuer of domain {name} has renewed it"),
+                format!(
+                    "this node's certificate has expired, and no issuer of domain {name} (a node that may admit \
+                     members) has renewed it, so this node can't prove that it is a member"
+                ),
                 "ask for a new token from `tombolo domain invite`, and run `tombolo join TOKEN` here, which keeps this node's \
                  intents and data",
             )
         } else if !trust.is_issuer(&own.issuer) {
             (
-                format!("node {}, which certified this node, is no longer an issuer of domain {name}", own.issuer),
+                format!(
+                    "node {}, which signed this node's membership certificate, is no longer an issuer of domain \
+                     {name} (a node that may admit members), so the certificate is no longer valid",
+                    own.issuer
+                ),
                 "start another issuer of the domain, which will renew this node's certificate",
             )
         } else if self.renewal_is_overdue(now, own) {
             (
-                format!("this node's certificate could not be renewed yet: no issuer of domain {name} has responded"),
+                format!(
+                    "this node's certificate could not be renewed yet: no issuer of domain {name} (a node that may \
+                     admit members) has responded"
+                ),
                 "start the domain's issuer, or check the connection to it",
             )
         } else {
@@ -111,8 +124,8 @@ impl Manager {
         let trust = self.trust.as_ref().filter(|trust| trust.is_revoked(&self.me))?;
         let text =
             format!("this node was removed from domain {}, whose members no longer accept it", trust.domain().name);
-        let remedy = "if that was a mistake, ask an issuer for a token (`tombolo domain invite`), and join again with a new \
-                      key (`tombolo init --join TOKEN`) in an empty data directory";
+        let remedy = "if that was a mistake, ask the domain's administrator for a token (`tombolo domain invite`), and join \
+             again with a new key (`tombolo init --join TOKEN`) in an empty data directory";
         Some(Warning::new(WarningKind::Removed, text, remedy))
     }
 

@@ -259,7 +259,7 @@ impl Manager {
         if self.links.interconnect.federator().is_none() {
             return Err(Refusal::new(
                 Code::NotFound,
-                "this domain has no description yet: set one first with `tombolo federator set`",
+                "this domain has no description for partners to see yet: set one first with `tombolo federator set`",
             ));
         }
         let secret: [u8; 16] = self.rng.bytes();
@@ -342,7 +342,10 @@ impl Manager {
     ) -> Result<NextStep, Refusal> {
         let (OperatorCommand::Plan { name, domain, .. } | OperatorCommand::PlanHttp { name, domain, .. }) = &plan
         else {
-            return Err(Refusal::new(Code::Malformed, "only a planned partner can be added"));
+            return Err(Refusal::new(
+                Code::Malformed,
+                "a request to add a partner must contain the partner's details, as for `tombolo partner plan`",
+            ));
         };
         let (local, domain) = (local_name(name), *domain);
         let known = self.interconnect().link(&domain).filter(|link| link.name() == local);

@@ -22,7 +22,11 @@ impl Manager {
     ) -> Result<(), Refusal> {
         for (zone, quota) in zones {
             if quota.as_ref().is_some_and(|quota| quota.limit.holds(&quota.guaranteed).is_err()) {
-                return Err(Refusal::new(Code::Malformed, "the guaranteed resources exceed the quota's limit"));
+                return Err(Refusal::new(
+                    Code::Malformed,
+                    "the resources guaranteed to the partner exceed the quota's limit, which is the most that the \
+                     partner may use",
+                ));
             }
             let wanted = quota.clone().or_else(|| Some(self.interconnect().link(partner)?.quota(zone)));
             wanted.map_or(Ok(()), |wanted| self.check_guarantee(zone, partner, &wanted, offers))?;

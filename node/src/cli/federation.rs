@@ -331,7 +331,10 @@ fn verify(global: &Global, file: &Path) -> anyhow::Result<()> {
     let members: Vec<String> = membership.members.values().map(|it| it.domain.name.clone()).collect();
     let epoch = membership.epoch.to_string();
     if shown.get("epoch").and_then(Value::as_str).is_some_and(|claimed| claimed != epoch) {
-        anyhow::bail!("the file's 'epoch' does not match the value computed from the decisions in the file");
+        anyhow::bail!(
+            "the file's 'epoch', which identifies the state of the federation, does not match the value computed \
+             from the decisions in the file"
+        );
     }
     let verified = json!({
         "ok": true, "id": chronicle.id().to_string(), "name": membership.name, "members": members, "epoch": epoch,

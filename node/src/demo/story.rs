@@ -125,7 +125,7 @@ impl Story<'_> {
         let own_steps = intent.steps.iter().flatten().filter(|step| step.story == intent.story);
         let steps: BTreeSet<_> = own_steps.map(|step| step.step).collect();
         let reason = if intent.story != self.number {
-            Some(format!("the run followed story {} instead of story {}", intent.story, self.number))
+            Some(format!("the demo followed workflow {} instead of workflow {}", intent.story, self.number))
         } else if steps.len() != self.steps {
             Some(format!("{} of {} steps were recorded", steps.len(), self.steps))
         } else if !fetched.contains(self.page_names) {

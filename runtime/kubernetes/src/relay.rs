@@ -92,7 +92,7 @@ impl Relay {
                     // The task outlives the session, so that it can reset the pod's connection.
                     tokio::spawn(async move {
                         if let Err(error) = relay.carry(stream).await {
-                            tracing::debug!(%error, "a connection through the relay failed");
+                            tracing::debug!(%error, "a connection through Tombolo's relay pod in the cluster failed");
                         }
                     });
                 }

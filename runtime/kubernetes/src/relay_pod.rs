@@ -30,7 +30,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) async fn run(relay: Arc<Relay>, cluster: Arc<Cluster>, config: RelayConfig) {
     loop {
         if let Err(error) = run_once(&relay, &cluster, &config).await {
-            tracing::warn!(error, "lost the connection to the relay in the cluster");
+            tracing::warn!(error, "lost the connection to Tombolo's relay pod in the cluster; will try again");
         }
         sleep(RETRY_PAUSE).await;
     }

@@ -59,7 +59,10 @@ pub enum CacheError {
         limit: u64,
     },
     /// All modules that could be evicted are in use, or belong to the owner.
-    #[error("no space in the cache for a module of {size} bytes: all cached modules are in use or protected")]
+    #[error(
+        "no space in the cache for a module of {size} bytes: all cached modules are in use or belong to this node's \
+         owner"
+    )]
     Full {
         /// Size of the new module.
         size: u64,

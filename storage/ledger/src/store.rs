@@ -70,8 +70,9 @@ pub enum StoreError {
     },
     /// They contain batches that the ledger doesn't have: the ledger lost its end, or is an older copy.
     #[error(
-        "the tables in {} are at batch {applied}, but the ledger ends at batch {ledger}: restore the complete ledger if \
-         you have it, or run `tombolo repair` to rebuild the tables from the current ledger", dir.display()
+        "the database tables in {} contain changes that the ledger lacks (they are at batch {applied}, but the \
+         ledger ends at batch {ledger}): restore the complete ledger if you have it, or run `tombolo repair` to \
+         rebuild the tables from the current ledger", dir.display()
     )]
     Ahead {
         /// Directory of the tables.

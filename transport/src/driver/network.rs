@@ -51,7 +51,7 @@ impl Driver {
                 match self.dials.remove(&connection_id) {
                     Some(dial) => self.handle_dial_failed(dial, &error),
                     None => {
-                        tracing::debug!(%error, "a dial of an introduction, or through a relay, failed");
+                        tracing::debug!(%error, "an attempt to connect to a peer through NAT (hole punching) or through a relay failed");
                         self.introductions.dial_failed(connection_id);
                         self.relay_failed(connection_id);
                     }

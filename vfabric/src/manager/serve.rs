@@ -195,7 +195,8 @@ impl Manager {
     /// Returns the allocation of an open peering.
     pub(crate) fn open_allocation(&self, contract: ContractId) -> Result<AllocationId, Refusal> {
         let not_open = || {
-            let text = format!("the peering of contract {contract} is not open; send ResourceRequest first");
+            let text =
+                format!("the connection (peering) for contract {contract} is not open; send ResourceRequest first");
             Refusal::new(Code::Closed, text)
         };
         let allocation = self.allocations.get(&contract).ok_or_else(not_open)?;

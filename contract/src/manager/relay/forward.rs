@@ -84,7 +84,10 @@ impl Manager {
         }
         let until = pending.until - self.config.hop_margin;
         if until <= cx.now {
-            return Err(Refusal::new(Code::Timeout, "there is no time left to forward the order towards the provider"));
+            return Err(Refusal::new(
+                Code::Timeout,
+                "the order's deadline is too close for this node to forward the order towards the provider",
+            ));
         }
         let mut order = relay::order(front, self.me, &next_hop);
         if let Some(share) = share.filter(|_| !next_hop.abroad) {

@@ -44,7 +44,10 @@ impl Manager {
             .ok_or_else(not_held)?;
         let until = now + deadline - self.config.hop_margin;
         if until <= now {
-            return Err(Refusal::new(Code::Timeout, "there is no time left to forward the order towards the provider"));
+            return Err(Refusal::new(
+                Code::Timeout,
+                "the order's deadline is too close for this node to forward the order towards the provider",
+            ));
         }
         let purchase = Purchase { key, reserved, extensions: Extensions::new() };
         let tries = Tries::new(since, until.min(lapses));

@@ -56,7 +56,10 @@ impl Manager {
         let back = self.contracts.live(&link.other).ok_or_else(not_found)?;
         let deadline = renew.deadline.min(MAX_DEADLINE).minus(self.config.hop_margin);
         if deadline == Span::ZERO {
-            return Err(Refusal::new(Code::Timeout, "there is no time left to forward the order towards the provider"));
+            return Err(Refusal::new(
+                Code::Timeout,
+                "the order's deadline is too close for this node to forward the order towards the provider",
+            ));
         }
         let own = RenewalRequest {
             contract: back.digest,

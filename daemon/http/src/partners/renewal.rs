@@ -20,7 +20,10 @@ const MAX_CHAIN_BYTES: usize = 12 << 10;
 pub enum NoRenewal {
     #[error("federation.renewals is off")]
     Off,
-    #[error("this node can't check for a renewal, because it has never seen the expected certificate")]
+    #[error(
+        "this node can't tell whether the new certificate is a renewal of the expected one, because it has never \
+         seen the expected certificate"
+    )]
     NeverSeen,
     #[error("either the new or the expected certificate is unreadable or too large")]
     Unreadable,

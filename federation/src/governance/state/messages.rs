@@ -38,7 +38,10 @@ impl GovernanceState {
     fn check_list(&self, list: &Signed<IssuerList>) -> Result<(), Refusal> {
         let Some(content) = list.claimed() else { return Err(GovernanceError::Signature("issuer list").into()) };
         if self.lists.get(&content.domain.key).is_some_and(|known| content.number < *known) {
-            return Err(Refusal::new(Code::Expired, "the signature refers to an outdated issuer list"));
+            return Err(Refusal::new(
+                Code::Expired,
+                "the signature comes with an outdated list of the nodes that may sign for the signer's domain",
+            ));
         }
         Ok(())
     }

@@ -152,7 +152,9 @@ impl<F: Deref<Target = dyn File>> Scanner<F> {
         // The first frame of a snapshot contains the last hash of the chain that it replaces.
         let is_anchor = is_snapshot && !self.has_read;
         if !is_anchor && frame.previous != self.head {
-            return Some("the hash chain to the previous frame is broken".to_owned());
+            return Some(
+                "a record doesn't contain the hash of the record before it, so the hash chain is broken".to_owned(),
+            );
         }
         let expected = if is_snapshot { self.last } else { Seq(self.last.0.saturating_add(1)) };
         if !is_anchor && frame.seq != expected {
