@@ -458,10 +458,10 @@ impl PurchasedHold {
             return Err(ContractError::Start);
         }
         if contract.price != reserved.price || contract.term > reserved.term {
-            return Err(ContractError::Terms("price or duration of the reservation"));
+            return Err(ContractError::Terms("price or term of the hold"));
         }
         if contract.notice() != reserved.notice() {
-            return Err(ContractError::Terms("notice period of the reservation"));
+            return Err(ContractError::Terms("notice of the hold"));
         }
         Ok(())
     }

@@ -117,9 +117,9 @@ fn a_contract_with_another_hold_is_invalid() {
     check_reserved("hold", |reserved| {
         reserved.order = Signed::new(Order { key: Key([99; 16]), ..order(Mode::Hold) }, &buyer());
     });
-    check_reserved("price or duration of the reservation", |reserved| reserved.price = rate("0.1EUR/h"));
+    check_reserved("price or term of the hold", |reserved| reserved.price = rate("0.1EUR/h"));
     check_reserved("price", |reserved| reserved.price = rate("0.3EUR/h"));
-    check_reserved("price or duration of the reservation", |reserved| reserved.term = Span::secs(3599));
+    check_reserved("price or term of the hold", |reserved| reserved.term = Span::secs(3599));
     check_reserved("term", |reserved| reserved.term = Span::secs(3601));
     check_reserved("start", |reserved| reserved.at = Time(NOW.0 + MINUTE + 1));
     check_reserved("start", |reserved| reserved.at = Time(NOW.0 - MINUTE - 1));
