@@ -81,7 +81,10 @@ impl GovernanceState {
         let proposal = signed.open(&claimed.teller).map_err(|_| GovernanceError::Signature("proposal"))?;
         is_issuer(list, proposal.initiator, proposal.teller, proposal.opened)?;
         if proposal.opened > now + MAX_CLOCK_SKEW {
-            return Err(Refusal::new(Code::Malformed, "the proposal is dated in the future"));
+            return Err(Refusal::new(
+                Code::Malformed,
+                "the proposal for the federation's vote is dated in the future: check both nodes' clocks",
+            ));
         }
         if proposal.ends + DECISION_TIMEOUT <= now {
             return Err(Refusal::new(Code::Expired, "the proposal ended long ago without a decision"));
@@ -200,7 +203,10 @@ impl GovernanceState {
         let claimed = signed.claimed().ok_or(GovernanceError::Signature("decision"))?;
         // Rejects decisions dated in the future: they could count silence as consent before the time for votes is over.
         if claimed.at > now + MAX_CLOCK_SKEW {
-            return Err(Refusal::new(Code::Malformed, "the decision is dated in the future"));
+            return Err(Refusal::new(
+                Code::Malformed,
+                "the result of the federation's vote is dated in the future: check both nodes' clocks",
+            ));
         }
         let digest = claimed.proposal.digest();
         let proposal = claimed.proposal.claimed().ok_or(GovernanceError::Signature("proposal"))?;

@@ -123,7 +123,9 @@ impl<F: Deref<Target = dyn File>> Scanner<F> {
             match parts.add(body) {
                 Some(true) => break parts.body.as_slice(),
                 Some(false) => {}
-                None => return Err(self.damaged("the parts of a batch are in the wrong order".to_owned())),
+                None => {
+                    return Err(self.damaged("the records that make up one large change are out of order".to_owned()));
+                }
             }
         };
         let hash = frame::hash(body);
@@ -147,7 +149,9 @@ impl<F: Deref<Target = dyn File>> Scanner<F> {
     fn placement_error(&self, frame: &Frame) -> Option<String> {
         let is_snapshot = frame.kind != Kind::Batch;
         if is_snapshot != self.in_snapshot {
-            return Some("a snapshot part and a batch are in the wrong order".to_owned());
+            return Some(
+                "the records are out of order: the initial snapshot must come before all later changes".to_owned(),
+            );
         }
         // The first frame of a snapshot contains the last hash of the chain that it replaces.
         let is_anchor = is_snapshot && !self.has_read;
