@@ -23,6 +23,7 @@ use futures::TryStreamExt as _;
 use futures::future::BoxFuture;
 use rear_proto::pod::Probe;
 use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio_util::task::TaskTracker;
 
 use self::claims::Claims;
 use super::copying::without_digest;
@@ -56,6 +57,8 @@ pub(super) struct Images {
     turns: Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
     recent: Mutex<RecentPulls>,
     claims: Claims,
+    /// Has a token for each image that the engine is pulling, unpacking or removing.
+    work: TaskTracker,
 }
 
 /// An image that is there.
@@ -97,8 +100,8 @@ impl Images {
         disk.budgets().charges = pulled::charges(&stored);
         let pulled = Mutex::new(stored.into_iter().map(|(image, known)| (listed_name(&image), known)).collect());
         let (limit, is_unsaved) = (AtomicU64::new(DEFAULT_LIMIT), AtomicBool::new(false));
-        let (turns, recent, claims) = Default::default();
-        Self { docker, disk, limit, pulled, file, is_unsaved, turns, recent, claims }
+        let (turns, recent, claims, work) = Default::default();
+        Self { docker, disk, limit, pulled, file, is_unsaved, turns, recent, claims, work }
     }
 
     /// Counts a workload that uses an image, unless this machine had the image before.
@@ -204,6 +207,7 @@ impl Images {
         known.is_stale = true;
         let ids = known.ids.clone();
         drop(pulled);
+        let _work = self.work.token();
         let Ok(present) = self.find(image).await else { return };
         let present = present.map(|found| found.id);
         // The operator may have given the name to an image of its own.
@@ -255,9 +259,9 @@ impl Images {
         self.pulled.lock().await.iter().map(|(name, known)| (name.clone(), known.ids.clone())).collect()
     }
 
-    /// Returns whether an image is being pulled, loaded or removed.
-    pub(super) async fn is_busy(&self) -> bool {
-        self.turns.lock().await.values().any(|turn| Arc::strong_count(turn) > 1)
+    /// Returns how many images the engine is working on. Waiting for a library's files doesn't count.
+    pub(super) fn in_progress(&self) -> usize {
+        self.work.len()
     }
 
     /// Waits until nobody else pulls, loads or removes an image. The next one waits until the result is dropped.
@@ -311,8 +315,10 @@ impl Images {
         }
         // The engine stores the archive before it unpacks it.
         let _claim = self.claims.claim(bytes.saturating_mul(2), |bytes| self.make_room(bytes)).await?;
+        let mut _work = None;
         let approval = async {
             copied.await;
+            _work = Some(self.work.token());
             logs.note(&format!("unpacking {}", without_digest(reference)));
             // The library's own copy may have taken some of that room.
             self.make_room(bytes).await
@@ -398,6 +404,7 @@ impl Images {
         }
         // A tag may have moved to a large image.
         let is_watched = is_new || self.disk.spare() > 0;
+        let _work = self.work.token();
         // Podman reports no sizes. Engines end a pull when their client leaves.
         tokio::select! {
             downloaded = self.download(image, credentials, budget, logs) => downloaded?,

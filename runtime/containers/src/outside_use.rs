@@ -23,6 +23,8 @@ use super::totals::Totals;
 
 /// The least memory of a process that counts as a user of its GPU. Browsers and remote desktops can be compute processes, too.
 const LEAST_GPU_MEMORY: u64 = 512 << 20;
+/// The cores that an engine may keep busy with one image: it downloads, decompresses and writes layers at the same time.
+const CORES_PER_IMAGE: u64 = 3;
 
 /// Measures the use of this machine by other programs than the node and its workloads.
 #[derive(Clone)]
@@ -87,9 +89,9 @@ impl OutsideMeter {
             let mut reading = sample.since(&before, now() - since);
             // The last moments of a container, and the engine's work on an image, look like outside use.
             let has_ended = before.cpu_times.keys().any(|id| !sample.cpu_times.contains_key(id));
-            if has_ended || self.engine.images.is_busy().await {
-                reading.used.cpu = reading.used.cpu.min(self.cpu);
-            }
+            let for_images = Quantity::units(CORES_PER_IMAGE * self.engine.images.in_progress() as u64);
+            let doubtful = if has_ended { reading.used.cpu } else { for_images };
+            reading.used.cpu = certain_use(reading.used.cpu, doubtful, self.cpu);
             self.cpu = reading.used.cpu;
             Some(reading)
         })
@@ -155,6 +157,11 @@ impl Sample {
     }
 }
 
+/// Accepts a rise above the `previous` reading only as far as the `doubtful` cores can't explain it.
+fn certain_use(measured: Quantity, doubtful: Quantity, previous: Quantity) -> Quantity {
+    measured.saturating_sub(doubtful).max(measured.min(previous))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -173,6 +180,12 @@ mod tests {
         let used = sample(1020, 10, &[("old", 105), ("restarted", 3), ("new", 2)]).since(&before, ELAPSED).used;
         assert_eq!((used.cpu, used.memory), (Quantity::units(2), Quantity::bytes(25)));
         assert_eq!(sample(1004, 90, &[("old", 105)]).since(&before, ELAPSED).used, Resources::default());
+    }
+
+    #[test]
+    fn work_on_an_image_hides_only_a_small_rise() {
+        let certain = |cores| certain_use(Quantity::units(cores), Quantity::units(3), Quantity::units(2));
+        assert_eq!([1, 4, 16].map(certain), [1, 2, 13].map(Quantity::units));
     }
 
     #[test]
