@@ -11,7 +11,7 @@
 //! | `saved_files.rs`, `numbering.rs` | keeps the files of a container that is replaced or absent; the numbers of containers |
 //! | `seeds.rs` | the submitted files of writable volumes |
 //! | `single_files.rs` | notices when a single mounted file becomes data |
-//! | `interruptions.rs`, `output.rs` | stops by somebody else; the output of a container |
+//! | `interruptions.rs`, `output.rs`, `log_position.rs` | stops by somebody else; the output of a container; how far it has been read |
 //! | `parts.rs`, `labels.rs`, `removal.rs` | the containers and volumes of pods in the engine; their labels; their removal |
 //! | `setup.rs`, `member.rs` | the start of a pod's namespace, and of one of its containers |
 //! | `board.rs`, `probes.rs` | the states of containers; their probes |
@@ -69,6 +69,7 @@ mod interruptions;
 mod labels;
 mod leftovers;
 mod library_images;
+mod log_position;
 mod member;
 mod memory_kills;
 mod more_ports;

@@ -47,6 +47,7 @@ impl Driver for Containers {
         let workload = Arc::new(Workload {
             lifecycle: Lifecycle::new(id.clone(), self.reports.clone()),
             logs: Arc::new(Logs::new(self.config.log_bytes, self.config.clock.clone()).after(&options.earlier_log)),
+            log_positions: parking_lot::Mutex::default(),
             is_guest: options.is_guest,
             leaving: CancellationToken::new(),
             data: PodData::new(options),

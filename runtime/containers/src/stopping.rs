@@ -33,11 +33,14 @@ impl Workload {
         // The output of a task is part of its result.
         for container in self.spec.pod.all_containers().filter(|it| !it.worker) {
             let name = self.name_of(container);
-            if self.engine.runs(&name).await {
-                let after = self.end_of_output(&name).await;
-                let prefix = self.log_prefix(&container.name);
-                copies.push(async move { self.copy_output(&name, &prefix, after, ended).await });
-            }
+            let copied = self.log_positions.lock().get(&name).copied();
+            let from = match copied {
+                Some(position) => position,
+                None if self.engine.runs(&name).await => self.end_of_output(&name).await,
+                None => continue,
+            };
+            let prefix = self.log_prefix(&container.name);
+            copies.push(async move { self.copy_output(&name, &prefix, from, ended).await });
         }
         let stopping = async {
             self.stop().await;

@@ -16,6 +16,7 @@ use super::board::{Board, State};
 use super::engine::{Exit, time};
 use super::errors::lost;
 use super::interruptions;
+use super::log_position::LogPosition;
 use super::member::{Member, Purpose};
 use super::memory_kills::KillWatch;
 use super::pod_folder;
@@ -126,8 +127,9 @@ impl Supervisor<'_> {
         let is_adopted = self.member.is_adopted.load(Ordering::Relaxed);
         let is_unseen = is_adopted && !engine.runs(name).await;
         let starts_again = !is_adopted && self.workload.keeps_files();
-        let earlier_output = if starts_again { self.workload.end_of_output(name).await } else { None };
-        let started_at = match self.start(purpose).await {
+        let earlier_output =
+            if starts_again { self.workload.end_of_output(name).await } else { LogPosition::default() };
+        let started_at = match self.start(purpose, earlier_output).await {
             Ok(time) => time,
             Err(ended) => return ended,
         };
@@ -174,7 +176,7 @@ impl Supervisor<'_> {
 
     /// Creates and starts the container, and returns the time of its start. This continues if the caller is dropped, as the
     /// engine does.
-    async fn start(&self, purpose: Purpose) -> Result<Option<String>, Ended> {
+    async fn start(&self, purpose: Purpose, earlier_output: LogPosition) -> Result<Option<String>, Ended> {
         if self.member.is_adopted.swap(false, Ordering::Relaxed) {
             // The earlier run of the node may have ended during the start.
             end_start(self.workload, self.member);
@@ -189,6 +191,10 @@ impl Supervisor<'_> {
         let started = self.workload.creations.spawn(async move {
             let _turn = turn;
             let started = member.start(&workload, &volumes, purpose).await;
+            if started.is_ok() {
+                // The pod may be stopped before any output has been copied.
+                workload.log_positions.lock().insert(member.name.clone(), earlier_output);
+            }
             end_start(&workload, &member);
             started
         });

@@ -112,11 +112,12 @@ impl PodTask {
     async fn finish(&self, ended: Option<Status>) {
         let Workload { lifecycle, spec, folder, left, reading, .. } = &*self.workload;
         if let Some(status) = &ended {
+            let stopped = Box::pin(self.workload.stop_with_output());
             // The owner learns the result before the containers are gone. A node that stops earlier learns it from them later.
             tokio::select! {
                 biased;
                 () = lifecycle.closing() => return,
-                () = self.workload.stop().then(|()| self.drain(Duration::ZERO)) => lifecycle.report(status.clone()).await,
+                () = stopped.then(|()| self.drain(Duration::ZERO)) => lifecycle.report(status.clone()).await,
             }
         } else {
             pod_folder::forget_start(folder).await;

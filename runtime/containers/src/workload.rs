@@ -22,6 +22,7 @@ use tokio_util::task::TaskTracker;
 use super::devices::Claims;
 use super::engine::Engine;
 use super::labels;
+use super::log_position::LogPosition;
 use super::numbering::Numbering;
 use super::parts::Parts;
 use super::pod_folder::{self, KEEPS_FILES};
@@ -39,6 +40,8 @@ pub(super) struct Workload {
     pub(super) leaving: CancellationToken,
     pub(super) lifecycle: Lifecycle,
     pub(super) logs: Arc<Logs>,
+    /// How far each unfinished copy of a container's output has come, by the container's name in the engine.
+    pub(super) log_positions: parking_lot::Mutex<BTreeMap<String, LogPosition>>,
     pub(super) engine: Arc<Engine>,
     pub(super) program: Arc<Program>,
     /// The GPUs of all pods.
