@@ -5,7 +5,7 @@
 use std::{
     ffi::OsString,
     fs::{self, File, Metadata, Permissions},
-    io::{self, BufWriter, Read, Seek as _, SeekFrom, Write},
+    io::{self, BufWriter, Read, Seek as _, SeekFrom, Take, Write},
     ops::Range,
     os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
@@ -101,19 +101,29 @@ pub fn pack<P: AsRef<Path>, N: AsRef<Path>>(
     files: impl IntoIterator<Item = (P, N)>,
     to: impl Write,
 ) -> io::Result<Packed> {
-    pack_with(files, to, Fidelity::Input, |_, contents, to| io::copy(contents, to).map(drop))
+    pack_with(files, to, Fidelity::Input, |_, contents, to| io::copy(&mut padded(contents), to).map(drop))
 }
 
 /// Writes the same archive as [`pack`], for a receiver that computes the digest itself.
 ///
 /// # Errors
-/// As for `pack`.
+/// As for `pack`, and if a file becomes shorter while it is read.
 pub fn write<P: AsRef<Path>, N: AsRef<Path>>(
     files: impl IntoIterator<Item = (P, N)>,
     to: impl Write,
 ) -> io::Result<()> {
-    pack_with(files, to, Fidelity::Input, |_, contents, hashing| io::copy(contents, &mut hashing.to).map(drop))
-        .map(drop)
+    let written = pack_with(files, to, Fidelity::Input, |_, mut contents, hashing| {
+        io::copy(&mut contents, &mut hashing.to)?;
+        let problem = "the file became shorter while it was being sent: try again when no program is writing to it";
+        if contents.limit() == 0 { Ok(()) } else { Err(io::Error::other(problem)) }
+    });
+    written.map(drop)
+}
+
+/// Fills a file that has become shorter with zeros, so that the rest of its archive stays readable.
+pub(crate) fn padded(contents: Take<File>) -> impl Read {
+    let size = contents.limit();
+    contents.chain(io::repeat(0)).take(size)
 }
 
 /// Writes an archive, and leaves the contents of each file to `write`.
@@ -121,7 +131,7 @@ pub(crate) fn pack_with<P: AsRef<Path>, N: AsRef<Path>, W: Write>(
     files: impl IntoIterator<Item = (P, N)>,
     to: W,
     fidelity: Fidelity,
-    mut write: impl FnMut(&Path, &mut dyn Read, &mut Hashing<BufWriter<W>>) -> io::Result<()>,
+    mut write: impl FnMut(&Path, Take<File>, &mut Hashing<BufWriter<W>>) -> io::Result<()>,
 ) -> io::Result<Packed> {
     let mut builder = Builder::new(Hashing::new(BufWriter::with_capacity(256 << 10, to)));
     let mut append = |path: &Path, name: &Path| {
@@ -136,8 +146,7 @@ pub(crate) fn pack_with<P: AsRef<Path>, N: AsRef<Path>, W: Write>(
         } else if metadata.is_file() {
             header.set_size(size);
             builder.append_data(&mut header, name, io::empty())?;
-            // The archive stays readable if the file changes its size meanwhile.
-            write(path, &mut File::open(path)?.chain(io::repeat(0)).take(size), builder.get_mut())?;
+            write(path, File::open(path)?.take(size), builder.get_mut())?;
             io::copy(&mut io::repeat(0).take(size.next_multiple_of(BLOCK) - size), builder.get_mut()).map(drop)
         } else {
             Ok(())
@@ -236,6 +245,25 @@ pub fn entries(archive: &Path) -> io::Result<Vec<(PathBuf, Range<u64>)>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn input_file_that_shrinks_while_it_is_read_is_an_error() -> io::Result<()> {
+        struct Truncating<'a>(&'a File);
+        impl Write for Truncating<'_> {
+            fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+                self.0.set_len(1).map(|()| bytes.len())
+            }
+
+            fn flush(&mut self) -> io::Result<()> {
+                Ok(())
+            }
+        }
+        let file = tempfile::NamedTempFile::new()?;
+        file.as_file().set_len(1 << 20)?;
+        let written = write([(file.path(), "table")], Truncating(file.as_file()));
+        assert!(written.is_err_and(|error| error.to_string().contains("became shorter")));
+        Ok(())
+    }
 
     #[test]
     fn small_and_large_input_files_keep_their_contents_permissions_and_times() -> io::Result<()> {

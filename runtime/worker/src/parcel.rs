@@ -65,6 +65,7 @@ impl Parcel {
         }
         let (files, mut moves) = (items.iter().map(|item| (&item.path, &item.name)), Vec::new());
         let packed = archive::pack_with(files, File::create(&self.0)?, fidelity, |path, contents, to| {
+            let contents = &mut archive::padded(contents);
             if movable.contains(path) {
                 moves.push((path.to_owned(), self.parts_folder().join(to.size().to_string())));
                 to.skip(contents)
