@@ -5,7 +5,8 @@ import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from . import outside_paths, remote
+from . import remote
+from .mentions import sent_variables
 from .steps import Step, Workflow, members, needs_snakemake
 from .survey import Findings, Survey, some
 from .undeclared import Changes
@@ -20,26 +21,6 @@ SESSION_VARIABLES = re.compile(
 )
 # How shells, Python, R, Perl and Julia read a variable.
 VARIABLES = re.compile(r"""(?:\$ENV\{|\$\{*|(?:environ(?:\.get)?|getenv|ENV)[\[(])["']?(\w+)""")
-SCRIPT_SUFFIXES = {".sh", ".bash", ".py", ".r", ".rmd", ".pl", ".jl"}
-
-
-def code(step: Step, inputs: set[Path]) -> Iterator[str]:
-    """Yields the body of a rule, its parameters and other values, and the scripts that it names."""
-    body = step.shellcmd or step.rule.run_func_src or ""
-    yield body
-    yield from map(str, step.params)
-    if needs_snakemake(step):
-        yield from (str(remote.plain(it)) for it in remote.values_of(step).values())
-    names = set(re.findall(r"[\w.+-]+", body))
-    if step.is_script:
-        names.add(Path(step.format_wildcards(str(step.rule.script))).name)
-    for file in inputs:
-        if file.name in names and file.suffix.lower() in SCRIPT_SUFFIXES and file.is_file():
-            yield file.read_text(errors="replace")
-
-
-def sent_variables(workflow: Workflow) -> set[str]:
-    return {*workflow.envvars, *workflow.remote_execution_settings.envvars}
 
 
 def unsent_variables(names: Iterable[str], workflow: Workflow) -> list[str]:
@@ -56,20 +37,13 @@ def at_start(workflow: Workflow) -> Iterator[str]:
 
 
 def before(step: Step, workflow: Workflow, survey: Survey) -> Iterator[str]:
-    command = "\n".join(text for it in members(step) for text in code(it, survey.inputs))
-    mentioned = {it for it in VARIABLES.findall(command) if it in os.environ}
+    mentioned = {it for it in VARIABLES.findall(survey.mentions.code) if it in os.environ}
     assigned = {name for name, value in os.environ.items() if FIRST_ENVIRONMENT.get(name) != value}
     wanted = mentioned - assigned if needs_snakemake(step) else mentioned | assigned
     if missing := unsent_variables(wanted, workflow):
         yield f"some environment variables aren't sent ({some(missing)}): list those that the step needs in `envvars:`"
 
-    # Every step gets the workflow's source code, most of which belongs to other steps.
-    data = (
-        it for it in survey.inputs if it.suffix.lower() not in {*SCRIPT_SUFFIXES, ".smk"} and it.name != "Snakefile"
-    )
-    variables = [os.environ.get(it, "") for it in sent_variables(workflow)]
-    paths = outside_paths.find([command, *variables], survey.locations, is_data=False)
-    if paths := paths | outside_paths.find(outside_paths.heads(data), survey.locations, is_data=True):
+    if paths := survey.mentions.paths:
         yield f"paths outside the working folder aren't sent ({some(paths)}): link them into it, and add them to `input:`"
 
     values = [item for it in members(step) for item in remote.values_of(it).items()] if needs_snakemake(step) else []

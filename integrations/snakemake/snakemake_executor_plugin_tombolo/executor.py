@@ -75,7 +75,7 @@ class Executor(AbstractExecutor):
         bundle.write(job.bundle, step, self.workflow, locations, own)
         arguments = options.for_step(step, self.workflow, sum(it.stat().st_size for it in files))
         self.workflow.async_run(step.remove_existing_output())
-        survey = Survey(step, files, leftovers, locations)
+        survey = Survey(step, self.workflow, files, leftovers, locations)
         survey.write(job.bundle)
         for caution in cautions.before(step, self.workflow, survey):
             self.warn(step, caution)

@@ -8,6 +8,7 @@ import os
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 
 # These belong to the image, or all users share them.
@@ -116,11 +117,21 @@ class Locations:
         return self.is_inside(path) or is_sent or path in self.watched or is_neighbour
 
     def neighbours(self) -> set[Path]:
-        """Returns the unsent entries of the watched folders. Hidden ones are left out, because a folder may be the image's home."""
-        sent = (*self.outside_files, *self.outside_folders, *self.names)
-        present = {it for path in sent for it in (path, *path.parents)}
-        entries = (it for folder in self.watched for it in children(folder))
-        return {it for it in entries if it not in present and not it.name.startswith(".") and it.name != "__pycache__"}
+        """Returns the unsent entries of the watched folders. Hidden ones are left out."""
+        return {it for it in self.surroundings if it.parent in self.watched and not it.name.startswith(".")}
+
+    @cached_property
+    def surroundings(self) -> set[Path]:
+        """The unsent entries of all folders above the working folder and the linked data."""
+        sent = {*self.outside_files, *self.outside_folders, *self.names}
+        above = {it for path in sent for it in path.parents}
+        folders = {it for it in above if not SYSTEM_PATHS.fullmatch(str(it)) and not self.is_inside(it)} | self.watched
+        return {it for folder in folders for it in children(folder) if not belongs_to_image(it)} - sent - above
+
+
+def belongs_to_image(path: Path) -> bool:
+    """Programs keep their caches and settings in the image's home folder, which may have the same path as the user's."""
+    return path.name == "__pycache__" or bool(re.fullmatch(r"/(root|home/[^/]+)/\.[^/]*", str(path)))
 
 
 def with_folders_and_links(paths: list[Path]) -> set[Path]:

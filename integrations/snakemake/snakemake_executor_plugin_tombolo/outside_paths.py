@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from pathlib import Path
 
 from .locations import SYSTEM_PATHS, Locations, children
@@ -12,17 +12,8 @@ FIRST_NAME = r"(?:~|\.\.|\$HOME)?/[\w.]"
 REST = r"[\w./+-]*"
 # Closing tags look like paths.
 TAGS = re.compile(r"</[\w.-]+>")
-# A sample sheet or a list of files has its first path within this many bytes.
-HEAD_SIZE = 16 << 10
-
-
-def heads(files: Iterable[Path]) -> Iterator[str]:
-    """Yields the start of each text file."""
-    for path in filter(Path.is_file, files):
-        with path.open("rb") as file:
-            head = file.read(HEAD_SIZE)
-        if b"\0" not in head:
-            yield os.fsdecode(head)
+# How shells, Python, R and Julia ask for the home folder, which is a different one in the container.
+HOME = re.compile(r"""\$\{+HOME\}|\$HOME\b(?!/)|["']HOME["']|(?:expanduser|expand)\(["']~["']|\bhome(?:dir)?\(\)""")
 
 
 def find(texts: Iterable[str], locations: Locations, *, is_data: bool) -> set[str]:

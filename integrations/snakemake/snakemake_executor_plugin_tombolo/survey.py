@@ -4,6 +4,9 @@ In the folders that a step gets, a broken link stands in for each file or folder
 match the same names as in a local run. Following a link changes its access time, even if the program ignores the error.
 Writing to a link creates its target, outside the working folder. A search such as `find -type f` skips the links, but
 changes the access time of their folder.
+
+The names in the folders further up, such as the user's home folder, are private. There, only the files that the step
+already names get a stand-in.
 """
 
 import os
@@ -18,7 +21,8 @@ from shlex import quote
 from . import undeclared
 from .layout import BUNDLE
 from .locations import Locations, children
-from .steps import Step, members, products
+from .mentions import Mentions
+from .steps import Step, Workflow, members, products
 
 REPORT = "smk-survey"
 PROBE = Path(".snakemake/probe")
@@ -49,7 +53,9 @@ class Findings:
 
 
 class Survey:
-    def __init__(self, step: Step, inputs: list[Path], leftovers: undeclared.Leftovers, locations: Locations) -> None:
+    def __init__(
+        self, step: Step, workflow: Workflow, inputs: list[Path], leftovers: undeclared.Leftovers, locations: Locations
+    ) -> None:
         self.locations = locations
         self.leftovers = leftovers
         self.products = {locations.place(it).name for it in products(step)}
@@ -60,7 +66,9 @@ class Survey:
             self.unsent = {it for folder in locations.folders for it in self.unsent_in(folder.name)}
         self.empty = set(filter(is_empty_folder, self.unsent))
         self.neighbours = locations.neighbours()
-        self.partial = {it.parent for it in (self.unsent - self.empty) | self.neighbours}
+        self.mentions = Mentions(step, workflow, self.inputs, locations)
+        self.partial = {it.parent for it in (self.unsent - self.empty) | locations.surroundings}
+        self.neighbours |= self.mentions.by_name_only(locations.surroundings - self.neighbours)
         # Snakemake follows every link while it sets up a full shadow.
         self.possible = all(it.rule.shadow_depth != "full" for it in members(step))
 
@@ -82,7 +90,7 @@ class Survey:
         function = f"is_declared() {{ case $1 in {names}) true ;; *) false ;; esac; }}\n"
         folders = " ".join(quote(os.path.join(".", it)) for it in (*self.partial, UNLISTED))
         function += f'with_partial_folders() {{ "$@" {folders}; }}\n'
-        folders = " ".join(quote(str(it)) for it in self.locations.watched)
+        folders = " ".join(quote(str(it)) for it in {it.parent for it in self.neighbours})
         function += f'find_neighbours() {{ find . {folders} -maxdepth 1 -path "/*" "$@"; }}\n'
         areas = [".", *(quote(f"./{it.name}") for it in self.locations.areas[1:])]
         function += f'for_areas() {{ for area in {" ".join(areas)}; do "$@" "$area"; done; }}\n'

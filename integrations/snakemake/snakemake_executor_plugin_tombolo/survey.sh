@@ -84,7 +84,7 @@ before)
     for_areas remember_folder
     with_links touch -h -t 200001010000
     list_links
-    with_partial_folders touch -t 200001010000 2>/dev/null || true
+    with_partial_folders touch -c -t 200001010000 2>/dev/null || true
     list_folders
     # Its change time is exact. Its modification time is earlier, because `find -cnewer` skips equal times.
     : >"$bundle/smk-started"
