@@ -159,7 +159,7 @@ fn survey_names_the_condition_that_rules_out_every_provider() {
     cluster.offers[0].flavour.properties.additional.insert(name.to_owned(), value.to_owned());
     let udp = "image: box, ports: [{name: dns, port: 53, protocol: udp}]";
     for (fields, place, reason) in [
-        (udp, "", "can't forward UDP ports (the cluster's operator"),
+        (udp, "", "can't forward UDP ports (ask the cluster's operator"),
         ("image: library.internal/box:1", "", "can't pull images from your library (push the image"),
         ("image: box", "location: FR", "isn't in FR (change `where.location`)"),
         ("image: box", "tags: [ssd]", "doesn't have the tag ssd"),

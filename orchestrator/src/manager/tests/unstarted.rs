@@ -74,5 +74,12 @@ fn a_replica_with_volumes_stays_and_is_reported() {
     let request = harness.submit_intent(database)[0];
     place(&mut harness, request, 1);
     (0..61).for_each(|_| assert_eq!(requests_in(&harness.wake()), [""; 0]));
-    assert!(harness.view().standing.problem.unwrap().contains("within 1h. Its data is at this provider"));
+    assert!(
+        harness
+            .view()
+            .standing
+            .problem
+            .unwrap()
+            .contains("within 1h. The workload can't move, because its data is at this provider")
+    );
 }
