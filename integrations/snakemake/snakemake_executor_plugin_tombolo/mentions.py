@@ -14,6 +14,7 @@ SCRIPT_SUFFIXES = {".sh", ".bash", ".py", ".r", ".rmd", ".pl", ".jl"}
 # A sample sheet or a list of files has its first path within this many bytes.
 HEAD_SIZE = 16 << 10
 WORD = re.compile(r"\w+")
+SUFFIX = re.compile(r"[._-][\w.-]*\w")
 
 
 class Mentions:
@@ -27,18 +28,29 @@ class Mentions:
         # Every step gets the workflow's source code, most of which belongs to other steps.
         data = (it for it in inputs if it.suffix.lower() not in {*SCRIPT_SUFFIXES, ".smk"} and it.name != "Snakefile")
         # The outside paths that are written out in full.
-        self.paths = outside_paths.find([self.code, *variables], locations, is_data=False)
-        self.paths |= outside_paths.find(heads(data), locations, is_data=True)
+        self.paths_in_code = outside_paths.find([self.code, *variables], locations, is_data=False)
+        self.paths = self.paths_in_code | outside_paths.find(heads(data), locations, is_data=True)
         if outside_paths.HOME.search(self.code):
             self.paths.add("~")
+        self.paths.update(outside_paths.PATTERN_ABOVE.findall(self.code))
 
     def by_name_only(self, files: set[Path]) -> set[Path]:
         """Returns those of the files whose names appear without their paths, which the step could work out."""
-        written = [Path(outside_paths.absolute(it)) for it in self.paths]
+        # These get a warning instead, because the step may create them in its container.
+        written = [Path(outside_paths.absolute(it)) for it in self.paths_in_code]
         others = files - {it for path in written for it in (path, *path.parents)}
+        return self.composed(others) | self.named(others)
+
+    def composed(self, files: set[Path]) -> set[Path]:
+        """Returns the files whose names join part of an input's path to a suffix in the code, as in `sample1.failed`."""
+        stems = {name for it in self.inputs for part in it.resolve().parts for name in (part, part.split(".")[0])}
+        suffixes = {it for text in self.sent_texts for it in SUFFIX.findall(text)}
+        return {it for it in files for end in suffixes if it.name.endswith(end) and it.name[: -len(end)] in stems}
+
+    def named(self, files: set[Path]) -> set[Path]:
         # A folder may have thousands of entries, so only those whose longest word appears are searched for.
         candidates: dict[str, list[Path]] = {}
-        for file in others:
+        for file in files:
             candidates.setdefault(max(WORD.findall(file.name), key=len, default=""), []).append(file)
         return {
             file

@@ -10,6 +10,7 @@ from .locations import SYSTEM_PATHS, Locations, children
 START = r"(?:(?<=file://)|(?<![\w./})*-]))"
 FIRST_NAME = r"(?:~|\.\.|\$HOME)?/[\w.]"
 REST = r"[\w./+-]*"
+PATTERN_ABOVE = re.compile(r"\.\./[\w.-]*\*[\w.*-]*")
 # Closing tags look like paths.
 TAGS = re.compile(r"</[\w.-]+>")
 # How shells, Python, R and Julia ask for the home folder, which is a different one in the container.

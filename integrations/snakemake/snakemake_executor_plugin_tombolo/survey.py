@@ -68,7 +68,8 @@ class Survey:
         self.neighbours = locations.neighbours()
         self.mentions = Mentions(step, workflow, self.inputs, locations)
         self.partial = {it.parent for it in (self.unsent - self.empty) | locations.surroundings}
-        self.neighbours |= self.mentions.by_name_only(locations.surroundings - self.neighbours)
+        named = self.mentions.by_name_only(locations.surroundings - self.neighbours)
+        self.neighbours |= {it for it in named if not is_empty_folder(it)}
         # Snakemake follows every link while it sets up a full shadow.
         self.possible = all(it.rule.shadow_depth != "full" for it in members(step))
 

@@ -46,3 +46,30 @@ def test_a_name_that_is_only_mentioned_causes_no_warning(node):
 def test_a_path_that_starts_at_the_home_folder_causes_a_warning(node, home):
     rule("output: touch('out')", f"run: print(({home} / 'mask.bed').exists())")
     assert "aren't sent ('~')" in success()
+
+
+def test_a_marker_that_is_named_after_linked_data_is_noticed(node, batch):
+    (batch / "s2.failed").touch()
+    rule("input: 's2/reads'", "output: touch('out')", TOOLS, """shell: '[ -e "$(realpath s2).failed" ] || true'""")
+    assert f"weren't sent ('{batch}/s2.failed')" in failure()
+
+
+def test_a_path_in_a_sample_sheet_does_not_hide_other_files_in_its_folder(node, folder):
+    folder.with_name("qc").mkdir()
+    for name in ("report", "bad"):
+        (folder.with_name("qc") / name).touch()
+    Path("sheet").write_text(f"{folder.parent}/qc/report")
+    rule("input: 'sheet'", "output: touch('out')", TOOLS, "shell: '[ -e $(dirname $PWD)/qc/bad ] || true'")
+    assert f"weren't sent ('{folder.parent}/qc')" in failure()
+
+
+def test_a_pattern_above_causes_a_warning_even_if_the_provider_lists_that_folder_too(node):
+    rule("output: touch('out')", TOOLS, "shell: 'du -s $TMPDIR/..; cat ../*.bed || true'")
+    assert "aren't sent ('../*.bed')" in success()
+
+
+def test_an_empty_folder_above_can_hold_scratch_files(node, folder):
+    folder.with_name("scratch").mkdir()
+    rule("output: 'out'", TOOLS, "shell: 'it=$(dirname $PWD)/scratch; mkdir -p $it; echo 1 >$it/a; mv $it/a out'")
+    success()
+    assert Path("out").read_text() == "1\n"
