@@ -1,6 +1,6 @@
 //! The state of copies and uploads that are under way. `copy.rs` and `upload.rs` change it.
 
-use std::{fmt, io, path::PathBuf, str::FromStr, thread::JoinHandle};
+use std::{fmt, path::PathBuf, str::FromStr};
 
 use kernel::Digest;
 use parking_lot::{Mutex, RwLock};
@@ -47,8 +47,6 @@ pub(crate) struct Upload {
     pub(crate) prefix: Option<Prefix>,
     /// The length at the last sync.
     pub(crate) saved: u64,
-    /// That sync, which runs while the next piece arrives.
-    pub(crate) syncing: Option<JoinHandle<io::Result<()>>>,
 }
 
 /// The shared state of a copy.

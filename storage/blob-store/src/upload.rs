@@ -6,7 +6,6 @@ use std::{
     os::unix::fs::FileExt as _,
     path::Path,
     sync::Arc,
-    thread,
 };
 
 use kernel::{Digest, Time};
@@ -34,8 +33,7 @@ impl Store {
         let id = UploadId(rand::random());
         let path = self.folders.upload(id);
         File::create_new(&path).during("begin an upload", &path)?;
-        let upload =
-            Arc::new(Mutex::new(Upload { length: 0, prefix: Some(Prefix::default()), saved: 0, syncing: None }));
+        let upload = Arc::new(Mutex::new(Upload { length: 0, prefix: Some(Prefix::default()), saved: 0 }));
         let known = KnownUpload { upload, reserved: 0, last_progress: Some(now), noted: None };
         self.state.lock().uploads.insert(id, known);
         Ok(id)
@@ -115,8 +113,7 @@ impl Store {
         let (path, size) = (self.folders.upload(id), upload.length);
         let checked = File::open(&path).and_then(|file| {
             let checked = upload.prefix.get_or_insert_default().check(&file, size, expected)?;
-            self.wait_for_sync(id, &mut upload)?;
-            file.sync_data().inspect_err(|_| self.cancel_upload(id))?;
+            self.sync(id, &file)?;
             Ok(checked)
         });
         let digest = match checked.inspect_err(|error| self.drop_damaged(id, error)).during("check an upload", &path)? {
@@ -155,10 +152,9 @@ impl Store {
             }
             upload.length += bytes.len() as u64;
             if upload.length - upload.saved >= self.piece {
-                self.wait_for_sync(id, upload)?;
+                self.sync(id, &file)?;
                 upload.saved = upload.length;
                 self.save_upload(&path, time)?;
-                upload.syncing = Some(thread::Builder::new().spawn(move || file.sync_data())?);
             }
             Ok(())
         };
@@ -171,10 +167,9 @@ impl Store {
         self.folders.replace(&path.with_extension(PROGRESS), &saved)
     }
 
-    /// Waits until the previous piece is on the disk. After a failure nobody knows which bytes are, so the upload ends.
-    fn wait_for_sync(&self, id: UploadId, upload: &mut Upload) -> io::Result<()> {
-        let Some(syncing) = upload.syncing.take() else { return Ok(()) };
-        syncing.join().unwrap_or_else(|_| Err(io::ErrorKind::Other.into())).inspect_err(|_| self.cancel_upload(id))
+    /// Syncs an upload's bytes. After a failure nobody knows which ones are on the disk, so the upload ends.
+    fn sync(&self, id: UploadId, file: &File) -> io::Result<()> {
+        file.sync_data().inspect_err(|_| self.cancel_upload(id))
     }
 
     /// Removes an upload whose file is missing or too short: it could never end.
@@ -199,6 +194,6 @@ pub(crate) fn restore(path: &Path, length: u64) -> KnownUpload {
     let saved = fs::read(path.with_extension(PROGRESS)).ok();
     let saved = saved.and_then(|bytes| serde_json::from_slice::<Saved>(&bytes).ok());
     let last_progress = saved.and_then(|saved| saved.last_progress);
-    let upload = Upload { length, saved: 0, syncing: None, prefix: Some(Prefix::default()) };
+    let upload = Upload { length, saved: 0, prefix: Some(Prefix::default()) };
     KnownUpload { upload: Arc::new(Mutex::new(upload)), reserved: length, last_progress, noted: last_progress }
 }
