@@ -30,7 +30,7 @@ class Mentions:
         # The outside paths that are written out in full.
         self.paths_in_code = outside_paths.find([self.code, *variables], locations, is_data=False)
         self.paths = self.paths_in_code | outside_paths.find(heads(data), locations, is_data=True)
-        if outside_paths.HOME.search(self.code):
+        if any(map(outside_paths.HOME.search, source)) or "${HOME}/" in self.code:
             self.paths.add("~")
         self.paths.update(outside_paths.PATTERN_ABOVE.findall(self.code))
 
