@@ -19,8 +19,8 @@ kernel::settings! {
         /// Lifetime of the domain's descriptor, a signed record that lists its supernodes. An issuer (a node that may
         /// admit members) renews it halfway through that time.
         pub descriptor_life: Span,
-        /// Lifetime of the list of issuers, the nodes that may admit members. A new list can only be signed with the
-        /// domain's key.
+        /// Lifetime of the list of issuers, the nodes that may admit members. The list is signed when the domain is
+        /// created, and can't be renewed.
         ///
         /// Ten years, since that key may be stored offline. `init --domain` creates the list.
         pub list_life: Span,

@@ -95,8 +95,9 @@ impl Manager {
         let is_described = self.sign_description(cx);
         self.handle_removal(cx, node, until);
         if !is_described {
-            let text = "the domain's description, which tells members about removed nodes, cannot be updated: use the \
-                 domain's key to sign a new issuer list (the list of nodes that may admit and remove members)";
+            let text = "this node has dropped the member, but can't tell the other members, because the domain's signed \
+                 record of removed nodes has run out of version numbers: create a new domain, and invite the other \
+                 members to it";
             return Err(Refusal::new(Code::Unavailable, text));
         }
         Ok(CommandResponse::Removed)

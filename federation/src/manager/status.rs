@@ -80,7 +80,9 @@ impl Manager {
                 "the issuer list of domain {name} (the signed list of nodes that may admit members) has expired, so \
                  no node can prove that it is a member"
             );
-            return Some(Warning::new(WarningKind::Issuers, text, "sign a new one with the domain's key"));
+            let remedy = "check this machine's clock; if it is correct, create a new domain and invite the members to \
+                it, because the list can't be renewed";
+            return Some(Warning::new(WarningKind::Issuers, text, remedy));
         }
         let (text, remedy) = if own.expires <= now {
             (

@@ -155,7 +155,8 @@ fn print_plan(data: &DataDir, holdings: &anyhow::Result<Holdings>, footprint: Op
             }
             if *members > 0 && data.domain_key().exists() {
                 item(&format!(
-                    "the root key of your domain, although the domain still has {}",
+                    "the root key of your domain, although the domain still has {}: only this node can renew \
+                     their membership, which will otherwise expire",
                     count(*members, "other node")
                 ));
             }
