@@ -156,8 +156,8 @@ fn open_components(
     let driver = match Wasm::with_compiler(settings.clone(), Arc::clone(&cache), events.clone(), compiler) {
         // A node also starts if its disk has no room for the compiler's folders.
         Err(error) if measure::free_space(data.path()).is_ok_and(|free| free < MIB) => {
-            tracing::warn!(%error, "the disk is full: WebAssembly components are compiled without memory or time limits until the node \
-                 is restarted");
+            tracing::warn!(%error, "the disk is too full to set up the separate compiler process: until the node is \
+                restarted, WebAssembly components are compiled inside the daemon, without memory or time limits");
             Wasm::new(settings, Arc::clone(&cache), events)?
         }
         opened => opened?,

@@ -390,7 +390,8 @@ fn membership(
     // A first node becomes a supernode without being asked, so a script may go on starting it as a plain one.
     if (status.role, config.role) == (Role::Supernode, Role::Node) && config.role_is_default {
         tracing::warn!(
-            "this node has become the supernode of its domain, and is running in that role: from now on, start it with `tombolo run`"
+            "this node was started as an ordinary node, but runs as a supernode because `tombolo init` gave it that \
+             role: from now on, start it with `tombolo run` instead of `tombolo node run`"
         );
     } else if status.role != config.role {
         bail!(

@@ -81,7 +81,7 @@ pub(crate) fn read(key: &[u8], value: &[u8]) -> Result<(Flavour, Reception), Rec
     let Candidate { flavour, seen, via, expires } = record::decode(Table::Candidates, value)?;
     let named: OfferKey = (flavour.provider.node, flavour.id);
     if bytes(&named) != key {
-        let why = format!("offer {} of {} is stored under another key", FlavourId::to_string(&named.1), named.0);
+        let why = format!("offer {} of {} has the wrong database key", FlavourId::to_string(&named.1), named.0);
         return Err(RecordError { table: Table::Candidates.name(), why });
     }
     Ok((flavour, Reception { seen, via, expires }))

@@ -98,7 +98,7 @@ impl Intent {
     fn check_capacity(&self) -> Checked {
         if let Some(resources) = &self.capacity {
             if self.requests() != 1 || self.within.is_some() || !self.schedules.is_empty() {
-                return wrong("capacity", "an intent that buys capacity must have no workloads");
+                return wrong("capacity", "an intent that sets 'capacity' must have no workloads");
             }
             check_least("capacity", resources)?;
         }

@@ -20,7 +20,7 @@ pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = W
         };
         let text = format!("{problem}: {}{more}", described(managers, now, first));
         let remedy = format!(
-            "wait for the data's owner to return, or delete it with `tombolo release {} --delete-data`{list}",
+            "wait for the data's owner to return, or delete the data with `tombolo release {} --delete-data`{list}",
             first.id
         );
         Some(Warning::new(WarningKind::Data, text, remedy))

@@ -91,7 +91,7 @@ fn supernode(managers: &Managers, now: Time) -> Option<Warning> {
     let is_lost = managers.federation.role() == Role::Node
         && !supernodes.is_empty()
         && supernodes.iter().all(|it| !it.connected && it.last_heard.is_some_and(|at| now.since(at) >= PATIENCE));
-    let text = "no supernode of this domain is connected";
+    let text = "this node is not connected to any of its domain's supernodes";
     is_lost.then(|| {
         Warning::new(WarningKind::Supernodes, text, "start one of them; `tombolo peers` lists their addresses")
     })
@@ -171,8 +171,8 @@ fn ended_loans(managers: &Managers, now: Time) -> Option<Warning> {
     let intents = managers.orchestrator.waiting(now).filter(|(id, ..)| has_lost_loan(managers, id));
     let names: Vec<_> = intents.map(|(id, ..)| name(managers, &id)).collect();
     let remedy = format!(
-        "unless the lender has deleted the data, ask for a new loan, or download each volume in `tombolo volume list` with \
-         `tombolo volume export {}/VOLUME FILE`",
+        "you can recover the data if the lender hasn't deleted it: ask for a new loan, or find the volumes with \
+         `tombolo volume list` and download each one with `tombolo volume export {}/VOLUME FILE`",
         names.first()?
     );
     Some(Warning::new(

@@ -317,8 +317,11 @@ impl Interconnect {
     ) -> Result<(), CommandError> {
         let link = self.link_mut(partner)?;
         if link.federation(Role::Consumer) != Phase::Registered {
-            let text =
-                format!("this domain has no access to the zones of {}: register with that partner first", link.name);
+            let text = format!(
+                "this domain has no access to the zones of {}: register with that partner first, using \
+                 `tombolo partner register`",
+                link.name
+            );
             return Err(CommandError::refused(Code::NotShared, text));
         }
         if link.offered().all(|(offered, _)| offered != zone) {

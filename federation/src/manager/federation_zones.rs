@@ -37,7 +37,8 @@ impl Manager {
             return Err(Refusal::new(Code::NotFound, format!("this supernode has no zone {zone}")));
         }
         if !self.takes_part(&federation) {
-            let text = "zones can be shared only with an activated federation of which this domain is a member";
+            let text = "zones can be shared only with an activated federation that this domain belongs to; a \
+                federation is activated once the vote on creating it has passed";
             return Err(Refusal::new(Code::Closed, text));
         }
         let mut shares = self.links.federation_shares.clone();

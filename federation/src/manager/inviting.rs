@@ -49,9 +49,9 @@ impl Manager {
         token: &PartnerToken,
     ) -> Result<Option<(Digest, InvitationRecord)>, Refusal> {
         let Some(me) = self.own_domain().filter(|me| is_reply(&token.secret, me)) else { return Ok(None) };
-        let text = "the command that the borrower sent you is for an invitation that has expired, or that you have \
-             replaced or withdrawn: send the borrower the current invitation, or a new one from `tombolo lend`, and \
-             run the command that the borrower sends back";
+        let text = "the borrower replied to an invitation that has expired, or was replaced or withdrawn. Send the \
+            borrower the current invitation, or a new one from `tombolo lend`. Then run the command that the borrower \
+            sends back";
         self.invitations.replied(&me, &token.secret, now).map(Some).ok_or_else(|| Refusal::new(Code::Expired, text))
     }
 
@@ -202,8 +202,8 @@ impl Manager {
         let name = name.unwrap_or_else(|| invitation.name.clone());
         if let Some(known) = known.filter(|known| *known != name) {
             let text = format!(
-                "your domain is already a partner, through another invitation: ask for an invitation with the name \
-                 '{known}'"
+                "your domain is already a partner under the name '{known}', but this invitation uses a different \
+                 name: ask for an invitation with your existing name"
             );
             return Err(Refusal::new(Code::Closed, text));
         }

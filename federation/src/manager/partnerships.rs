@@ -307,7 +307,10 @@ fn refused(refusal: &Refusal, token: &PartnerToken, is_planned: bool) -> Refusal
     let (code, reason, domain) = (refusal.code(), refusal.text(), display_name(&token.domain));
     let text = match code {
         Code::NotAMember if is_planned => {
-            format!("waiting for domain {domain}: its operator has not added this domain yet, or has a new secret")
+            format!(
+                "waiting for domain {domain}: its operator has not added this domain yet, or has a new secret. \
+                Ask them to add your domain, or enter their latest secret with `tombolo partner secret`"
+            )
         }
         Code::NotAMember => format!(
             "domain {domain} does not accept this token, because it has expired, been used or been replaced: ask for a new one"

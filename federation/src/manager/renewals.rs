@@ -46,7 +46,11 @@ impl Manager {
         let web = self.web_mut(&partner);
         let web = web.filter(|web| web.fingerprint == replaces && web.certificates.may_follow(&next.facts, proof));
         let Some(web) = web.filter(|_| is_on) else {
-            return Err(Refusal::new(Code::Closed, "the new certificate cannot replace the current one automatically"));
+            return Err(Refusal::new(
+                Code::Closed,
+                "the partner's new certificate cannot be accepted automatically: \
+                confirm its fingerprint with the partner's operator, then run `tombolo partner certificate`",
+            ));
         };
         web.renew(next, proof, until);
         self.try_again(cx.now, partner);

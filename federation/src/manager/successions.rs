@@ -61,9 +61,8 @@ impl Manager {
     /// Refuses a key that was replaced. Its orders would lead to the data that now belongs to its heir.
     pub(super) fn check_not_replaced(&self, key: &DomainKey) -> Result<(), Refusal> {
         if self.successions.values().any(|it| it.replaced.contains(key) && !it.is_undone_for(key)) {
-            let text = "the borrower's key (which identifies its domain) was replaced with `tombolo lend --replace`, \
-                so the borrowed machines can now only be used with a new key: join with a new node, in an empty data \
-                directory";
+            let text = "the lender has revoked the borrower's key with `tombolo lend --replace`. The borrower must \
+                join again with a new key: run `tombolo join` on a new node, with an empty data directory";
             return Err(Refusal::new(Code::Closed, text));
         }
         Ok(())

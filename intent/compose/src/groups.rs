@@ -71,8 +71,8 @@ fn check(group: &Group<'_>) {
         for port in listening(service) {
             if let Some(other) = listeners.insert(port, service.name).filter(|other| *other != service.name) {
                 service.field.refuse(format!(
-                    "{other} listens on port {port}, too. The two services share data, so they also share a \
-                     network: change one of the ports, or mount the data with ':ro' in both"
+                    "{other} listens on port {port}, too. Services that share data run as one workload, so they can't \
+                     use the same port: change one of the ports, or mount the data with ':ro' in both services"
                 ));
             }
         }

@@ -51,12 +51,15 @@ impl Batch {
         let (count, parallelism) = (self.tasks.count, self.parallelism);
         if self.needs_tasks() {
             let text = format!(
-                "{count} completions aren't supported, because {why}: {remedy}, or use at most {MAX_REPLICAS} \
-                 completions"
+                "{count} completions are too many to run at once, and this Job can't run its pods in turn because \
+                 {why}: {remedy}, or use at most {MAX_REPLICAS} completions"
             );
             self.at.field("completions").refuse(text);
         } else {
-            let text = format!("all {count} replicas run at the same time, not {parallelism}, since {why}");
+            let text = format!(
+                "all {count} replicas run at the same time, not {parallelism}, since this Job can't \
+                run its pods in turn: {why}"
+            );
             self.at.field("parallelism").note(text);
         }
     }
@@ -107,7 +110,7 @@ fn obstacle(job: &Template, all: &[Template]) -> Option<Obstacle> {
     } else if all.iter().any(is_namesake) {
         ("another workload has the same name as this Job or one of its pods", "rename one of them")
     } else if all.iter().any(|other| other.tasks.is_some()) {
-        ("only one Job in an application can queue its pods", "submit this Job as an application of its own")
+        ("only one Job in an application can do so", "submit this Job as an application of its own")
     } else {
         return None;
     };
