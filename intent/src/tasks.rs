@@ -204,7 +204,10 @@ impl Component {
             );
         }
         if workload.all_ports || !self.shared.is_empty() {
-            return wrong(format!("{path}.ports"), "tasks cannot open all ports, or share ports in a network");
+            return wrong(
+                format!("{path}.ports"),
+                "tasks cannot open all ports or share a port with other workloads: list the ports, without 'share'",
+            );
         }
         if matches!(&workload.image, Image::Pod(pod) if pod.keeps_data()) {
             return wrong(path, "tasks cannot have persistent volumes: return their files with 'out'");

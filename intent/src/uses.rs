@@ -51,7 +51,8 @@ impl Intent {
         if !self.uses.is_empty() && (self.within.is_some() || !self.schedules.is_empty() || self.run.is_some()) {
             return wrong(
                 "spec.uses",
-                "neither scheduled jobs nor pods on virtual nodes can use services that other nodes offer",
+                "'uses' connects a workload to services that other nodes offer, and isn't supported for scheduled jobs \
+                 or for pods on virtual nodes",
             );
         }
         for (at, UsedService { name, service, ceiling }) in self.uses.iter().enumerate() {

@@ -142,5 +142,5 @@ fn row(id: SubscriptionId, subscription: Option<&Subscription>) -> Effect {
 }
 
 fn unknown(SubscriptionId(id): SubscriptionId) -> Refusal {
-    Refusal::new(Code::NotFound, format!("there is no subscription {id} to a library"))
+    Refusal::new(Code::NotFound, format!("there is no library subscription with the id {id}"))
 }

@@ -36,8 +36,8 @@ pub(super) fn closure(lending: &LendingStatus) -> Option<String> {
     lending.closed.then(|| match lending.resumes_at {
         Some(time) => format!("the machine is outside its lending hours until {}", time_of_day(time)),
         None => {
-            "the machine is never lent, because none of its lending periods is longer than the notice period: extend \
-             the hours with `tombolo lend --hours`, or shorten the notice with `--notice`"
+            "the machine is never lent, because the notice that borrowers get before a lending period ends would take \
+             up the whole period: extend the hours with `tombolo lend --hours`, or shorten the notice with `--notice`"
                 .to_owned()
         }
     })

@@ -54,7 +54,7 @@ const ARGUMENTS: [(&str, &str, &str); 4] = [
     ("submit", "-f", "list the files without `-f`: `tombolo submit FILE`"),
     ("exec", "", EXEC_ADVICE),
     ("scale", "--replicas", "write only the number: `tombolo scale NAME 3`"),
-    ("delete", "--all", "list the intents to delete: `tombolo delete NAME NAME`; `tombolo intents` lists them"),
+    ("delete", "--all", "name each intent to delete: `tombolo delete NAME NAME`; `tombolo intents` lists them"),
 ];
 
 /// Commands that are lists themselves, so that `list` after them adds nothing.

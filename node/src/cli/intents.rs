@@ -211,8 +211,9 @@ async fn restore(global: &Global, id: &str) -> anyhow::Result<()> {
     let Intent { name, .. } = client.read(path(&id.to_string())?).await?;
     for other in named(&client, &name).await?.iter().filter(|it| it.id != id && is_live(it)) {
         terminal::eprint_line(&format!(
-            "note: another intent named '{}' is running without the restored data. The name refers to the newer of \
-             the two intents. To remove the one without the data: tombolo delete {}",
+            "note: another intent named '{}' is running without the restored data. Commands that use this name act on \
+             whichever intent is newer, so use an id to choose one. To remove the one without the data: tombolo delete \
+             {}",
             name.cell(),
             other.id,
         ));

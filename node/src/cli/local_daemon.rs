@@ -63,8 +63,9 @@ impl LocalDaemon {
         }
         ensure!(
             daemon.api.is_some() || daemon.process.is_some(),
-            "{} is in use by a process that this command can't identify: if it runs as another user or in a container, \
-             run this command there; otherwise, wait for that process or stop it yourself",
+            "{} is in use by a process that this command can't identify. If the process belongs to another user or a \
+             container, run this command as that user or in that container. Otherwise, wait for the process to end, or \
+             stop it yourself",
             folder.display()
         );
         Ok(Some(daemon))

@@ -41,9 +41,9 @@ pub(crate) fn audit(global: &Global, args: &AuditArgs) -> anyhow::Result<()> {
         terminal::print_line(&format!("{word}: {} frames, {} contracts", report.frames, report.contracts))?;
         if let Some(IncompleteWrite { offset, bytes }) = report.cut_off {
             terminal::print_line(&format!(
-                "the last write is incomplete: only {bytes} bytes of it reached the ledger, starting at byte \
-                 {offset}. This is normal after a crash, and nothing is lost. If you are auditing a copy of the \
-                 ledger, the copy is incomplete"
+                "the last write is incomplete: only {bytes} bytes of it reached the ledger, starting at byte {offset}. \
+                 In a node's own ledger, this is normal after a crash, and nothing is lost. In a copy of a ledger, it \
+                 means that the copy is incomplete"
             ))?;
         }
         notes(&report).iter().chain(&report.problems).try_for_each(|line| terminal::print_line(line))?;

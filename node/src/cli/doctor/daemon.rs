@@ -184,7 +184,7 @@ fn restart(global: &Global) -> Check {
     match crate::cli::background::has_newer_config(&global.data_dir()) {
         Some(true) => Check::warning(ID, "config.toml has changed since the daemon started", "restart the daemon"),
         Some(false) => Check::ok(ID, "the daemon uses the current configuration"),
-        None => Check::skipped(ID, "the daemon uses a different data directory"),
+        None => Check::skipped(ID, "the daemon and this command use different data directories"),
     }
 }
 
@@ -231,7 +231,8 @@ fn partner(listed: &ListedPartner) -> Check {
     let partner = &listed.partner;
     let found = format!("{} is {}", partner.name, partner.state.to_lowercase());
     if let Some(reason) = &partner.barred {
-        let remedy = "`tombolo federation show` lists the federations; a federation's members can change its rules";
+        let remedy = "find the federation with `tombolo federation show`; a member can ask to change its rules with \
+             `tombolo federation propose policy`";
         return Check::warning("partner", format!("{found}, but a federation forbids new contracts: {reason}"), remedy);
     }
     // A partner that uses HTTP has no supernodes, and this domain need not have registered with it.

@@ -22,8 +22,12 @@ fn cpu(facts: &EngineFacts, config: &Config) -> Check {
         "yield the CPU to all other programs, unless the engine has a custom `cgroup-parent`"
     };
     let can_change = facts.can_change_weights && config.runtime.oci_runtime.is_empty();
-    let fixed =
-        if can_change { "" } else { "; this runtime can't raise the containers' priority while they start or stop" };
+    let fixed = if can_change {
+        ""
+    } else {
+        "; they may be slow to start or stop on a busy machine, because this runtime can't raise their priority \
+         temporarily"
+    };
     Check::ok("guest-cpu", format!("borrowers' containers {others}{fixed}"))
 }
 

@@ -20,8 +20,8 @@ fn reachable(status: &Status, tests: &[Reachability]) -> Check {
         };
     };
     let found = format!("{} can't connect to this node at {}", name(failed), failed.missed.join(" or "));
-    let open = "open these ports in the firewall (with ufw, run `sudo ufw allow tombolo` and set the same ports in \
-        `listen`); behind a router, also forward the ports and set `external-addresses` in config.toml";
+    let open = "open these ports in the firewall (with ufw, run `sudo ufw allow PORT`), and set them in `listen` in \
+         config.toml; behind a router, also forward the ports and set `external-addresses`";
     if status.role.as_deref() == Some("supernode") && status.members == 1 {
         // Only a partner can have tested it, so the two are connected.
         return Check::ok(ID, format!("{found}; this node can still connect to its partners, but can't invite others"));

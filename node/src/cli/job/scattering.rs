@@ -53,8 +53,8 @@ pub(super) fn mismatch(files: &[File], list: &List) -> Option<String> {
         list.values.iter().find(|value| as_path(value).is_some_and(|path| below(files, &path).is_empty() != is_path))
     };
     Some(format!(
-        "only some --each values are input paths: '{}' is an input path, so its files are only sent to tasks with \
-         that value, but '{}' matches no input files",
+        "only some --each values are paths of input files, so check them for mistakes. For example, the files at '{}' \
+         are only sent to tasks with that value, while '{}' matches no input files",
         first(true)?,
         first(false)?
     ))

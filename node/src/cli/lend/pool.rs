@@ -88,7 +88,7 @@ pub(in crate::cli) fn describe(pool: &Pool, is_new: bool) -> String {
     }];
     for (names, text) in [
         (&pool.unmet, "not partners yet"),
-        (&pool.joining, "waiting for half of the members to come online and confirm their admission"),
+        (&pool.joining, "waiting to join until half of the members have come online to confirm"),
         (&pool.invited, "invited"),
     ] {
         lines.extend((!names.is_empty() && pool.is_member).then(|| format!("{text}: {}", list(names))));

@@ -65,7 +65,8 @@ fn print_table(receipts: &[Receipt], name: impl Fn(&ReceiptSide) -> String) -> a
         for Direction { name: direction, agreed, counted: [own, theirs], differs } in directions(receipt)? {
             if is_superseded {
                 notes.push(format!(
-                    "{month}, {direction}: on {signed}, {partner} had already signed a receipt for {}",
+                    "{month}, {direction}: the receipt in the table replaces an earlier one, which {partner} signed on \
+                     {signed} for {}",
                     summary(agreed)
                 ));
                 continue;

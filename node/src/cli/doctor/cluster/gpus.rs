@@ -66,8 +66,8 @@ pub(super) fn checks(survey: &GpuSurvey, limits: Limits) -> Vec<Check> {
         (true, false) => Check::skipped(ID, "no machine in the cluster reports a GPU"),
         (true, true) => Check::skipped(
             ID,
-            "no device plugin reports a GPU; to find GPUs that a DRA driver manages, apply the ClusterRoles of \
-             `deploy/kubernetes` again, or update the chart",
+            "no device plugin reports a GPU, and this node lacks permission to list GPUs that a DRA driver manages; to \
+             grant it, apply the ClusterRoles of `deploy/kubernetes` again, or update the chart",
         ),
         (false, _) if states.is_empty() => Check::skipped(ID, "no GPU is offered"),
         (false, _) => Check::ok(ID, states),
@@ -96,8 +96,8 @@ fn explain(obstacle: &GpuObstacle, hides_slices: bool) -> (String, String) {
             "no device plugin reports them, and this node's service account isn't allowed to read ResourceSlices"
                 .to_owned(),
             format!(
-                "{plugin}; if you use a DRA driver instead, apply the ClusterRoles of `deploy/kubernetes` again, or \
-                 update the chart"
+                "{plugin}; if you use a DRA driver instead, let this node read ResourceSlices: apply the ClusterRoles \
+                 of `deploy/kubernetes` again, or update the chart"
             ),
         ),
         GpuObstacle::NoPlugin => {

@@ -32,7 +32,7 @@ impl Follower<'_> {
         } else if !is_exact {
             let remedy = if result.whole_output {
                 format!(
-                    "`tombolo job logs {}/{} > FILE` saves only the final output",
+                    "`tombolo job logs {}/{} > FILE` saves only the output of the last run",
                     full_name(&self.job),
                     result.task
                 )
@@ -41,7 +41,10 @@ impl Follower<'_> {
             };
             self.progress.note(
                 &self.job,
-                &format!("the output printed so far differs from that of the task's last run; {remedy}"),
+                &format!(
+                    "the task ran more than once, and the output printed so far differs from that of its last run; \
+                     {remedy}"
+                ),
             );
             self.has_stale_output = true;
         }

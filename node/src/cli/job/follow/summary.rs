@@ -79,7 +79,7 @@ impl Follower<'_> {
         } else if self.unpacker.writer.as_ref().is_some_and(|writer| !writer.remarks.left_out.is_empty()) {
             "some of its files were left out"
         } else if self.has_stale_output {
-            "you may still need its final output"
+            "you may still need the output of its task's last run"
         } else if !stored.checkpoints.is_empty() {
             "a failed task has a checkpoint"
         } else {
