@@ -24,8 +24,8 @@ pub use name_lock::NameLock;
 pub const IS_LINUX: bool = cfg!(target_os = "linux");
 
 /// What to tell a user who wants that on another system.
-pub const NEEDS_LINUX: &str = "lending containers needs Linux: use a Linux machine or virtual machine for that. This \
-    machine can still borrow capacity for containers, and run WebAssembly components";
+pub const NEEDS_LINUX: &str = "a node needs Linux to run containers itself: use a Linux machine or virtual machine for \
+    that. This machine can still borrow capacity for containers, and run WebAssembly components";
 
 /// Returns the kernel's version and the control groups of this process, as far as the system reports them.
 pub fn description() -> String {

@@ -155,7 +155,7 @@ pub(crate) fn key(instance: &Instance) -> Vec<u8> {
 pub(crate) fn instance_of(key: &[u8]) -> Result<Instance, RecordError> {
     let damaged = || RecordError {
         table: Table::Workloads.name(),
-        why: format!("a key of {} bytes is not a valid key for an allocation's workload", key.len()),
+        why: format!("a row's key ({} bytes) is not an allocation id followed by a workload name", key.len()),
     };
     let (allocation, workload) = key.split_first_chunk().ok_or_else(damaged)?;
     let workload = String::from_utf8(workload.to_vec()).map_err(|_| damaged())?;

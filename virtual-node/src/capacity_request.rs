@@ -154,8 +154,8 @@ pub(crate) fn check(pod: &Pod, place: &Constraints) -> Result<(), String> {
     if request.can_run(place) || !request.is_annotated || place.gpu.is_empty() && request.is_at(place) {
         return Ok(());
     }
-    Err("the pod's annotations ask for a placement that this node doesn't match: use a node selector instead, \
-         because the Kubernetes scheduler ignores annotations"
+    Err("the pod's annotations ask for a placement, but the pod was scheduled on a virtual node that doesn't match \
+         them: use a node selector instead, because the Kubernetes scheduler ignores annotations"
         .to_owned())
 }
 

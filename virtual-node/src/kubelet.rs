@@ -128,7 +128,7 @@ impl Kubelet {
             let (stream, from) = match self.listener.accept().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    tracing::debug!(%error, "cannot accept a connection of the API server");
+                    tracing::debug!(%error, "cannot accept a connection from the API server");
                     sleep(Duration::from_millis(100)).await;
                     continue;
                 }
@@ -147,7 +147,7 @@ impl Kubelet {
                 http.timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT);
                 let serving = http.serve_connection(TokioIo::new(stream), answering).with_upgrades();
                 if let Err(error) = serving.await {
-                    tracing::debug!(%error, "a connection of the API server failed");
+                    tracing::debug!(%error, "a connection from the API server failed");
                 }
             });
         }

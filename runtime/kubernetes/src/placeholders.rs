@@ -110,9 +110,9 @@ impl Cluster {
             for (part @ Part { uid, amounts, name, .. }, pod) in lacking.filter(|_| is_needed) {
                 holding.without_room.insert(uid.clone());
                 if !lacked_room.contains(uid) {
-                    tracing::warn!(name, %amounts, "the cluster has no room for capacity that this node has sold: the \
-                        contract will end within a minute, unless other pods stop and free up room on the machine \
-                        that provides this capacity");
+                    tracing::warn!(name, %amounts, "this node has sold capacity on a cluster machine that is now too \
+                        full to provide it: the contract will end within a minute, unless other pods on that machine \
+                        stop");
                 } else if priority == Priority::Firm {
                     result = result.and(self.reclaim(room, &parts, part, pod).await);
                 }

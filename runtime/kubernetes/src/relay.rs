@@ -125,7 +125,7 @@ impl Relay {
                 match listening {
                     // The relay listens as long as this stream is open.
                     Ok(mut stream) => drop(stream.read_u8().await),
-                    Err(error) => tracing::warn!(port, %error, "the relay can't listen on a port"),
+                    Err(error) => tracing::warn!(port, %error, "Tombolo's relay pod can't listen on a port"),
                 }
                 sleep(RETRY_PAUSE).await;
             }

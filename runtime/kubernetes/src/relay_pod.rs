@@ -39,7 +39,7 @@ pub(super) async fn run(relay: Arc<Relay>, cluster: Arc<Cluster>, config: RelayC
 /// Uses one connection until it fails.
 async fn run_once(relay: &Arc<Relay>, cluster: &Cluster, config: &RelayConfig) -> Result<(), String> {
     let pod = timeout(START_TIMEOUT, start(cluster, config)).await;
-    let pod = pod.map_err(|_| "the test pod did not start in time".to_owned())?.map_err(|error| message(&error))?;
+    let pod = pod.map_err(|_| "the relay pod did not start in time".to_owned())?.map_err(|error| message(&error))?;
     let (namespace, address) = (cluster.namespace_of(PURPOSE), pod.status.as_ref().and_then(|it| it.pod_ip.clone()));
     let address: IpAddr = address.and_then(|it| it.parse().ok()).ok_or("its pod has no address")?;
     let mut forward = cluster.api::<Pod>(&namespace).portforward(NAME, &[PORT]).await.map_err(|it| message(&it))?;
@@ -50,7 +50,7 @@ async fn run_once(relay: &Arc<Relay>, cluster: &Cluster, config: &RelayConfig) -
             *known = Some(Endpoint { address, pod: OwnPod::of(&pod) });
             is_new
         });
-        tracing::info!(%address, "connected to the relay in the cluster");
+        tracing::info!(%address, "connected to Tombolo's relay pod in the cluster");
     };
     relay.serve(wire, on_response).await
 }

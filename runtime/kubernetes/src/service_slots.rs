@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The reason for a pod that needs more.
-pub(super) const NO_SERVICES: &str = "the node has no addresses left for the services that the pod can connect to";
+pub(super) const NO_SERVICES: &str = "the pod needs cluster IPs to reach other services, but the provider has none \
+    left";
 
 /// Services in use, and the most that may be.
 #[derive(Debug)]

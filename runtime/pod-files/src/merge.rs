@@ -91,7 +91,10 @@ pub fn describe((container, path): (&str, &str), is_single_file: bool, conflicts
                 "repeat your edit in the container with `tombolo cp` or `tombolo exec`, and run `tombolo restart`",
             )
         };
-        format!("conflict: '{container}' keeps its own version of {files}; to use yours, {remedy}")
+        format!(
+            "conflict: '{container}' keeps its own version of {files}; both versions were edited. To use yours, \
+             {remedy}"
+        )
     };
     conflicts.chunks(MAX_NAMED).map(warning).collect()
 }

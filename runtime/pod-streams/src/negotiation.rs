@@ -83,7 +83,7 @@ fn spdy(offered: &[&str], purpose: Purpose) -> Result<(Headers, Accepted), Strin
 }
 
 fn web_socket(keys: &[&str], offered: &[&str]) -> Result<(Headers, Accepted), String> {
-    let key = keys.first().ok_or("the request for a WebSocket has no key")?;
+    let key = keys.first().ok_or("the WebSocket request has no Sec-WebSocket-Key header")?;
     let mut headers =
         vec![("upgrade", "websocket".to_owned()), ("sec-websocket-accept", derive_accept_key(key.as_bytes()))];
     let found = offered.iter().find_map(|name| WEB_SOCKET.iter().find(|(known, ..)| known == name));

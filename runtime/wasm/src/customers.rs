@@ -25,14 +25,14 @@ pub trait Customers: Send + Sync {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum OverShare {
     #[error(
-        "the components of this customer would take up {} MiB here, over the limit of {} MiB; delete one, or \
-         ask the provider to raise `runtime.modules-mib`",
+        "your components would take up {} MiB on this provider, over the limit of {} MiB; delete one, or ask the \
+         provider to raise `runtime.modules-mib`",
         mib(*total), mib(*limit)
     )]
     Modules { total: u64, limit: u64 },
     #[error(
-        "the compiled code of this customer's components would take up {} MiB, over the limit of {} MiB (their \
-         requested memory plus {} MiB); request more memory",
+        "the compiled code of your components would take up {} MiB, over the limit of {} MiB. The limit is the memory \
+         that your components request plus {} MiB, so request more memory",
         mib(*total), mib(*limit), mib(CODE_ALLOWANCE)
     )]
     Code { total: u64, limit: u64 },

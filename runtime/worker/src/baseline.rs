@@ -116,7 +116,7 @@ impl Baseline {
             let has_died = self.servers.as_ref().is_some_and(|servers| servers.count_roots() < self.server_count);
             let may_use_ipc = self.servers.is_some() && !self.leftover_ipc().is_empty();
             cause = has_died
-                .then(|| "a process that the setup started has exited".to_owned())
+                .then(|| "a process that --setup started has exited".to_owned())
                 .or_else(|| changed.map(|file| format!("{} has changed", file.display())))
                 .or_else(|| may_use_ipc.then(|| "there are new System V IPC objects".to_owned()));
             if let Some(snapshot) = self.after_setup.as_mut().filter(|_| cause.is_none()) {

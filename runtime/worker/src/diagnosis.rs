@@ -68,7 +68,7 @@ pub(crate) fn not_started(program: &Path, error: &io::Error) -> String {
             "it has Windows line endings (CRLF): save it with LF, or run dos2unix on it".to_owned()
         }
         Some(line) => {
-            format!("the image doesn't contain its interpreter, {}: choose another image with --image", line.trim())
+            format!("the script's interpreter, {}, isn't in the image: choose another image with --image", line.trim())
         }
         None => error.to_string(),
     }

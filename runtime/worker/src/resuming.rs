@@ -37,12 +37,12 @@ const MANIFEST: &str = ".task-changes";
 const USUAL_MODES: [u32; 2] = [0o755, 0o775];
 
 /// The advice for a task that fails in its restored folder, before it has saved again.
-const UNREPEATABLE: &str = "if the task failed because its first steps can't run twice in one folder, make those steps \
-    safe to repeat and pass the new script with `tombolo job retry --in`; alternatively, start over with `tombolo job \
-    retry --from-start`";
-const FRESH_SERVERS: &str = "the checkpoint doesn't include the servers that --setup started, so anything that the \
-     task had stored in them may be missing: if the task needs that data, start the server in the task, with its data \
-     in the working folder";
+const UNREPEATABLE: &str = "resuming runs the task's command again in the folder restored from the checkpoint. If the \
+    task failed because its first steps can't run twice, make them safe to repeat and pass the new script with \
+    `tombolo job retry --in`, or start over with `tombolo job retry --from-start`";
+const FRESH_SERVERS: &str = "checkpoints don't save the state of servers that --setup started, so data that the task \
+    had stored in such a server may be missing. If the task needs that data, start the server in the task, and keep \
+    the server's data in the working folder";
 
 /// What the files of a checkpoint don't show. Names needn't be valid UTF-8.
 #[derive(Default, Serialize, Deserialize)]
@@ -227,8 +227,8 @@ fn spare_servers(saved: &Path, manifest: &Manifest, work: &Folder, baseline: &Ba
     }
     Ok(name_some(&changed).map(|names| {
         format!(
-            "started over instead of resuming, because files from --setup ({names}) can't be replaced while a server \
-             that --setup started is running: start the server in the task instead"
+            "started over instead of resuming, because restoring the checkpoint would change files ({names}) that a \
+             server started by --setup may be using: start the server in the task, not in --setup"
         )
     }))
 }

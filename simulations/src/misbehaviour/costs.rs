@@ -101,8 +101,8 @@ impl fmt::Display for Costs {
         let Self { compared, delayed, delayed_late, longest_delay, bound, .. } = self;
         write!(
             f,
-            "{delayed} of {compared} intents of honest nodes were delayed, {delayed_late} in the \
-             second half of the run"
+            "{delayed} of {compared} intents of honest nodes were delayed, including {delayed_late} in the second half \
+             of the run"
         )?;
         write!(f, "; the longest delay was {longest_delay}, and the limit is {bound}")
     }

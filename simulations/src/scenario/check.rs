@@ -163,7 +163,9 @@ impl Scenario {
         if let Some(notice) = &lending.notice {
             within("notice", notice, Span::ZERO, rear::MAX_NOTICE)?;
             ensure(self.domains.iter().any(|it| it.price.least == 0), "notice", || {
-                "paying borrowers can't be preempted: set 'price = 0' for the domains that lend".to_owned()
+                "paying borrowers can't be preempted, so 'notice' only applies to free loans: set 'price = 0' for the \
+                 domains that lend"
+                    .to_owned()
             })?;
         } else {
             ensure(lending.change_every.is_none(), "change-every", || "requires 'notice'".to_owned())?;
@@ -310,8 +312,8 @@ impl Scenario {
             }
             FaultKind::Remove => {
                 ensure(self.removes(&fault.who), "who", || {
-                    "this selects only issuers (nodes that admit and remove members), and an \
-                         issuer cannot remove itself: select other nodes"
+                    "all the selected nodes are issuers (nodes that admit and remove members), and an issuer cannot \
+                     remove itself: select other nodes"
                         .to_owned()
                 })?;
             }

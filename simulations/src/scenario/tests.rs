@@ -193,7 +193,7 @@ fn errors_name_line_and_key() {
         ),
         (
             "[[faults]]\nkind = \"remove\"\nat = \"1m\"\nwho = \"a/s1\"".to_owned(),
-            "line 9, faults[0].who: this selects only issuers (nodes that admit and remove members), \
+            "line 9, faults[0].who: all the selected nodes are issuers (nodes that admit and remove members), \
              and an issuer cannot remove itself: select other nodes",
         ),
         ("[hold]\nrunning = 2".to_owned(), "line 7, hold.running: 2 is out of range: use a fraction between 0 and 1"),

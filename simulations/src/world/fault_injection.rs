@@ -186,7 +186,7 @@ impl World {
         let waiting = self.node(node).disk.waiting.len();
         let kept = self.rng.below(waiting as u64 + 1) as usize;
         let is_noticed = is_noticed.unwrap_or_else(|| self.rng.below(4) > 0);
-        self.note(|world| format!("{} crashes; {kept} of {waiting} pending batches are on its disk", world.name(node)));
+        self.note(|world| format!("{} crashes; {kept} of {waiting} pending ledger writes survive", world.name(node)));
         self.break_connections(node, is_noticed);
         self.finish_stop(node, kept, back_after);
     }

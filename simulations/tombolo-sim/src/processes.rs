@@ -111,7 +111,8 @@ impl Processes {
         let conditions = scenario.hold;
         if conditions.running > 0.0 || conditions.within.is_some() || conditions.stated_within.is_some() {
             result.left_out.push(
-                "hold: success rates and timings are not checked, because they depend on this machine".to_owned(),
+                "hold: success rates and timings in [hold] are not checked, because they depend on this machine"
+                    .to_owned(),
             );
         }
         Ok(result)

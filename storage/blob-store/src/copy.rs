@@ -259,7 +259,7 @@ impl Copy {
         if let Some(piece) = completed {
             if let Err(error) = file.sync_data() {
                 // Nobody knows which bytes are on the disk.
-                tracing::warn!(%error, path = %path.display(), "cannot sync the copy of a blob");
+                tracing::warn!(%error, path = %path.display(), "cannot flush the copy of a blob to disk");
                 return Err(StoreError::Damaged(blob.digest));
             }
             pieces.lock().finish(piece);

@@ -274,7 +274,7 @@ pub fn digest_text(digest: Digest) -> String {
 
 fn oci_digest<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Digest, D::Error> {
     let text = String::deserialize(deserializer)?;
-    parse_digest(&text).ok_or_else(|| de::Error::custom("a digest must be sha256: and 64 hexadecimal digits"))
+    parse_digest(&text).ok_or_else(|| de::Error::custom("a digest must be 'sha256:' followed by 64 hexadecimal digits"))
 }
 
 #[cfg(test)]

@@ -48,7 +48,7 @@ pub enum Error {
     NoStorage,
     #[error("the provider's container engine or cluster has failed: try again, or ask the provider to check its log")]
     Engine,
-    #[error("the provider needs the size of a new volume: check that both nodes run the same version")]
+    #[error("the provider wasn't told what size to make the new volume: check that both nodes run the same version")]
     Undeclared,
 }
 

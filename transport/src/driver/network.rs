@@ -71,7 +71,7 @@ impl Driver {
                 tracing::warn!(?addresses, ?reason, "listener closed");
             }
             SwarmEvent::ListenerClosed { listener_id, reason, .. } => {
-                tracing::debug!(?reason, "a reservation at a relay has ended");
+                tracing::debug!(?reason, "a relay no longer accepts connections on this node's behalf");
                 self.introductions.listener_closed(listener_id);
             }
             SwarmEvent::ListenerError { error, .. } => tracing::warn!(%error, "listener error"),

@@ -53,7 +53,7 @@ pub(super) async fn follow_reports(
         };
         let (ended, ()) = tokio::join!(context.pool.follow(contract, names.clone(), sender), receiving);
         if let Err(refusal) = ended {
-            tracing::debug!(%contract, %refusal, "cannot follow the pods of a contract");
+            tracing::debug!(%contract, %refusal, "cannot get status updates for a contract's pods");
         }
         sleep(RETRY_PAUSE).await;
     }

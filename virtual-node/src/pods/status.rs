@@ -79,8 +79,8 @@ pub(crate) fn as_if_running(pod: &Pod, address: &str, needs_machine: bool, why: 
     let mut status = of(pod, address, &Progress::Running, None, now);
     status.reason = Some(if needs_machine { NEEDS_MACHINE } else { NOT_READY }.to_owned());
     status.message = Some(format!(
-        "this pod is only reported as running, so that it doesn't block updates of its DaemonSet. It doesn't really \
-         run on this virtual node: {why}"
+        "Tombolo reports this pod as running so that it doesn't block updates of its DaemonSet, but the pod doesn't \
+         really run on this virtual node: {why}"
     ));
     status
 }

@@ -15,8 +15,8 @@ impl PodTask {
         let Workload { logs, address_warnings, .. } = &*self.workload;
         let warning = |name: &String| {
             format!(
-                "'{name}' has a new address: if this service only resolves host names at startup, as nginx does, \
-                 restart this service with `tombolo restart`"
+                "'{name}' has a new address: if a service that connects to it only resolves host names at startup, as \
+                 nginx does, run `tombolo restart` for the connecting service"
             )
         };
         let mut earlier = Vec::new();

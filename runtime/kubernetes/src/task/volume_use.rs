@@ -130,7 +130,11 @@ impl PodTask {
             if std::mem::take(&mut entry.is_unwritten)
                 && let Err(error) = cluster.store_claim(&spec.id, claim).await
             {
-                return tracing::warn!(id = spec.id, error = message(&error), "cannot mark a mounted file as changed");
+                return tracing::warn!(
+                    id = spec.id,
+                    error = message(&error),
+                    "cannot record that a container has changed a mounted file"
+                );
             }
         }
         *volumes.claims.lock() = claims;

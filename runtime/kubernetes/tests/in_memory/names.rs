@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use crate::provider::{Provider, Setup, WEB, beside, soon, web, web_with, workload};
 
 /// The reason for a pod whose names get no Services.
-const NO_ADDRESSES: &str = "the node has no addresses left for the services that the pod can connect to";
+const NO_ADDRESSES: &str = "the pod needs cluster IPs to reach other services, but the provider has none left";
 
 /// A network in which all workloads have the same names. Each connection tells its client and its target.
 pub(crate) struct Peers(watch::Sender<Arc<Names>>);

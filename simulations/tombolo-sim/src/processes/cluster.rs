@@ -169,8 +169,8 @@ async fn build(sandbox: &Sandbox, planned: &PlannedNode<'_>, init: &[&str]) -> a
             }
             Err(error) => {
                 deviation = Some(format!(
-                    "full disks: simulated by restarting the daemon with a minimum free space that its disk can't \
-                     meet, because no file system could be created ({error:#})"
+                    "full disks: cannot create a small file system to fill up ({error:#}), so a full disk is simulated \
+                     by restarting the daemon with an impossibly high setting for minimum free space"
                 ));
             }
         }

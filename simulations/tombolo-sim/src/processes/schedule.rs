@@ -98,7 +98,7 @@ fn orders_for(
                 order(*node, Span::ZERO, DaemonOrder::Hold);
                 order(*node, *lasts, DaemonOrder::GoOn);
             }
-            Some(("partition", "simulated by pausing the nodes on the smaller side"))
+            Some(("partition", "simulated by pausing the nodes on the smaller side of the network partition"))
         }
         FaultAct::Hold { side, lasts } => {
             for node in side {
@@ -159,9 +159,9 @@ fn orders_for(
         }
         FaultAct::Lie { .. } => Some(("lie", "left out: real daemons can't be made to lie")),
         FaultAct::Deal { .. } | FaultAct::Propose { .. } | FaultAct::Publish { .. } | FaultAct::HttpOutage { .. } => {
-            Some(("operator", "left out: with real daemons, operators only set up partnerships"))
+            Some(("operator", "left out: deal, propose, publish and http-outage faults need simulated nodes"))
         }
-        FaultAct::Remove { .. } => Some(("remove", "left out: removed nodes are not audited here")),
+        FaultAct::Remove { .. } => Some(("remove", "left out: the checks for removed nodes need simulated nodes")),
     }
 }
 

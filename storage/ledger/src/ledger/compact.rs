@@ -27,7 +27,7 @@ pub struct Compacted {
 #[derive(Debug, thiserror::Error)]
 pub enum CompactError {
     /// Some batches are not synced yet; nothing was changed.
-    #[error("batches up to {0} are not synced yet")]
+    #[error("the ledger's latest changes (up to batch {0}) have not been flushed to disk yet")]
     NotSynced(Seq),
     /// Reading the ledger failed; it was not changed and remains usable.
     #[error("cannot read the ledger for compaction")]

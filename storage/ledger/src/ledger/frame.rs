@@ -81,7 +81,7 @@ pub(super) enum BadHeader {
 /// Why a body with a correct checksum is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum BadBody {
-    #[error("frame version {0} is newer than this program")]
+    #[error("a ledger record has format version {0}, which is too new for this program")]
     Newer(u8),
     #[error("invalid frame version 0")]
     NoVersion,

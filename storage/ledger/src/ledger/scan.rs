@@ -180,7 +180,10 @@ impl<F: Deref<Target = dyn File>> Scanner<F> {
         let bad = Seq(self.last.0.saturating_add(1));
         for offset in invalid + 1..self.window.len {
             if self.window.confirms_durable(offset, bad)? {
-                return Err(self.damaged(format!("the checksum is wrong, but a valid frame follows at byte {offset}")));
+                return Err(self.damaged(format!(
+                    "the checksum is wrong, and an interrupted write can't be the cause, because a valid record \
+                     follows at byte {offset}"
+                )));
             }
         }
         Ok(Step::Torn(TornTail { offset: self.offset, bytes: self.window.len - self.offset }))
