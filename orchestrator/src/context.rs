@@ -38,7 +38,7 @@ impl TimerKey for Timer {
             TimerKind::EndOfWait => "end of the wait for capacity",
             TimerKind::Replica(_) => "next search for a place",
             TimerKind::Stable(_) => "check whether a replica is stable",
-            TimerKind::IdleData => "expiry of kept data, or next request to keep it",
+            TimerKind::IdleData => "expiry of unused data, or next request that its provider keep it",
             TimerKind::Move => "next step of a move",
             TimerKind::Visits => "next request for access to volumes",
             TimerKind::Proposal => "end of the wait for providers to agree to a change",

@@ -66,10 +66,8 @@ fn check_resource(
 pub fn covering(flavour: &Flavour, need: &Resources) -> Result<Resources, Refusal> {
     smallest(flavour, need).map_err(|resource| {
         let (wanted, whole) = (need.of(resource), flavour.base.of(resource));
-        let text = format!(
-            "flavour {}: its {resource} {whole} cannot be divided into a part that covers {wanted}",
-            flavour.id
-        );
+        let text =
+            format!("flavour {}: it has {resource} {whole}, and offers no partition of at least {wanted}", flavour.id);
         Refusal::new(Code::TooLarge, text)
     })
 }

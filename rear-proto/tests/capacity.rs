@@ -100,23 +100,19 @@ fn a_need_beyond_every_partition_is_too_large() {
     check_covering(
         &flavour(),
         resources("4001m", "0", 0),
-        &refused("its cpu 4 cannot be divided into a part that covers 4001m"),
+        &refused("it has cpu 4, and offers no partition of at least 4001m"),
     );
     let accelerated = Resources { gpu: Quantity::units(1), ..Resources::default() };
-    check_covering(&flavour(), accelerated, &refused("its gpu 0 cannot be divided into a part that covers 1"));
+    check_covering(&flavour(), accelerated, &refused("it has gpu 0, and offers no partition of at least 1"));
     // The base is not a whole number of steps, smaller than a step, or smaller than the minimum.
     let f = with(resources("1", "0", 0), resources("2", "0", 0));
     check_covering(&f, resources("3", "0", 0), "cpu 3");
-    check_covering(&f, resources("4", "0", 0), &refused("its cpu 4 cannot be divided into a part that covers 4"));
+    check_covering(&f, resources("4", "0", 0), &refused("it has cpu 4, and offers no partition of at least 4"));
     let f = with(resources("1", "0", 0), resources("16", "0", 0));
     check_covering(&f, resources("1", "0", 0), "cpu 1");
-    check_covering(
-        &f,
-        resources("1001m", "0", 0),
-        &refused("its cpu 4 cannot be divided into a part that covers 1001m"),
-    );
+    check_covering(&f, resources("1001m", "0", 0), &refused("it has cpu 4, and offers no partition of at least 1001m"));
     let f = with(resources("5", "0", 0), Resources::default());
-    check_covering(&f, Resources::default(), &refused("its cpu 4 cannot be divided into a part that covers 0"));
+    check_covering(&f, Resources::default(), &refused("it has cpu 4, and offers no partition of at least 0"));
 }
 
 #[test]

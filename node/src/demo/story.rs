@@ -131,7 +131,7 @@ impl Story<'_> {
         } else if !fetched.contains(self.page_names) {
             Some(format!("the page does not name {}: {fetched}", self.page_names))
         } else if !secret {
-            Some("the consumer has stored the provider's id or one of its addresses".to_owned())
+            Some("the provider's id or one of its addresses has leaked to the consumer".to_owned())
         } else {
             (!restored).then(|| "some resources were not released".to_owned())
         };

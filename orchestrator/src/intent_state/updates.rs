@@ -62,8 +62,8 @@ impl IntentState {
         let Some(mut proposal) = self.proposal.take_if(|it| it.awaits(request)) else { return };
         if let Some(refusal) = refusal {
             let why = format!(
-                "the provider that stores its data can't grant these resources ({}), so the workload keeps running as before. \
-                 Request fewer resources, or ask the provider for more capacity",
+                "the provider that stores the workload's data can't grant the requested resources ({}), so the \
+                 workload keeps running as before. Request fewer resources, or ask the provider for more capacity",
                 refusal.text()
             );
             return proposal.refuse(cx, Some(request), refusal.code(), &why);
@@ -78,7 +78,7 @@ impl IntentState {
                 cx,
                 None,
                 Code::Timeout,
-                "the provider that stores its data is not responding. Try again when it is back",
+                "the provider that stores the workload's data is not responding. Try again when it is back",
             );
         }
     }

@@ -55,12 +55,16 @@ impl Placer {
         let may_hide = contents.is_some_and(|it| !it.is_reported || it.existing().any(|(key, _)| key.contains(':')));
         if replica.has_only_image_volumes() && volumes.any(|(_, volume)| volume.size.is_some()) {
             notes.push(
-                "it won't move to another provider, because its current provider still stores its unused volumes: \
-                 see `tombolo volume list`"
+                "it won't move to another provider, because the current provider still stores volumes that the \
+                 workload no longer mounts: see `tombolo volume list`"
                     .to_owned(),
             );
         } else if replica.has_only_image_volumes() && !may_hide && !replica.has_siblings {
-            notes.push("it has changed a mounted file, so it won't move to another provider".to_owned());
+            notes.push(
+                "it has changed a mounted file, and only its provider has the changes, so the workload won't \
+                 move to another provider"
+                    .to_owned(),
+            );
         } else if replica.has_only_image_volumes() {
             notes.push(if replica.has_siblings {
                 "each replica has its own copy of the image's volume; if its provider fails, the replica restarts \
@@ -123,8 +127,8 @@ impl Placer {
         if replica.policy.is_guess() && replica.workload.ports.is_empty() && !replica.has_volumes() {
             let note = if replica.policy.ends_by_itself() {
                 "it is treated as a job, so if its provider becomes unreachable, Tombolo waits for as long as the job \
-                 had been running before restarting it elsewhere. If the workload is a server, give it 'restart: \
-                 always'"
+                 had been running, and only then restarts it elsewhere. If the workload is a server, give it \
+                 'restart: always'"
             } else {
                 "it is treated as a server, so if its provider becomes unreachable, the workload soon starts over \
                  elsewhere. If it is a script that would lose its work, give it 'restart: \"no\"'"

@@ -137,9 +137,9 @@ pub(crate) fn check_undivided(set: &ReplicaSet, new: &Intent) -> Result<(), Refu
         };
         if pods(new) > pods(set.full_intent()).max(1) {
             let text = format!(
-                "after this change, the containers that mount '{name}' would run separately, and only one of them \
-                 would have the volume's files. To keep sharing the volume, give each of these compose services one \
-                 replica, and let at least one mount it without ':ro'"
+                "after this change, the containers that mount '{name}' would run separately, in different pods, and \
+                 only one pod would have the volume's files. To keep sharing the volume, give each of these compose \
+                 services one replica, and let at least one mount it without ':ro'"
             );
             return Err(Refusal::new(Code::Malformed, text));
         }

@@ -15,7 +15,8 @@ use crate::{
 };
 
 /// The way to a change that can't keep the data.
-const ANEW: &str = "save the files with `tombolo cp`, run `tombolo delete`, and submit it again with empty volumes";
+const ANEW: &str = "save the files with `tombolo cp`, delete the application with `tombolo delete`, and submit it \
+     again with empty volumes";
 /// The providers that don't list their volumes, and can't copy them.
 pub(super) const NO_COPIES: &str =
     "its provider runs an earlier version of Tombolo or is a cluster without runtime.kube-image";
@@ -158,7 +159,10 @@ impl Versions<'_> {
         let before = self.old.full_intent().component(next.component()).map_or(0, |it| it.replicas);
         // The replicas of a compose service don't expect to share a volume.
         if (1..after.replicas).contains(&before) && !is_of_image && !after.workload.data.resumes {
-            return Some(format!("each replica has its own volumes. Keep the number of replicas at {before}"));
+            return Some(format!(
+                "each replica has its own volumes, so a new replica would start without the existing \
+                 data. Keep the number of replicas at {before}"
+            ));
         }
         misfit_of_volumes(holding?, after)
     }
@@ -177,7 +181,7 @@ impl Versions<'_> {
         } else if next?.policy().runs_once() && declares && !replica.data()?.is_claimed {
             "it is a job that may run only once. Wait for it to finish, or give it another restart policy"
         } else if self.old.is_silent(index) {
-            "the provider that stores its data is not responding. Try again when the provider is back"
+            "the provider that stores the workload's data is not responding. Try again when the provider is back"
         } else {
             return None;
         };
@@ -220,13 +224,13 @@ pub(super) fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, co
     let stored = contents.existing().map(|(key, it)| (key, it.size, it.position));
     if may_be_positional && !stored.eq(declared.iter().map(|(key, it)| (key, Some(it.size), it.position))) {
         return Some(format!(
-            "{NO_COPIES}, so changing its persistent volumes would cut the workload off from its data. \
-             Keep their names, sizes and order, or {ANEW}"
+            "{NO_COPIES}, and may not recognise a volume that has changed, so the workload could lose its data. \
+             Instead of changing its persistent volumes, keep their names, sizes and order, or {ANEW}"
         ));
     }
     if declared.is_empty() && !data.began_in_image && !is_listed {
-        let why = "its provider runs an earlier version, which deletes a workload's volumes when none of them is mounted. \
-             Keep at least one mount, or ask the provider to upgrade Tombolo";
+        let why = "its provider runs an earlier version of Tombolo, which deletes a workload's volumes when none of \
+             them is mounted. Keep at least one mount, or ask the provider to upgrade Tombolo";
         return Some(why.to_owned());
     }
     contents.existing().find_map(|(key, volume)| {

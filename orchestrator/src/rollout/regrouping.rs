@@ -29,7 +29,7 @@ pub(super) fn gather(
 ) -> Result<Part, Refusal> {
     let refusal = |why: &str| Refusal::new(Code::Malformed, format!("cannot change '{heir}': {why}"));
     let cannot_copy =
-        |why: &str| refusal(&format!("changing which services share its volumes requires copying them, but {why}"));
+        |why: &str| refusal(&format!("sharing its volumes in a different way requires copying them, but {why}"));
     let component = new.component(heir).filter(|it| it.replicas == 1);
     let component = component.ok_or_else(|| {
         cannot_copy("that only works with exactly one replica. Change the number of replicas in a separate update")

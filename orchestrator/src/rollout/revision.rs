@@ -173,8 +173,8 @@ fn check_scalable(Component { workload, replicas, tasks, .. }: &Component) -> Re
     let why = if tasks.is_some() {
         "it is a job with tasks, so its number of replicas is managed automatically"
     } else if *replicas > 0 && workload.declares_volumes() {
-        "each replica has its own volumes, so a new one would start without the existing data. To stop the workload \
-         for a while, use `tombolo stop`"
+        "each replica has its own volumes, so a new one would start without the existing data. If you only want to \
+         turn the workload off, use `tombolo stop`"
     } else {
         return Ok(());
     };

@@ -93,7 +93,9 @@ impl<'a> Roles<'a> {
             }
         }
         if story > 2 && provider != "P" && provider != "nobody" {
-            return Err(format!("the provider is shown as {provider}, but must be shown by its letter only"));
+            return Err(format!(
+                "the provider is shown as {provider}, but its id must be hidden behind the letter 'P'"
+            ));
         }
         Ok(roles)
     }

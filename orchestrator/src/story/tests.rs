@@ -281,7 +281,7 @@ fn story_errors_are_one_sentence() {
     check(
         OrderPath::Abroad,
         |steps| steps.iter_mut().filter(|step| step.node == "P").for_each(|step| step.node = PROVIDER.to_string()),
-        "the provider is shown as P, but must be shown by its letter only",
+        "the provider is shown as P, but its id must be hidden behind the letter 'P'",
     );
 }
 

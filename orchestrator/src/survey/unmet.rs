@@ -128,7 +128,7 @@ fn remedy(word: &str, offer: &Flavour) -> &'static str {
             "push the image to a registry, or ask the cluster's operator to set `runtime.kube-image-port`"
         }
         (library::FILES | WORKERS | WORKERS_2 | COMPOSE, true) => {
-            "ask the cluster's operator to upgrade Tombolo and, if it runs outside the cluster, to set \
+            "ask the cluster's operator to upgrade Tombolo and, if the daemon runs outside the cluster, to set \
              `runtime.kube-image`"
         }
         (NO_VOLUMES, _) => "ask the cluster's operator to add a default storage class",

@@ -103,7 +103,9 @@ impl Container {
         }
         // Any name may stand for root.
         if self.user.is_some() || self.group.is_some() || self.non_root {
-            return Err("it sets both a user name and a user id or nonRoot: use only one of them".to_owned());
+            return Err(
+                "a user name can't be combined with a user id, a group id or nonRoot: use only one of them".to_owned()
+            );
         }
         Ok(())
     }
@@ -151,8 +153,8 @@ impl Volume {
             if let Some(inner) = folders.iter().filter(|path| *path != outer).find(is_inside) {
                 let whole = if outer.is_empty() { "as a whole".to_owned() } else { format!("at subPath '{outer}'") };
                 return Err(format!(
-                    "volume '{}' is mounted {whole} and at subPath '{inner}', but these mounts would not share files here: mount it \
-                     the same way everywhere, or use two volumes",
+                    "volume '{}' is mounted {whole} and at subPath '{inner}', but in Tombolo these mounts would not \
+                     share files: mount the volume the same way everywhere, or use two volumes",
                     self.name
                 ));
             }

@@ -52,7 +52,8 @@ impl FromStr for Selector {
         let printed = selector.to_string().len();
         if printed > MAX_TEXT {
             let why = format!(
-                "a selector can have at most {MAX_TEXT} bytes, but this one has {printed} with spaces and escapes"
+                "a selector can have at most {MAX_TEXT} bytes, but this one has {printed} with spaces and escapes \
+                 added by Tombolo's formatting"
             );
             return Err(Reader { text, at: 0, filter: 0 }.wrong(why));
         }

@@ -323,7 +323,7 @@ pub(crate) fn report_step(cx: &mut Context<'_>, trace: Trace, action: Action) {
 /// Checks the ceiling, and returns the price.
 fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer<'_>) -> Result<Rate, Refusal> {
     let price = flavour.price_of(part).ok_or_else(|| {
-        Refusal::new(Code::TooLarge, format!("offer {}: the price of {part} is too large", flavour.id))
+        Refusal::new(Code::TooLarge, format!("offer {}: the price of {part} is too large to compute", flavour.id))
     })?;
     let Consumer::Remote { ceiling, .. } = consumer else { return Ok(price) };
     match price.within(&ceiling) {

@@ -85,8 +85,8 @@ impl Capacity {
             if wanted > limit.saturating_sub(used) {
                 let used = used.to_units().div_ceil(1 << 20);
                 let text = format!(
-                    "quota exceeded: the storage limit is {limit}, and {used}Mi is in use, including kept data and \
-                     images"
+                    "quota exceeded: the storage limit is {limit}, and {used}Mi is in use, including kept data from \
+                     workloads that aren't running, and images"
                 );
                 return Err(Refusal::new(Code::QuotaExceeded, text));
             }

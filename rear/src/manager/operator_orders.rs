@@ -29,7 +29,7 @@ impl Manager {
             return order.respond(cx, Err(Refusal::new(Code::KeyReused, text)));
         }
         if self.capacity.own(&order.flavour).is_some() {
-            let text = format!("flavour {} is offered by this node itself", order.flavour);
+            let text = format!("flavour {} is offered by this node, which can't buy from itself", order.flavour);
             return order.respond(cx, Err(Refusal::new(Code::NotFound, text)));
         }
         let id = self.next_operator_id();

@@ -216,8 +216,8 @@ impl PodNames {
             let knows = sockets::knows_more_ports(&self.folder).await?;
             if !knows {
                 self.logs.note(
-                    "this pod can only reach the TCP ports that other workloads declare, because it was started by an \
-                     earlier version of Tombolo: restart the pod",
+                    "this pod was started by an earlier version of Tombolo, so it can only reach the TCP ports that \
+                     other workloads declare: restart the pod to reach their other ports",
                 );
             }
             self.knows_more_ports = Some(knows);

@@ -68,7 +68,8 @@ impl Workload {
                 }
                 let name = &member.container.name;
                 logs.note(&format!(
-                    "container '{name}' has a new image or new settings, so only the files in its volumes are kept"
+                    "container '{name}' has a new image or new settings, so it is recreated, and only the files in \
+                     its volumes are kept"
                 ));
             } else if self.keeps_files() && self.set_aside(name).await? {
                 continue;

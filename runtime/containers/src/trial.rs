@@ -130,7 +130,8 @@ impl Trial {
         tokio::select! {
             cleaned = timeout(RESPONSE_TIMEOUT, clean(&driver, &workspace)) => match cleaned.unwrap_or(Err(Error::RequestTimeoutError)) {
                 Ok(()) => workspace.remove(),
-                Err(error) => tracing::warn!(%error, "cannot remove the trial pod; the next trial will remove it"),
+                Err(error) => tracing::warn!(%error, "cannot remove the trial pod that tested the engine; the next \
+                    test will remove it"),
             },
             () = self.closing.cancelled().then(|()| sleep(CLOSING_TIMEOUT)) => {}
         }

@@ -47,7 +47,7 @@ impl Variables {
         while let Some(at) = rest.find('$') {
             if expanded.len() > MAX_TEXT {
                 return Err(format!(
-                    "a variable or argument exceeds {MAX_TEXT} bytes after its references are replaced"
+                    "a variable or argument exceeds {MAX_TEXT} bytes after its $(NAME) references are expanded"
                 ));
             }
             expanded.push_str(&rest[..at]);

@@ -43,7 +43,7 @@ pub(super) fn one(all: &[Volume], name: &str) -> anyhow::Result<Volume> {
         [volume] => Ok(volume.clone()),
         [] => bail!(
             "there is no volume '{name}': {application} has {names}; if you have just added or deleted this volume, \
-             it won't exist until you start its service"
+             start its service to create it"
         ),
         _ => bail!("{application} has several volumes: choose one of {names}"),
     }

@@ -74,8 +74,8 @@ impl Isolation {
             runtime.filter(|name| !finding::is_docker(info) && !Path::new(default).ends_with(name))
         {
             let found = format!("Podman ignores runtime.oci-runtime = \"{runtime}\", and uses {default}");
-            let remedy = "either set `runtime` to the runtime that you want in Podman's containers.conf, or remove \
-                runtime.oci-runtime and then restart the node";
+            let remedy = "either set `runtime` in Podman's containers.conf, or remove runtime.oci-runtime from the \
+                 node's configuration and restart the node";
             Err(TrialFailure::new(TrialStep::Start, found, remedy))
         } else if EngineFacts::read(info).is_rootless {
             Ok(Self::Rootless)
