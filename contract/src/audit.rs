@@ -329,8 +329,8 @@ fn verify_contract(id: ContractId, stored: &DecodedContract, domain: Option<&Dom
         if let Err(error) = endorsement.verify(&contract.tunnel_key, &order.seller, domain, any_domain, contract.start)
         {
             let text = format!(
-                "when contract {id} started, it had no valid proof of who owns the encryption key that its \
-                     seller supplied: {error}"
+                "the seller's encryption key in contract {id} had no valid proof of ownership when the contract \
+                 started: {error}"
             );
             found.push(problem(id, ProblemKind::BadEndorsement, text));
         }
@@ -418,7 +418,8 @@ fn find_missing(
     let most = other.removed.archived();
     if archived > most {
         let text = format!(
-            "{archived} contracts of {here} are missing in {there}, whose archives contain only {most} contracts"
+            "{archived} contracts of {here} are missing in {there}. They can't all have been archived, because only \
+             {most} contracts were moved from {there} to archives"
         );
         found.problems.push(Problem { contract: None, kind: ProblemKind::Missing, text });
     }

@@ -225,8 +225,8 @@ fn obstacle(result: &Result<bool, ClusterError>) -> (String, String) {
         ),
         Err(error) => (
             format!("the test for NetworkPolicies was inconclusive ({error})"),
-            "restart the node to test again; if you know that the cluster enforces them, set isolatesPods=true in the \
-             Helm chart, or runtime.isolates-pods = true",
+            "restart the node to test again; if you know that the cluster enforces NetworkPolicies, set \
+             isolatesPods=true in the Helm chart, or runtime.isolates-pods = true",
         ),
     };
     (problem, remedy.to_owned())

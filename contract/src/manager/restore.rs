@@ -34,7 +34,7 @@ impl Manager {
     /// When the row is damaged, belongs to another manager's table, or was written by a later version.
     pub fn restore(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
         let damaged = |why: &str| RecordError { table: table.name(), why: why.to_owned() };
-        let name = || OrderName::from_bytes(key).ok_or_else(|| damaged("its key is not an order's name"));
+        let name = || OrderName::from_bytes(key).ok_or_else(|| damaged("its key does not identify an order"));
         match table {
             Table::Contracts => {
                 let record: ContractRecord = decode(table, value)?;

@@ -46,8 +46,8 @@ pub(crate) async fn evict(state: State, Json(body): Json<EvictBody>) -> Answer<V
     let earlier = named(&state, &body.workload).await?;
     if earlier.is_empty() {
         return Err(Problem::not_found(format!(
-            "no other node is running a workload named '{}' on this machine: use the full name that `tombolo ps` \
-             shows. To stop your own workloads, use `tombolo stop`",
+            "this machine hosts no workload named '{}' for another node: use the full name that `tombolo ps` shows. \
+             To stop your own workloads, use `tombolo stop`",
             body.workload
         )));
     }

@@ -375,8 +375,8 @@ pub(crate) async fn restart(
             return Ok(axum::Json(Restarted { id: intent, note }));
         }
         note = Some(format!(
-            "the services that share a workload with {service} will restart too: {service} can't be restarted alone, \
-             because it has ended or its provider doesn't support that"
+            "{service} can't be restarted alone, because it has ended or its provider can't restart individual \
+             containers. The other services in the same workload will restart too"
         ));
     }
     let restarted = jobs::control(&state, &id, Control::Restart(place.map(|place| place.workload))).await?;

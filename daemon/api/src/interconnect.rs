@@ -114,7 +114,7 @@ fn message(text: impl Into<String>) -> Answer {
 /// Returns the message for a completed command, or for one that the partner has not confirmed yet.
 fn confirmation(operated: &CommandResult, done: impl Into<String>, partner: &NamedPartner) -> Answer {
     let Some(why) = pending_reason(operated) else { return message(done) };
-    let text = format!("Federation \"{partner}\" has not confirmed this yet, and will be notified again: {why}");
+    let text = format!("Federation \"{partner}\" has not confirmed the change yet, and will be notified again: {why}");
     Ok(axum::Json(json!({ "message": text, "pending": true })))
 }
 

@@ -96,8 +96,9 @@ pub(crate) fn partner_warning(addresses: &[String]) -> Option<String> {
         return warning(addresses);
     }
     let text = "this node only has addresses in its own network or VPN. To invite a machine elsewhere, forward the \
-         node's port at the router and add --address HOST. Neither step is needed if this node can reach the other \
-         machine: `tombolo join` on that machine will print a command for you to run on this one";
+         node's port at the router and add --address HOST. Alternatively, if this node can reach the other machine, \
+         send the invitation as it is: `tombolo join` on that machine will print a command, which you run here to \
+         connect to it";
     Some(text.to_owned())
 }
 

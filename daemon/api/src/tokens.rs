@@ -258,7 +258,8 @@ pub(super) async fn create(
         && let Some(user) = state.0.agent.read(|managers, _| managers.federation.node_user()).await?
     {
         return Err(Problem::malformed(format!(
-            "all workloads of this node belong to {user}, because the node was invited for that user: create the token without a user"
+            "you can't choose a token's user here, because this node was invited for one user and all its workloads \
+             belong to {user}: create the token without a user"
         )));
     }
     state.0.tokens.create(body, caller.name).map(axum::Json)

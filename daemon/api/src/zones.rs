@@ -245,9 +245,9 @@ pub(crate) async fn register(state: State, Path(zone): Path<String>, Json(body):
 pub(crate) async fn unusable_capacity(state: &State, partner: &str) -> Result<Option<String>, Problem> {
     let note = || {
         format!(
-            "no workload can run there: {partner} is connected over HTTP, and such a connection only carries \
-             information about zones and quotas. To use the partner's capacity, connect the supernodes of both \
-             domains: tombolo partner invite"
+            "you can register the zones of {partner}, but no workload can run there: this partner is connected over \
+             HTTP, which only carries information about zones and quotas. To use the partner's capacity, connect the \
+             supernodes of both domains: tombolo partner invite"
         )
     };
     Ok(resolve::uses_http(state, partner).await?.then(note))

@@ -53,8 +53,8 @@ impl DataDir {
         let (literal, expanded) = (Self::new(path), Self::new(&home));
         if home != path && literal.node_key().exists() && !expanded.node_key().exists() {
             tracing::warn!(
-                "using the node in {}, since there is none in {}; the first path is in a folder that is literally \
-                 named `~`, not in your home directory. Move the node's directory to the second path",
+                "using the node in {}, where `~` is a folder with that literal name, not your home directory. Move \
+                 the node's directory to {}, which has no node yet",
                 Path::new(".").join(path).display(),
                 home.display()
             );
@@ -372,7 +372,8 @@ impl DataDir {
         match write() {
             Err(error) if is_disk_full(&error) => {
                 tracing::warn!(
-                    "the disk is full, so commands cannot find this daemon: run them with `--api {}`",
+                    "the disk is full, so this daemon cannot save its address for `tombolo` commands to find: run \
+                     them with `--api {}`",
                     address.trim()
                 );
                 Ok(())

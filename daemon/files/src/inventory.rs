@@ -117,7 +117,11 @@ pub const ENTRIES: &[Entry] = {
         entry("compiled", Own, Transient),
         entry("scratch", Folders, Transient),
         entry("containers", Folder, Transient),
-        entry("containers/pulled-images", File, Felt("images that the node has pulled stay until you remove them")),
+        entry(
+            "containers/pulled-images",
+            File,
+            Felt("the node no longer knows which images it pulled, so they stay until you remove them"),
+        ),
         entry("library", Folder, Felt("library files must be published or copied again")),
         entry("library/blobs", Files, Felt("library files must be published or copied again")),
         entry("library/partial", Files, Transient),
@@ -133,7 +137,10 @@ pub const ENTRIES: &[Entry] = {
         backed_up(
             "cluster-flavours.json",
             File,
-            Imported("pods can't start under a contract for a cluster machine that is no longer offered"),
+            Imported(
+                "if this node no longer offers one of the cluster's machines, existing contracts for that \
+                 machine can't start pods",
+            ),
         ),
         backed_up(
             "liqo-contracts.json",

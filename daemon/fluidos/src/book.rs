@@ -184,8 +184,8 @@ impl Book {
             Some(offer) => describe(reserved.id.clone(), offer, &bought.partition, bought.price, seller, bought.start),
             None if bought.offer == entry.offer => messages::Flavour { price: bought.price.into(), ..reserved.clone() },
             None => {
-                let text = "the node bought a different offer, whose domain or security standards don't match those \
-                     of the reserved offer: reserve again";
+                let text = "the purchase used a different offer from the one that you reserved, and its domain or \
+                     security standards don't match your reservation: reserve again";
                 return Err(Failure::NoCapacity(text.to_owned()));
             }
         };
@@ -273,8 +273,8 @@ impl Book {
         let (nodes, reserved, most) = (seen.claims.len(), self.reserved(seen).count(), seen.limits.nodes);
         if nodes + reserved >= most {
             return Err(Failure::Forbidden(format!(
-                "there are {nodes} virtual nodes and {reserved} reservations, and virtual-nodes.nodes allows {most}: \
-                 delete a virtual node, or wait until a reservation expires"
+                "there are {nodes} virtual nodes and {reserved} reservations, and virtual-nodes.nodes allows {most} \
+                 in total: delete a virtual node, or wait until a reservation expires"
             )));
         }
         if reserved >= MAX_RESERVED {

@@ -51,8 +51,8 @@ pub(crate) fn ordered(
     limits: &Limits,
 ) -> Result<Part, Failure> {
     if !wanted.gpu.is_zero() {
-        let text = "these flavours have no GPUs, so leave GPUs out of the order. Pods can still request them: \
-                    each such pod gets its own virtual node";
+        let text = "FLUIDOS listings have no GPUs, so leave GPUs out of the order. When a pod requests GPUs, \
+             Tombolo buys a separate virtual node for that pod";
         return Err(Failure::NoCapacity(text.to_owned()));
     }
     let mut amounts = completed(offer, wanted, limits);

@@ -249,8 +249,8 @@ async fn zone_unshared(Authorised { agent, partner, call }: Authorised) -> Answe
     let check = read_link(&agent, partner, move |_, link| {
         if link.statement().wants.contains_key(&wanted) {
             let text = format!(
-                "zone {wanted} is registered here, so you can't stop sharing it yet: ask this domain's operator to \
-                 deregister the zone first"
+                "you can't stop sharing zone {wanted} while your partner has it registered: ask the partner's \
+                 operator to deregister the zone first"
             );
             return Err(Refusal::new(Code::Closed, text));
         }

@@ -262,8 +262,8 @@ impl<D: Executor> Host<D> {
             None => {}
             Some(Jump::Ahead(by)) => {
                 tracing::warn!(
-                    "the clock jumped ahead by {by}: to give other nodes time to confirm their contracts, no \
-                     contract will expire for one lease period (the time that a contract lasts without confirmation)"
+                    "the clock jumped ahead by {by}: no contract will expire for one lease period (contract.lease), \
+                     so that other nodes have time to confirm their contracts"
                 );
                 self.handle(Event::ClockJumped, pending)?;
                 // Stored before anything that uses the new time: the clock may be wrong, and be corrected while the

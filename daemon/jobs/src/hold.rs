@@ -30,7 +30,7 @@ pub fn hold_worker(
         loop {
             tokio::select! {
                 Err(error) = connect(&*driver, &agent, &instance, &opening) => {
-                    tracing::debug!(%instance, %error, "the connection that keeps a worker from starting new tasks has ended");
+                    tracing::debug!(%instance, %error, "lost the connection to a worker that is being drained");
                 }
                 () = agent.closed() => return,
             }

@@ -46,7 +46,7 @@ impl Seller {
     pub(super) async fn serve_liqo(&self) {
         let Some(liqo) = &self.provider.liqo else { return };
         if timeout(LIST_TIMEOUT, liqo.observe()).await.is_err() {
-            tracing::warn!("runtime.liqo is on, but the cluster has no Liqo objects: run `tombolo doctor`");
+            tracing::warn!("runtime.liqo is on, but listing Liqo's objects timed out: run `tombolo doctor`");
         }
         if self.provider.cluster.machines().wait_for(Option::is_some).await.is_err() {
             return;

@@ -99,9 +99,9 @@ pub(super) fn tied(tie: Tie) -> Vec<String> {
         let node = node.short();
         format!(
             "wait for node {node}, which has the intent's {what}: that node must be online and offer you enough \
-             capacity. The node's operator can end a pause with `tombolo lend --resume`, an eviction with `tombolo \
-             evict --undo`, or a drain with `tombolo node drain --end`, and can renew a loan with `tombolo lend --to \
-             NAME`"
+             capacity. Its operator may need to resume lending (`tombolo lend --resume`), undo your workload's \
+             eviction (`tombolo evict --undo`), stop draining the node (`tombolo node drain --end`), or renew your \
+             loan (`tombolo lend --to NAME`)"
         )
     };
     let start_empty =
@@ -278,9 +278,9 @@ fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<Str
     }
     if !offer.is_lent && offer.terms.lacks_storage_despite_preemption(selector) {
         return Some(format!(
-            "free up storage on {}, since borrowers' volumes can't be preempted: run `tombolo ps --disk` there to see \
-             what uses the storage. Ask a borrower to shrink, move or delete a volume, or raise the offer's `storage` \
-             in config.toml and restart the node",
+            "free up storage on {}. Stopping borrowers' workloads wouldn't free enough, because their volumes stay on \
+             the disk. Run `tombolo ps --disk` on that node to see what uses the storage. Then ask a borrower to \
+             shrink, move or delete a volume, or raise the offer's `storage` in config.toml and restart the node",
             offer.place
         ));
     }

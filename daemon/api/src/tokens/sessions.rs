@@ -90,8 +90,8 @@ impl Tokens {
         let mut codes = self.codes.lock();
         let at = codes.iter().position(|known| known.hash == hash && known.expires > now);
         let Some(LoginCode { opener, .. }) = at.and_then(|at| codes.remove(at)) else {
-            let text = "this link has expired, or was already used: run `tombolo ui` again. Any browser that used the link \
-                 earlier has now been logged out";
+            let text = "this link has expired, or was already used: run `tombolo ui` again. In case the link was \
+                 stolen, any browser that used it earlier has now been logged out";
             return Err(Refusal::new(Code::Closed, text).into());
         };
         drop(codes);

@@ -84,7 +84,7 @@ fn add_accounts(spec: &mut PodSpec, accounts: &[NamedAccount]) {
 }
 
 #[async_trait]
-#[deny(clippy::missing_trait_methods, reason = "a default method would hide that of the inner driver")]
+#[deny(clippy::missing_trait_methods, reason = "a default method would not call the inner driver")]
 impl Driver for AccountDriver {
     fn name(&self) -> &'static str {
         self.workloads.name()

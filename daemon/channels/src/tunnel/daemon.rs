@@ -208,7 +208,7 @@ impl Environment for Daemon {
     async fn refresh(&self, instance: &str, volumes: Vec<Volume>, bundle: Option<Bundle>) -> Result<(), Refusal> {
         self.driver.refresh(instance, volumes, bundle).await.map_err(|error| match error {
             CallError::Invalid | CallError::Unsupported => {
-                Refusal::new(Code::Malformed, "these files can't be updated in a running pod")
+                Refusal::new(Code::Malformed, "the changed files can't be updated while the pod is running")
             }
             CallError::Unavailable | CallError::Refused(_) => Refusal::new(Code::Unavailable, error.to_string()),
         })

@@ -21,8 +21,8 @@ pub enum NoRenewal {
     #[error("federation.renewals is off")]
     Off,
     #[error(
-        "this node can't tell whether the new certificate is a renewal of the expected one, because it has never \
-         seen the expected certificate"
+        "this node can't tell whether the new certificate is a renewal of the expected one, because it only has the \
+         expected certificate's fingerprint"
     )]
     NeverSeen,
     #[error("either the new or the expected certificate is unreadable or too large")]

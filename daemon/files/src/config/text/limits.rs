@@ -94,11 +94,13 @@ fn settings() -> BTreeMap<String, (String, &'static str)> {
 fn every_setting_has_one_line_or_is_declared_to_limit_nothing() {
     let mut left = settings();
     for name in lines().iter().flat_map(|line| &line.settings) {
-        assert!(left.remove(name).is_some(), "{name} is no setting, or has a second line in docs/internals/limits.md");
+        assert!(left.remove(name).is_some(), "{name} in docs/internals/limits.md is unknown or listed twice");
     }
     for (section, keys) in NO_LIMITS {
         for name in keys.split_whitespace().map(|key| full_name(section, key)) {
-            let Some((_, about)) = left.remove(&name) else { panic!("{name} is no setting, or also has a line") };
+            let Some((_, about)) = left.remove(&name) else {
+                panic!("{name} in NO_LIMITS is not a setting, or is also in docs/internals/limits.md")
+            };
             assert!(!SIGNS.iter().any(|sign| about.trim_start().starts_with(sign)), "{name} is a limit: {about}");
         }
     }
