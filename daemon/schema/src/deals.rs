@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{EnumValue, Rate};
 
-/// The response to a call that changes an offer, a reservation or a contract. Its fields depend on the call.
+/// The response to a call that changes an offer, a reservation or a contract. It only has the fields that apply to the
+/// call. For example, a purchase returns `contract` and `price`, and a drain returns `draining` and `left`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, rename_all_fields = "camelCase")]
 pub enum Deal {
@@ -53,8 +54,8 @@ pub enum Deal {
     Released {
         /// Always `true`.
         released: bool,
-        /// The borrower's workloads that were evicted, and aren't allowed back on this machine; left out if there are
-        /// none.
+        /// The workloads that were evicted by releasing a borrower's contract; left out if there are none. They aren't
+        /// allowed back on this machine.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         evicted: Vec<super::Eviction>,
     },
@@ -66,8 +67,9 @@ pub enum Deal {
 pub struct DrainBody {
     /// `true` drains the node, and `false` makes it offer its capacity again.
     pub on: bool,
-    /// Whether to drain even if the data in volumes would be deleted because `rear.keep-data` is 0s. Deleting
-    /// customers' data requires the `admin` scope.
+    /// Whether to drain even if data would be lost. Draining stops the workloads on this node, which deletes the data
+    /// in their volumes if `rear.keep-data` is 0s. To delete the data of other nodes' workloads, your token needs the
+    /// `admin` scope.
     #[serde(default)]
     pub delete_data: bool,
 }
@@ -76,7 +78,8 @@ pub struct DrainBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ArchiveBody {
-    /// The list of contracts in the archive, signed by this node and hex-encoded.
+    /// The list of contracts that `tombolo archive` has saved to a file. The list is signed by this node and
+    /// hex-encoded.
     pub manifest: String,
 }
 
@@ -90,8 +93,8 @@ pub struct ReleaseBody {
     /// node's own intents, this needs the scope `admin`.
     #[serde(default)]
     pub delete_data: bool,
-    /// Whether a borrower's workload may get a new contract on this machine. By default, releasing the contract of a
-    /// loan also evicts its workload.
+    /// Whether a borrower's workload may get a new contract on this machine. By default, releasing a borrower's
+    /// contract evicts the workload, which bars it from running here again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_return: bool,
 }

@@ -90,7 +90,7 @@ pub struct FederationNetwork {
 /// A former member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FormerMember {
-    /// The name that the domain uses for itself, or its key.
+    /// The name that the domain uses for itself, or the domain's key if its name is unknown.
     pub domain: String,
     /// The former member's key.
     pub key: DomainKey,
@@ -164,7 +164,8 @@ pub struct StatuteBody {
     pub least_term: Option<Span>,
 }
 
-/// The body of `POST /v1/federations`.
+/// The body of `POST /v1/federations`, which proposes a new federation. A federation is a group of domains that vote on
+/// the group's membership and rules.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CreateFederationBody {
@@ -182,7 +183,7 @@ pub struct CreateFederationBody {
     pub closed: Option<bool>,
     /// The minimum term of a contract between members.
     pub least_term: Option<Span>,
-    /// How long voting lasts; a day by default.
+    /// How long the invited domains have to vote on creating the federation; a day by default.
     pub lasts: Option<Span>,
 }
 

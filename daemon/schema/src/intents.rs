@@ -25,8 +25,9 @@ pub struct Intent {
     pub phase: EnumValue,
     /// The reason for the intent's phase, if there is one.
     pub reason: Option<String>,
-    /// A summary of the intent's state. This is the first of these values that applies to any replica: `failed`,
-    /// `silent`, `restarting`, `waiting`, `starting`, `running`, `done`, `stopped` or `deleted`.
+    /// A summary of the intent's state. If the replicas are in different states, the state that comes first in the
+    /// following list is used: `failed`, `silent` (the provider isn't responding), `restarting`, `waiting`, `starting`,
+    /// `running`, `done`, `stopped` or `deleted`.
     #[serde(default)]
     pub state: EnumValue,
     /// The total number of restarts across the intent's replicas.
@@ -40,7 +41,8 @@ pub struct Intent {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offers: Option<u32>,
     /// Where the intent found capacity: 0 on this node, 1 directly on another node in the domain, 2 through the
-    /// domain's supernode, 3 in a partner domain, or 4 through a catalogue.
+    /// domain's supernode, 3 in a partner domain, or 4 through a catalogue, which is a node that stores the offers of
+    /// several domains.
     pub story: u8,
     /// When the intent was submitted, in milliseconds since 1970.
     #[serde(default)]
@@ -83,7 +85,8 @@ pub struct Intent {
     /// never gives up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue_deadline: Option<Time>,
-    /// Whether the intent is waiting for a lender that resumes at a known time, or for a provider that is making room; left out if not.
+    /// Whether the intent is waiting for capacity that is due to become available; left out if not. This is the case if
+    /// a paused loan will resume at a known time, or if a provider is making room for the intent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub expects_capacity: bool,
     /// The duration of each phase.
@@ -164,8 +167,8 @@ pub struct Workload {
 pub struct IntentEvent {
     /// When the event last occurred, in milliseconds since 1970.
     pub at: Time,
-    /// `submitted`, `resumed`, `changed`, `waiting`, `placed`, `moved`, `started`, `ended`, `done`, `lost`, `silent`, `heard`,
-    /// `failed` or `deleted`.
+    /// `submitted`, `resumed`, `changed`, `waiting`, `placed`, `moved`, `started`, `ended`, `done`, `lost`, `silent` (a
+    /// provider has stopped responding), `heard` (it is responding again), `failed` or `deleted`.
     pub kind: EnumValue,
     /// The replica that the event is about; `null` if it is about the whole intent.
     pub workload: Option<String>,
@@ -240,8 +243,8 @@ pub struct Endpoint {
     pub name: String,
     /// The port's address.
     pub url: String,
-    /// The URL to open in a browser. It uses a separate host name, so that the browser doesn't send the workload
-    /// cookies from other local programs.
+    /// The URL to open in a browser. It has a host name of its own, so that the workload doesn't receive cookies that
+    /// other local programs have set in the browser.
     #[serde(default)]
     pub page: Option<String>,
 }
@@ -255,8 +258,8 @@ pub struct Address {
     pub name: String,
     /// The address.
     pub url: String,
-    /// The URL to open in a browser. It uses a separate host name, so that the browser doesn't send the workload
-    /// cookies from other local programs.
+    /// The URL to open in a browser. It has a host name of its own, so that the workload doesn't receive cookies that
+    /// other local programs have set in the browser.
     #[serde(default)]
     pub page: Option<String>,
 }
@@ -305,9 +308,10 @@ pub struct Phases {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Step {
-    /// The step's number within its workflow, as listed in the manual's table of steps; 0 if it isn't listed there.
+    /// The step's number within its workflow, as listed in `docs/reference/steps.md`; 0 if it isn't listed there.
     pub step: u8,
-    /// The number of the placement workflow (story) that the step belongs to.
+    /// The number of the placement workflow (story) that the step belongs to, with the same values as an intent's
+    /// `story`.
     pub story: u8,
     /// The node that took the step. Nodes in other domains are only identified by their role: `P` (provider), `SP` (the
     /// provider's supernode) or `K` (catalogue).
@@ -357,7 +361,7 @@ pub struct Submitted {
 pub struct ApplicationBody {
     /// The intent that describes the application's workloads.
     pub intent: Value,
-    /// Possible names for the application, in order of preference. Omitted if the user chose the name.
+    /// Possible names for the application, in order of preference. Leave this out to use the name in `intent`.
     pub names: Option<Vec<String>>,
 }
 

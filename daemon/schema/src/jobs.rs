@@ -31,7 +31,8 @@ pub struct Tasks {
     /// `Failed`, because some tasks haven't succeeded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,
-    /// The parts of the working folder that are copied back, each as `PATH` or `PATH:DIR`.
+    /// The parts of the working folder that are copied back, each as `PATH` or `PATH:DIR`. `DIR` is the local folder
+    /// that `PATH` is copied into.
     pub out: Vec<String>,
     /// Additional files that are copied back. These are exact names, not patterns.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -40,7 +41,7 @@ pub struct Tasks {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub input: Option<String>,
     /// The local files and folders that the job's input was copied from, each as `SOURCE[:PATH]`; left out unless there
-    /// are several.
+    /// are several. `PATH` is the destination inside the job's working folder.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<String>,
     /// Whether the job runs an imported copy of a local image; left out if not.
@@ -149,10 +150,11 @@ pub struct TaskResult {
     pub notes: Vec<String>,
 }
 
-/// A job's scattered input paths, each of which is only sent to the tasks whose value names it.
+/// The input files and folders that a job distributes with `--scatter`. Each is only sent to the tasks that have its
+/// path as their `--each` value.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ScatteredInput {
-    /// The tasks' values, as paths in the working folder; empty unless the job scatters files.
+    /// The tasks' `--each` values, as paths in the working folder; empty unless the job uses `--scatter`.
     pub paths: Vec<String>,
 }
 
@@ -172,7 +174,7 @@ pub struct StoredResults {
 pub struct Checkpoint {
     /// The number of the task.
     pub task: u32,
-    /// The size of the archive in bytes.
+    /// The size of the archive that contains the saved files, in bytes.
     pub size: u64,
     /// When this node stored the checkpoint, in milliseconds since 1970.
     pub saved_at: Time,

@@ -12,8 +12,9 @@ use super::{Amounts, EnumValue};
 pub struct LendingStatus {
     /// Whether the machine is lent, has hosted workloads from other domains (guests), or has a notice period set.
     pub lent: bool,
-    /// How long borrowers' workloads get to leave when the owner needs the machine; `null` if they can't be preempted.
-    /// This only applies to new workloads on a free loan.
+    /// How much time borrowers' workloads are given to shut down when the owner needs the machine; `null` if they can't
+    /// be preempted. The notice only applies to capacity that is lent free of charge, and changing it only affects new
+    /// workloads.
     pub notice: Option<Span>,
     /// The lending hours with their time zone; `null` if the machine is lent at all times.
     pub hours: Option<String>,
@@ -24,8 +25,9 @@ pub struct LendingStatus {
     /// Whether the machine refuses new workloads from other domains, because lending is paused or the time is outside
     /// the lending hours.
     pub closed: bool,
-    /// When lending resumes, in milliseconds since 1970; `null` if the machine is already available, if the pause
-    /// has no end, or if no period of the lending hours is longer than the notice.
+    /// When lending resumes, in milliseconds since 1970; `null` if the machine is already available, or if the pause
+    /// has no end. A period in `hours` is skipped unless it is longer than `notice`, so this field is also `null` if
+    /// all the periods are too short.
     pub resumes_at: Option<Time>,
     /// The capacity that isn't lent because programs outside Tombolo are using it.
     pub withheld: Amounts,
@@ -43,8 +45,8 @@ pub struct Guest {
     pub borrower: Option<String>,
     /// The allocated capacity.
     pub resources: Amounts,
-    /// How long the borrower's workloads get to leave when they are preempted; `null` if their contract doesn't allow
-    /// preemption.
+    /// How much time the borrower's workloads are given to shut down when they are preempted; `null` if their contract
+    /// doesn't allow preemption.
     pub notice: Option<Span>,
     /// The time by which the borrower's workloads must leave, in milliseconds since 1970; `null` unless they are being
     /// preempted.
@@ -59,8 +61,8 @@ pub struct Guest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LendingTermsBody {
-    /// How long borrowers' workloads get to leave when you need the machine: `0s` to `1h`, or `none` to never preempt
-    /// them. This only applies to new workloads.
+    /// How much time borrowers' workloads are given to shut down when you need the machine: `0s` to `1h`, or `none` to
+    /// never preempt them. This only applies to new workloads.
     pub notice: Option<String>,
     /// The lending hours, such as `19:00-08:00, Sat-Sun (Europe/Rome)`, or `always`. The default time zone is UTC.
     pub hours: Option<String>,

@@ -64,7 +64,7 @@ pub struct ImportBody {
     pub item: String,
     /// The revision's name.
     pub revision: String,
-    /// The image's OCI manifest or index. Upload it and all its blobs first.
+    /// The digest of the image's OCI manifest or index. Upload that file and all the image's blobs first.
     pub manifest: Digest,
 }
 
@@ -89,8 +89,9 @@ pub struct LocalImagesBody {
 /// The response to `POST /v1/local-images`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LocalImages {
-    /// The images to import into the library. This can include an image that the client reported as `missing`, if the
-    /// intent that is being replaced uses a local image of that name.
+    /// The images to import into the library. If you are replacing an intent that uses a local image, the new intent
+    /// needs a local image of that name too. That image is therefore listed even if the request reports it as
+    /// `missing`.
     pub import: Vec<String>,
     /// The images that needn't be imported, because they will only run on this node. Each name maps to a reference that
     /// identifies the image's current build.
@@ -98,7 +99,8 @@ pub struct LocalImages {
     pub pinned: std::collections::BTreeMap<String, String>,
 }
 
-/// The body of `POST /v1/library/check`.
+/// The body of `POST /v1/library/check`, which validates names before an upload to the library, the node's file store.
+/// The library holds items, such as images or data sets, and each version of an item is called a revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CheckRevisionBody {

@@ -28,8 +28,8 @@ pub struct LoanBody {
     /// lent to that pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<String>,
-    /// Move the loans of the borrower in `to` to a new key. The borrower's current key loses access immediately, and
-    /// the next domain that joins under the borrower's name takes over the limits and data.
+    /// Whether to transfer the borrower's loans to a new domain key. The borrower's current key loses access
+    /// immediately, and the next domain that joins under the borrower's name takes over the limits and data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replace: bool,
 }
@@ -49,8 +49,8 @@ pub struct Loan {
     pub to: String,
     /// The maximum resources that the borrower may use.
     pub limit: Limits,
-    /// Whether the borrower is already a partner with access to the machine. Otherwise, the first domain to use the
-    /// invitation gets access.
+    /// Whether the borrower is an existing partner that has been granted access to the machine, even if it hasn't
+    /// accepted the loan yet. If this is `false`, the first domain to use the invitation gets access.
     pub partner: bool,
     /// Whether the borrower has joined, and so needs no invitation.
     pub joined: bool,
@@ -110,11 +110,12 @@ pub struct EndLoanBody {
     pub node: Option<String>,
     /// Your name for the borrower. You can omit it if the machine has only one borrower.
     pub to: Option<String>,
-    /// Whether to delete the data that the borrower has stored under this loan, even if the loan has already ended. This
-    /// needs `to`, and only works for this node's own machine.
+    /// Whether to delete the data that the borrower has stored under this loan, even if the loan has already ended. To
+    /// delete data, you must set the `to` field, and send the request to the node on the lent machine.
     #[serde(default, rename = "deleteData", skip_serializing_if = "std::ops::Not::not")]
     pub delete_data: bool,
-    /// End the loan to this pool instead. You can omit it if the machine is only lent to that pool.
+    /// The pool whose loan you want to end, as an alternative to naming a single borrower. You can omit this field if
+    /// the machine is only lent to that pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<String>,
 }
@@ -195,16 +196,18 @@ pub struct LoanStatus {
     pub zone: String,
     /// The name of the machine, if this domain has lent it with `tombolo lend`.
     pub machine: Option<String>,
-    /// `active`, `invited`, `pending` (the borrower hasn't registered the zone), `paused` (also outside the lending
-    /// hours), `offline` (the partner isn't connected) or `suspended`.
+    /// `active`, `invited`, `pending` (the borrower is a partner, but hasn't accepted the loan yet), `paused` (by the
+    /// lender, or because the time is outside the lending hours), `offline` (the partner isn't connected) or
+    /// `suspended`.
     pub state: EnumValue,
     /// The maximum resources that the borrower may use.
     pub limit: Limits,
-    /// The resources that count towards the limit. On the borrower's side, this only includes the resources that its
-    /// contracts reserve.
+    /// The resources that count towards the limit. These are the resources that the borrower's contracts reserve. If
+    /// the borrower occupies more disk space than it has reserved, the lender's node reports the occupied space, while
+    /// the borrower's node still reports the reserved amount.
     pub used: Amounts,
-    /// The disk space that the borrower's data and images actually use, in bytes. Only known for a loan of this node's
-    /// own machine that has a storage limit.
+    /// The disk space that the borrower's data and images actually use, in bytes. Only reported if this node runs on
+    /// the lent machine, and the loan has a storage limit.
     #[serde(default)]
     pub stored_bytes: Option<u64>,
     /// When the unused invitation expires, in milliseconds since 1970.

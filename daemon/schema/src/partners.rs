@@ -16,9 +16,9 @@ pub struct Partner {
     pub domain: Option<String>,
     /// The partner's key.
     pub key: DomainKey,
-    /// The state of the partnership: `Active` (connected), `Silent` (unreachable), `On`, `Suspended`, `Removed`,
-    /// `Left`, `Planned`, `Requested` or `Rejected`. Nodes that aren't supernodes report `On` instead of `Active` or
-    /// `Silent`.
+    /// The state of the partnership: `Active` (connected), `Silent` (unreachable), `On`, `Suspended`, `Removed` (ended
+    /// by you) or `Left` (ended by the partner). A partner that has never connected is `Planned`, `Requested` or
+    /// `Rejected`. Nodes that aren't supernodes report `On` instead of `Active` or `Silent`.
     pub state: EnumValue,
     /// Seconds since the partner's last message.
     #[schemars(transform = crate::volatile::mark)]
@@ -159,7 +159,8 @@ pub struct AcceptBody {
 pub struct PlanBody {
     /// The name that you want to use for the other domain.
     pub name: String,
-    /// The other domain's federation id, which its operator can find with `tombolo federator show`.
+    /// The id that identifies the other domain to its partners. That domain's operator can find it with
+    /// `tombolo federator show`.
     pub federation_id: String,
     /// The multiaddress of the other domain's supernode, including `/p2p/…`, or the address of the domain's gateway as
     /// `https://HOST:PORT#FINGERPRINT`.
@@ -195,7 +196,8 @@ pub struct SecretBody {
 pub struct RequestBody {
     /// The name that you want to use for the other domain.
     pub name: String,
-    /// The other domain's federation id, which its operator can find with `tombolo federator show`.
+    /// The id that identifies the other domain to its partners. That domain's operator can find it with
+    /// `tombolo federator show`.
     pub federation_id: String,
     /// The multiaddress of the other domain's supernode, including `/p2p/…`.
     pub address: String,

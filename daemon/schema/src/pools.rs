@@ -22,8 +22,8 @@ pub struct Pool {
     pub is_member: bool,
     /// The other members.
     pub members: Vec<String>,
-    /// The pool's members that aren't partners of this domain yet, usually because they have been offline for as long
-    /// as both have been in the pool.
+    /// The pool's members that aren't partners of this domain yet. Usually, such a member hasn't been online at the
+    /// same time as this domain since both joined the pool.
     pub unmet: Vec<String>,
     /// The domains that have used their invitations, and are waiting for enough members to come online and admit them.
     /// Only the pool's founder reports these.

@@ -13,7 +13,7 @@ pub struct RunningWorkload {
     /// `APPLICATION/WORKLOAD`, or only the workload's name if the application has the same name or is unknown.
     /// It can be empty in the state `unknown`.
     pub name: String,
-    /// The name of the application or job; `null` if its owner runs version 0.3.
+    /// The name of the application or job; `null` if it was submitted to a node that runs Tombolo 0.3.
     pub application: Option<String>,
     /// The name of the replica within its application.
     pub workload: String,
@@ -55,7 +55,8 @@ pub struct RunningWorkload {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StoredWorkload {
-    /// The id to pass to `POST /v1/release` to delete the data. The pods of a virtual node share one id.
+    /// The id to pass to `POST /v1/release` to delete the data. If a Kubernetes cluster borrows this machine's capacity
+    /// as a virtual node, all pods on that virtual node share one id.
     pub id: AllocationId,
     /// The workload's name, as in `GET /v1/ps`.
     pub name: String,

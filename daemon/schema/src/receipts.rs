@@ -27,8 +27,8 @@ pub struct ReceiptQuery {
     pub limit: Option<String>,
 }
 
-/// A record of the capacity that two supernodes lent each other in one month, signed by both. All other fields are
-/// derived from `proof`.
+/// A record of the capacity that two supernodes lent each other in one month, signed by both. The signed data is in
+/// `proof`, and the other fields are derived from it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Receipt {

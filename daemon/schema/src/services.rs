@@ -51,7 +51,8 @@ pub struct PublishedPort {
     pub warning: Option<String>,
 }
 
-/// The body of the calls that open and close a port. Its fields must match exactly one port.
+/// The body of the calls that open and close a port. Together, `service` and `port` must identify exactly one of the
+/// intent's published ports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PortBody {

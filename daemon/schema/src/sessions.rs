@@ -34,8 +34,9 @@ pub struct ExchangeBody {
     /// Whether the browser wants a key that lets it log in again later.
     #[serde(default)]
     pub remember: bool,
-    /// The key from the browser's earlier login, if any. Using a login code twice normally logs out the browser that
-    /// used it first. A browser that sends the key that it got for this code stays logged in.
+    /// The key from the browser's earlier login, if any. If a login code is used twice, it may have been stolen, so the
+    /// node logs out the browser that used it first. That doesn't happen if the second request includes the key from
+    /// the first login, which shows that both come from the same browser.
     #[serde(default)]
     pub key: Option<String>,
 }

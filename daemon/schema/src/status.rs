@@ -29,8 +29,8 @@ pub struct Status {
     /// When the node's certificate expires, in milliseconds since 1970.
     #[serde(default)]
     pub certificate_expires_at: Option<Time>,
-    /// A problem that the node's operator should solve: an expiring certificate, a wrong clock, a full disk, or a
-    /// removal from the domain.
+    /// The problems that the node's operator should solve, combined into one string. Examples are an expiring
+    /// certificate, a wrong clock, a full disk, or the node's removal from the domain.
     pub warning: Option<String>,
     /// The problems in `warning`, as separate entries.
     #[serde(default)]
