@@ -31,8 +31,8 @@ kernel::settings! {
 
         // -- relaying --------------------------------------------------------------------------------------
         /// When this node resells capacity, the contract that it sells ends this much earlier than the contract that it
-        /// bought. The margin is limited to a tenth of the shortest time that the contract promises, which is usually the
-        /// time that the buyer has to activate it (`activate-within`).
+        /// bought. The margin is at most a tenth of the contract's shortest time limit. That is usually
+        /// `activate-within`, so a contract that must be activated within 5s has a margin of at most 500ms.
         ///
         /// This ensures that the provider's end of a chain never ends first.
         pub nesting_margin: Span,

@@ -67,8 +67,8 @@ kernel::settings! {
         ///
         /// If all partners publish at a catalogue, that is enough.
         pub ask_partners: bool,
-        /// Whether this node, as a supernode, sends partners a summary of its available offers. If a partner's summary
-        /// shows no match for a search, that partner is only queried when nobody else has a match.
+        /// Whether this node, as a supernode, sends partners a summary of its available offers. When a partner searches
+        /// for something that the summary doesn't show, it only queries this domain if nobody else has a match.
         ///
         /// The summaries are capacity digests.
         pub digests: bool,
@@ -84,8 +84,8 @@ kernel::settings! {
         /// interval, which takes some milliseconds for a thousand offers, and each partner is informed if its digest
         /// changes.
         pub digest_shrink: Span,
-        /// How often to resend an unchanged summary of offers to partners (at least 1 s). After three intervals without
-        /// a summary, partners go back to querying this domain.
+        /// How often to resend an unchanged summary of offers to partners (at least 1 s). If partners get no summary
+        /// for three intervals, they stop relying on the last one to decide whether to query this domain.
         ///
         /// With a hundred partners this is one small message in two seconds. A shorter interval is not needed: a lost
         /// digest is retried anyway, and a digest counts no longer once its connection has ended.
@@ -140,7 +140,8 @@ kernel::settings! {
         ///
         /// Nothing waits for the confirmation; the largest message takes some seconds on a slow line.
         pub feed_deadline: Span,
-        /// Maximum number of offers sent to one node, and maximum number accepted from one catalogue.
+        /// Maximum number of offers about which this node sends updates to any one node. It is also the maximum number
+        /// of offers that this node accepts from one catalogue.
         pub feed_offers: usize,
         /// How long this node's subscriptions to other nodes' offers last. They are renewed halfway through that time.
         ///
@@ -169,10 +170,11 @@ kernel::settings! {
         /// `selector` filters the offers, and matches all of them by default.
         pub subscribe: Vec<Subscribe>,
         /// The offers that a supernode shows to partners; none by default. Write one `[[discovery.expose]]` table for
-        /// each rule, after the other settings of `[discovery]`. `partners` lists your names for the partners, or "*"
-        /// for all except former borrowers and the members of your pools. No rule applies to a partner that has a loan.
-        /// `what` filters the offers as in `tombolo discover`, and matches all of them by default. `resale` says whether
-        /// the rule also applies to offers from other partners.
+        /// each rule, after the other settings of `[discovery]`. `partners` lists the partners that the rule applies
+        /// to, by the names that you gave them. "*" matches all partners except former borrowers, and present or former
+        /// members of your pools. Rules never apply to a partner that is borrowing one of your machines, because it
+        /// could use them to exceed the limit of its loan. `what` filters the offers as in `tombolo discover`, and
+        /// matches all of them by default. `resale` says whether the rule also applies to offers from other partners.
         pub expose: Vec<Expose>,
     }
 }

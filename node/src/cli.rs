@@ -132,8 +132,8 @@ enum Command {
     Lend(Box<lend::LendArgs>),
     /// List loans and open invitations, with their usage and limits
     ///
-    /// Shows what this domain lends and what it borrows. Each amount is written as USED/LIMIT, where `all` means that
-    /// the borrower may use everything that the machine offers. Reserved resources count as used, even while idle.
+    /// Shows what this domain lends and what it borrows. Each amount is written as USED/LIMIT. A limit of `all` means
+    /// that the borrower may use everything that the machine offers. Reserved resources count as used, even while idle.
     Loans(TableArgs),
     /// Stop someone else's workload, and keep it off this machine
     ///
@@ -232,9 +232,10 @@ enum Command {
     Reservations(TableArgs),
     /// List this node's contracts to buy or sell capacity
     Contracts(TableArgs),
-    /// Show hours and costs by month, partner and user
+    /// Show resource usage and costs by month, partner and user
     ///
-    /// Counts the reserved cores, memory and GPUs that this node has lent, borrowed or used itself. Dates are in UTC.
+    /// Counts the hours for which cores, memory and GPUs were reserved, whether this node lent them, borrowed them or
+    /// used its own. Dates are in UTC.
     Usage(usage::UsageArgs),
     /// List this node's resources that are in use
     Allocations(TableArgs),

@@ -49,13 +49,15 @@ kernel::settings! {
         pub first_retry: Span,
         /// Maximum delay between retries, which continue until the contract ends.
         pub longest_retry: Span,
-        /// The longest grace period that a workload gets to stop before it is killed. If you keep the default, a
-        /// workload that doesn't specify a grace period gets 10 seconds, or 30 if it comes from a manifest.
+        /// The longest grace period that a workload gets to stop before it is killed. A workload that doesn't specify a
+        /// grace period gets 10 seconds, or 30 if it comes from a manifest. If you change this setting, those workloads
+        /// get the time that you set, but containers get at most 30 seconds.
         ///
         /// The default is long enough for a database to write out its memory.
         pub grace: Span,
-        /// How long to wait for a workload to shut down and be removed before reporting it as stuck. A workload with a
-        /// longer grace period than the default gets that much extra time.
+        /// How long to wait for a workload to shut down and be removed before reporting it as stuck. If the workload's
+        /// grace period is longer than 10 seconds, the difference is added to this time, unless you have changed
+        /// `grace`.
         pub stuck_after: Span,
         /// Maximum number of replicas under one contract, unless the contract specifies a number of pods.
         pub workloads_per_contract: u32,

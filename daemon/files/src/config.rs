@@ -31,15 +31,18 @@ kernel::settings! {
     #[derive(Debug, Clone, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Config {
-        /// The role of this node in its domain: "node"; "supernode", which represents the domain towards other domains and
-        /// stores the offers of its nodes; or "catalogue", which stores offers of other domains. The role must match
-        /// the node's certificate, except that you can change a domain's first node to "supernode".
+        /// The role of this node in its domain: "node"; "supernode", which represents the domain towards other domains
+        /// and stores the offers of its nodes; or "catalogue", which stores offers of other domains. This must be the
+        /// role that the node was given when it joined the domain, which is recorded in its certificate. The only
+        /// exception is a domain's first node, which you can change from "node" to "supernode".
         pub role: Role,
-        /// Whether `tombolo init` made this node a supernode because no role was given. `tombolo node run` normally
-        /// refuses to start a supernode, but only prints a warning if this is true.
+        /// Whether `tombolo init` made this node a supernode because no role was given. `tombolo node run` is meant for
+        /// ordinary nodes, and normally refuses to start a supernode. If this setting is true, that command prints a
+        /// warning and starts the supernode anyway.
         pub role_is_default: bool,
-        /// The name shown for this node within its domain. Defaults to the machine's name. Partners only see it in an
-        /// invitation from `tombolo lend`, and only if the domain is named "home".
+        /// The name shown for this node within its domain. Defaults to the machine's name. Partners don't normally see
+        /// it. However, if the domain has the default name, "home", invitations from `tombolo lend` show the node's
+        /// name in place of the domain's.
         pub name: String,
         /// The addresses on which to listen for other nodes over QUIC and TCP, in libp2p's multiaddress format. Port 0
         /// lets the system choose a port. Behind a firewall, choose fixed ports and open them. Use `[]` for a node that
@@ -141,16 +144,16 @@ kernel::settings! {
     pub struct Library {
         /// Maximum disk space that the library may use.
         pub size: Quantity,
-        /// Percentage of the library's available space that customers must leave free for this node, up to 50.
-        /// Available space is whatever this node's own files don't already use. Each customer must also leave the same
-        /// percentage for other customers. With 10, all customers together can use 90% of the available space, and a
-        /// single customer 80%.
+        /// Percentage of the library's available space that is reserved for this node, up to 50. The available space is
+        /// the part of the library that this node's own files don't already use. Customers who run workloads here store
+        /// their files in that space. Each customer must leave the same percentage free for other customers too. With
+        /// 10, all customers together can use 90% of the available space, and a single customer 80%.
         ///
         /// The room is the space that this node's own files leave.
         pub kept_share: u8,
-        /// Minimum library space allowed for each contract's files and images. If a contract includes more storage than
-        /// this, its allowance equals its storage. A contract can only exceed its allowance while the library has
-        /// enough space left for other customers.
+        /// The allowance of library space that each contract gets for its files and images. If a contract includes a
+        /// larger amount of storage, that amount is its allowance. A contract can only exceed its allowance while the
+        /// library has enough space left for other customers.
         pub least_allowance: Quantity,
     }
 }

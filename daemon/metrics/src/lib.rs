@@ -154,7 +154,11 @@ impl Metrics {
         let text = "Time taken to answer requests from other nodes, by kind";
         to.register("request_duration_seconds", text, counted.request_duration.clone());
         to.register("peer_round_trip_seconds", "Round-trip times to other nodes", counted.round_trip.clone());
-        to.register("contracts_ended", "Ended contracts, by role and state", counted.contracts_ended.clone());
+        to.register(
+            "contracts_ended",
+            "Ended contracts, by state and by this node's role in them: `consumer`, `provider` or `forwarder`",
+            counted.contracts_ended.clone(),
+        );
         let text = "Time that intents spent in each phase before running";
         to.register("intent_phase_duration_seconds", text, counted.phases.clone());
         to.register(

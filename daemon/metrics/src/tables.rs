@@ -115,7 +115,7 @@ impl Sums {
         let rows = self.contracts.iter().map(|((role, state), count)| {
             (vec![("role", (*role).to_owned()), ("state", (*state).to_owned())], *count as f64)
         });
-        to.register("contracts", "Contracts, by role and state", family(rows));
+        to.register("contracts", "Contracts, by state and by this node's role in them", family(rows));
         let rows = self.intents.iter().map(|(phase, count)| (vec![("phase", (*phase).to_owned())], *count as f64));
         to.register("intents", "Intents, by phase", family(rows));
         to.register(

@@ -72,7 +72,8 @@ pub(crate) enum FederationCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ProposeCommand {
-    /// Propose a new federation of this domain and some of its partners; each of them must agree
+    /// Propose a new federation, a group of domains that vote on common rules. Its members are this domain and the
+    /// partners that you invite, who must all agree
     Create {
         /// The federation's name: lower-case letters, digits and hyphens
         name: String,

@@ -57,7 +57,7 @@ pub(crate) struct JoinArgs {
     /// because a node that is created for borrowing offers nothing
     #[arg(long)]
     no_offer: bool,
-    /// Offer this machine to the domain's other members without asking. This is the default in scripts
+    /// Offer this machine to the domain's other members, and don't ask for confirmation. This is the default in scripts
     #[arg(long, conflicts_with = "no_offer")]
     offer: bool,
     /// If the invitation is to a pool, also lend this machine to all of its members

@@ -42,8 +42,8 @@ pub(crate) struct LendArgs {
     /// Create the pool without lending this machine, for example on a server that only connects the members
     #[arg(long, requires_all = ["pool", "to"], conflicts_with_all = ["stop", "node", "limit", "cpu", "memory", "gpu", "storage", "notice", "hours", "price", "reach", "registry"])]
     no_offer: bool,
-    /// Move the borrower's loans to a new key, with their limits and data, for example after a laptop was stolen. The old
-    /// key loses all access to your machines at once
+    /// Print an invitation that transfers the borrower's loans, limits and data to a new node with a new key, for
+    /// example after the borrower's laptop was stolen. The old node's key loses all access to your machines at once
     #[arg(long, requires = "to", conflicts_with_all = ["pool", "stop"])]
     replace: bool,
     #[command(flatten)]

@@ -31,7 +31,8 @@ const MAX_FILES: usize = MAX_BLOBS - 2;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LibraryCommand {
-    /// List all revisions (versions of items) in the library, and how much of each is stored on this machine
+    /// List every revision (version) of the models, images and other items in the library, and how much of each
+    /// revision is stored on this machine
     List(TableArgs),
     /// Add files or folders to the library as a new revision, which stays a draft until you release it
     Publish(PublishArgs),
@@ -44,7 +45,8 @@ pub(crate) enum LibraryCommand {
         #[arg(long = "as", value_name = "REVISION")]
         revision: Option<RevisionArg>,
     },
-    /// Release a draft, which signs it, makes it immutable, and lets partners copy it if the item is shared with them
+    /// Release a draft revision: sign it and make it immutable. Partners that you share the item with can then copy the
+    /// revision
     Release {
         /// The item's name and revision, such as heart:3
         revision: RevisionArg,

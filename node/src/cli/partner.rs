@@ -119,8 +119,8 @@ pub(crate) enum PartnerCommand {
         #[arg(add = complete::partners())]
         name: String,
     },
-    /// Remove a partner and end all contracts with it; first end any loan, and run `zone deregister` on both sides
-    /// for any other zone in use
+    /// Remove a partner and end all contracts with it. First end any loan between you. If either domain still uses a
+    /// zone of the other, it must also run `zone deregister` first
     Remove {
         /// Your name for the partner
         #[arg(add = complete::partners())]

@@ -59,9 +59,10 @@ pub(crate) struct SubmitArgs {
     /// the protocol
     #[arg(long)]
     wait: bool,
-    /// How long to wait, not counting time spent copying volumes or waiting for a lender. With --image, the default is 10m. Otherwise, the
-    /// default is 65s plus the longest shutdown grace period that a workload requests. If the intent sets `wait`, the
-    /// 65s are replaced by that time plus 5s (at least 1m)
+    /// How long to wait for the workloads to start. With --image, the default is 10m. Otherwise, the default is 65s
+    /// plus the longest shutdown grace period that a workload requests. If the intent sets `wait`, the 65s are replaced
+    /// by that time plus 5s (at least 1m). The default timeout doesn't count time spent copying volumes, or waiting for
+    /// a provider that is making room or will resume lending at a known time
     #[arg(long, value_name = "SPAN")]
     timeout: Option<Span>,
     /// The application's name. Submitting a compose file or manifests under an existing name updates that application.

@@ -61,13 +61,13 @@ pub(crate) enum ZoneCommand {
         #[arg(add = complete::zones())]
         zone: String,
     },
-    /// Take over the zones and partners of a supernode that was removed from the domain; partners can use a zone again
-    /// once its nodes have learned of the removal
+    /// Take over the zones and partners of a supernode that was removed from the domain. Each zone stays unavailable to
+    /// partners until all nodes in the zone know that the supernode was removed
     TakeOver {
         /// The removed supernode's id
         node: String,
     },
-    /// Share a zone with a partner or a federation, optionally with a resource limit
+    /// Share a zone with a partner or a federation (a group of domains), optionally with a resource limit
     Share {
         /// The zone's name
         #[arg(add = complete::zones(), required_unless_present = "all")]

@@ -27,10 +27,11 @@ kernel::settings! {
         /// The compiler needs about 2 s for each MiB.
         pub compile_time: Span,
         /// Hosts that workloads may connect to if they request network access, which pods from manifests do by default.
-        /// Each entry is "host", "host:port", "*.hf.co", or "*" for ports 80 and 443 on any host name that resolves to
-        /// a public address. None by default.
+        /// Each entry is "host", "host:port" or a pattern such as "*.hf.co". The entry "*" allows ports 80 and 443 on
+        /// any host name that resolves to a public address. None by default.
         pub reach: Vec<String>,
-        /// Whether a workload that asks for storage gets an empty directory of its own.
+        /// Whether a WebAssembly component that requests storage gets an empty directory of its own for temporary
+        /// files.
         pub scratch: bool,
         /// Registries from which workloads of other domains may pull images. Without this restriction, a customer could
         /// reach a service on your network by using its address in an image name.
@@ -77,9 +78,10 @@ kernel::settings! {
         /// Whether this machine can connect directly to the cluster's pods, as the cluster's own machines can.
         /// Otherwise the API server forwards connections to them, which takes longer.
         pub reaches_pods: bool,
-        /// Whether the network of the cluster enforces NetworkPolicies, as Calico and Cilium do. A node that runs in
-        /// the cluster tests this itself. If the policies aren't enforced, containers of other domains could reach your
-        /// network, so this node offers the cluster to its own domain only.
+        /// Whether the network of the cluster enforces NetworkPolicies, as Calico and Cilium do. If you leave this
+        /// `false`, the daemon runs a test to find out, provided that it runs in the cluster or has a relay pod (see
+        /// `kube-image`). If the policies aren't enforced, containers of other domains could reach your network, so
+        /// this node offers the cluster to its own domain only.
         pub isolates_pods: bool,
         /// The Tombolo image (built by `just release`), in a registry that the cluster can pull from. Set it if the
         /// cluster's pods can't reach this machine. The node then uses the image to start a relay pod, through which
@@ -89,27 +91,29 @@ kernel::settings! {
         /// node starts a pod on each machine to serve this port. With 0, workloads in this cluster can't use such
         /// images.
         pub kube_image_port: u16,
-        /// The ClusterRole that a node running in the cluster grants itself in the namespaces that it creates, so that
-        /// it needs few permissions elsewhere.
+        /// The ClusterRole that the daemon grants itself in each namespace that it creates, so that it needs few
+        /// permissions outside those namespaces. Only set this if the daemon runs in the cluster.
         ///
         /// Empty if the node's account needs none.
         pub kube_role: String,
-        /// The Kubernetes Service through which other networks reach this node, if it runs in the cluster. The node
-        /// announces the addresses of the Service's load balancer or node ports.
+        /// The Kubernetes Service through which other networks reach this node, if the daemon runs in the cluster. The
+        /// node announces the addresses of the Service's load balancer or node ports.
         pub kube_service: String,
         /// Maximum number of Kubernetes Services created for customers. Each pod needs one. Each service name that a
         /// customer defines in a contract needs another Service, which takes up a cluster IP address.
         pub kube_services: u32,
-        /// The PriorityClass for guest pods, whose contracts have a notice period and can be preempted. Give the class
-        /// a lower priority than the cluster's own pods, so that those pods can preempt guest pods. The class's
-        /// preemption policy should be Never. If this setting is empty, guest pods get no PriorityClass.
+        /// The PriorityClass for guest pods: customers' pods whose contracts let you take the capacity back after a
+        /// notice period. Give the class a lower priority than the cluster's own pods, so that those pods can preempt
+        /// guest pods. The class's preemption policy should be Never. If this setting is empty, guest pods get no
+        /// PriorityClass.
         pub kube_guest_class: String,
-        /// The PriorityClass for the pods of firm contracts, which have no notice period. The class's preemption policy
-        /// should be Never. If this setting is empty, these pods get no PriorityClass.
+        /// The PriorityClass for the pods of firm contracts, which don't let you take the capacity back by giving
+        /// notice. The class's preemption policy should be Never. If this setting is empty, these pods get no
+        /// PriorityClass.
         pub kube_firm_class: String,
-        /// The PriorityClass that is used to preempt pods that have taken the capacity of a firm contract (one without
-        /// a notice period). The class should have the same priority as the class in runtime.kube-firm-class. If this
-        /// setting is empty, the node doesn't preempt pods to get that capacity back.
+        /// The PriorityClass that a firm contract's pod gets when other pods have taken its capacity. This class lets
+        /// it preempt pods with a lower priority. The class should have the same priority as the class in
+        /// runtime.kube-firm-class. If this setting is empty, the node doesn't preempt pods to get that capacity back.
         pub kube_reclaim_class: String,
         /// Percentage of each cluster machine's capacity that is kept for your own use and never offered. The rest is
         /// offered, using the first `[[offer]]` that runs containers as a template. That offer's price is scaled to the

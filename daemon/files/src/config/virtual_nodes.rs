@@ -24,8 +24,8 @@ kernel::settings! {
         pub pods: u32,
         /// Maximum price of a virtual node, such as "0.5EUR/h". Empty means no limit.
         pub max_price: String,
-        /// Maximum price per GPU of a virtual node with GPUs, including its CPU and memory, such as "0.8EUR/h". Empty
-        /// means no limit.
+        /// Maximum price per GPU, such as "0.8EUR/h". It is compared with a virtual node's whole price, including CPU
+        /// and memory, divided by the number of GPUs. Empty means no limit.
         pub max_gpu_price: String,
         /// How long a pod waits before capacity is bought for it. If the cluster has an autoscaler, allow enough time
         /// for it to act first.
@@ -43,13 +43,13 @@ kernel::settings! {
         /// "[::]:3004". Leave it empty to disable FLUIDOS support. Any program that can reach this address can buy
         /// capacity, up to the limits `nodes` and `max-price`. You must therefore also set `max-price`.
         pub fluidos: String,
-        /// The ClusterRole that a node running in the cluster grants itself in the namespaces of pods on virtual nodes,
-        /// to read their ConfigMaps and Secrets.
+        /// The ClusterRole that lets the daemon read the ConfigMaps and Secrets of pods on virtual nodes. If the daemon
+        /// runs in the cluster, it grants itself this role in those pods' namespaces.
         ///
         /// Empty if the node's account needs none.
         pub kube_role: String,
-        /// Whether to let Liqo create the virtual node. This only applies if Liqo has peered this cluster with the
-        /// provider's cluster, and offloads the pods' namespaces.
+        /// Whether Liqo, rather than Tombolo, creates the virtual nodes for the capacity that this node buys. This only
+        /// applies if Liqo has peered this cluster with the provider's cluster, and offloads the pods' namespaces.
         pub liqo: bool,
     }
 }
