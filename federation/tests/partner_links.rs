@@ -296,7 +296,7 @@ fn plan(name: &str, at: u8, secret: [u8; 16]) -> OperatorCommand {
 fn planned_domains_connect_by_key_and_secret() {
     let mut net = Net::two();
     let secrets = describe_both(&mut net);
-    let waits = |result: Result<CommandResult, Refusal>| matches!(result, Ok(CommandResult::SendFailed(why)) if why.contains("has not added this domain yet"));
+    let waits = |result: Result<CommandResult, Refusal>| matches!(result, Ok(CommandResult::SendFailed(why)) if why.contains("has not added your domain yet"));
     net.connect(ALPHA, BETA);
     net.done(ALPHA, plan("beta", BETA, secrets[1]));
     net.done(BETA, zone(1));

@@ -335,7 +335,7 @@ async fn each_operator_adds_the_other_in_one_call() {
     let two = sandbox.create_domain_as("two", "beta", "supernode", FAST).await.unwrap();
     let (op1, op2) = (created(&one, "op1", "IT").await, created(&two, "op2", "FR").await);
     let waits = one.expect(&added(&op2, "beta")).await.unwrap();
-    assert!(waits.contains("not confirmed yet") && waits.contains("has not added this domain yet"), "{waits}");
+    assert!(waits.contains("not confirmed yet") && waits.contains("has not added your domain yet"), "{waits}");
     two.expect(&["zone", "create", "turin-edge", "--node", two.id()]).await.unwrap();
     let done = two.expect(&added(&op1, "alpha")).await.unwrap();
     assert!(done.contains("added partner alpha") && !done.contains("not confirmed"), "{done}");

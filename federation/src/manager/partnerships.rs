@@ -308,8 +308,8 @@ fn refused(refusal: &Refusal, token: &PartnerToken, is_planned: bool) -> Refusal
     let text = match code {
         Code::NotAMember if is_planned => {
             format!(
-                "waiting for domain {domain}: its operator has not added this domain yet, or has a new secret. \
-                Ask them to add your domain, or enter their latest secret with `tombolo partner secret`"
+                "waiting for domain {domain}: its operator has not added your domain yet, or has replaced the secret \
+                 that they gave you. Ask them to add you, or enter their latest secret with `tombolo partner secret`"
             )
         }
         Code::NotAMember => format!(

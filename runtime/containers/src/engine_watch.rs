@@ -68,7 +68,7 @@ impl EngineWatch {
             };
             let has_passed = verdict.is_ok();
             if let Ok(isolation) = &verdict {
-                tracing::info!(?isolation, "the container engine ran a test pod successfully");
+                tracing::info!(?isolation, "the container engine ran a trial pod successfully");
             }
             self.engine.admission.send_replace(if has_passed { Admission::All } else { Admission::Known });
             self.verdicts.send_replace(Some(verdict));

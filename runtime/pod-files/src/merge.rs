@@ -92,8 +92,8 @@ pub fn describe((container, path): (&str, &str), is_single_file: bool, conflicts
             )
         };
         format!(
-            "conflict: '{container}' keeps its own version of {files}; both versions were edited. To use yours, \
-             {remedy}"
+            "conflict: '{container}' keeps its own version of {files}; you and the container have both made changes. \
+             To use your version, {remedy}"
         )
     };
     conflicts.chunks(MAX_NAMED).map(warning).collect()

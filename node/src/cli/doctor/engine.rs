@@ -70,7 +70,7 @@ fn of_trial(trial: Result<Isolation, TrialFailure>, engine: &Path) -> [Check; 2]
         ],
         Err(TrialFailure { problem, .. }) => [
             Check::failed(CONTAINERS, problem.found, problem.remedy),
-            Check::skipped(LIMITS, "the container engine failed to run a test pod"),
+            Check::skipped(LIMITS, "the container engine failed to run a trial pod"),
         ],
     }
 }
