@@ -107,10 +107,10 @@ def test_a_new_volume_has_the_files_of_the_image(mira):
 @pytest.mark.differs(
     "podman",
     "The folder belongs to root. The files in it keep their owners.",
-    "Podman only sets the owner for the first container that mounts a volume, which is Tombolo's own.",
+    "Podman takes the owner from the image of the first container to mount a volume, and a Tombolo helper is first.",
 )
 def test_a_new_volume_has_the_owner_of_the_image_s_folder(mira):
-    """A new volume belongs to the owner of that folder in the image."""
+    """A new volume has the same owner as the image's folder at which it is mounted."""
     mira.submit(HOME)
     assert mira.sh("main", "stat -c %U /home/dev") == "dev"
 

@@ -46,8 +46,8 @@ pub(super) struct AvailabilityArgs {
     /// Resume lending after --pause
     #[arg(long, conflicts_with = "pause", conflicts_with_all = OTHERS)]
     pub(super) resume: bool,
-    /// How long borrowers' workloads get to leave when you need the machine: 0s to 1h, or 'none' to never preempt them.
-    /// Only applies to new workloads on a free loan [default: unchanged, initially 2m]
+    /// How long borrowers' workloads may take to shut down when you need the machine: 0s to 1h, or 'none' to never
+    /// preempt them. Only applies to new workloads that run free of charge [default: unchanged, initially 2m]
     #[arg(long, value_name = "SPAN", value_parser = notice, conflicts_with = "stop")]
     notice: Option<String>,
     /// Only lend at these local times, such as '19:00-08:00, Sat-Sun', or 'always' [default: unchanged, initially
