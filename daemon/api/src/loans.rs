@@ -197,12 +197,16 @@ async fn end_for_pool(state: &State, zone: ZoneId, pool: PoolView) -> Answer<Loa
     if !pool.zones.contains_key(&zone) {
         return Err(Problem::not_found(format!("this machine is not lent to pool {}", pool.name)));
     }
+    // Listed first, because a contract can end as soon as the loan does.
+    let id = zone.clone();
+    let buyers = state.0.agent.read(move |managers, _| managers.federation.pool_buyers(&id)).await?;
     operate(state, OperatorCommand::UnshareFromFederation { zone: zone.clone(), federation: pool.id }).await?;
+    let id = zone.clone();
+    let contracts = state.0.agent.read(move |managers, _| managers.federation.count_unshared(&buyers, &id)).await?;
     let ending = async || {
         let zone = zone.clone();
         state.0.agent.read(move |managers, _| managers.federation.unshared_contracts(&zone)).await
     };
-    let contracts = ending().await?;
     let ended = async {
         while ending().await.is_ok_and(|left| left > 0) {
             sleep(END_INTERVAL).await;

@@ -74,13 +74,22 @@ impl Manager {
         loans
     }
 
+    /// Returns the buyer of each contract that members of pools have in a zone.
+    pub fn pool_buyers(&self, zone: &ZoneId) -> Vec<DomainKey> {
+        let members = self.interconnect().links().map(|(key, _)| *key).filter(|key| self.is_of_pool(key));
+        let uses = members.flat_map(|key| self.links.quota_uses.of(key, zone));
+        uses.filter(|(_, it)| it.contract.is_some()).map(|(_, it)| it.partner).collect()
+    }
+
+    /// Counts the entries of `buyers` with whom a zone is no longer shared.
+    pub fn count_unshared(&self, buyers: &[DomainKey], zone: &ZoneId) -> usize {
+        let links = buyers.iter().filter_map(|buyer| self.interconnect().link(buyer));
+        links.filter(|link| link.shared().all(|it| it != zone)).count()
+    }
+
     /// Returns the number of contracts that members of pools still have in a zone that they have lost.
     pub fn unshared_contracts(&self, zone: &ZoneId) -> usize {
-        let links = self
-            .interconnect()
-            .links()
-            .filter(|(key, link)| self.is_of_pool(key) && link.shared().all(|it| it != zone));
-        links.flat_map(|(key, _)| self.links.quota_uses.of(*key, zone)).filter(|(_, it)| it.contract.is_some()).count()
+        self.count_unshared(&self.pool_buyers(zone), zone)
     }
 
     /// Returns the pool that a command about a zone's loan is for: the one that it names, or else, if it names no borrower
