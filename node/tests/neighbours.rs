@@ -11,7 +11,10 @@ use crate::{
 const ECHO: &str = "name: echo
 x-service: &service { image: IMAGE, mem_limit: 64m, restart: always, stop_grace_period: 0s, entrypoint: [/bin/sh, -c] }
 services:
-  server: { <<: *service, cpus: 0.5, command: ['busybox httpd -h /www; exec busybox nc -ll -p 7 -e /bin/busybox cat'] }
+  server:
+    <<: *service
+    cpus: 0.5
+    command: ['busybox httpd -h /www; busybox nc -ll -p 8 -e /bin/busybox tac & exec busybox nc -ll -p 7 -e /bin/busybox cat']
   client:
     <<: *service
     command: ['echo first >/questions; until busybox nc server 7; do :; done; busybox tail -f /questions | busybox nc server 7 >/answers']
@@ -53,6 +56,27 @@ async fn connection_between_neighbours_needs_no_daemon_and_opens_no_other_port()
         let answer = run(client, &format!("busybox nc -w 1 {route} 80 </dev/null || echo unreachable"));
         assert_eq!(answer, "unreachable", "only the daemon can send a connection over a route");
         assert!(!run(client, "busybox ip -o address").contains("pod"), "programs might announce such an address");
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn quiet_connection_outlives_the_default_timeouts_of_the_kernel() {
+    with_echo(async |pair, client| {
+        // This server only responds once the client has closed its side.
+        let ask = || run(client, "echo question | busybox timeout 30 /bin/busybox nc server 8");
+        pair.consumer.until("/v1/status", |_| ask() == "question").await.unwrap();
+        let containers = docker(&["ps", "-q", "--filter", &format!("label=io.tombolo.node={}", pair.provider.id())]);
+        for container in containers.unwrap().lines() {
+            let network = format!("--network=container:{container}");
+            let expire_at_once = "for state in established fin_wait close_wait; do \
+                echo 0 >/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_$state; done";
+            let rights =
+                ["--cap-add=NET_ADMIN", "--security-opt=systempaths=unconfined", "--security-opt=apparmor=unconfined"];
+            let script = ["--entrypoint=/bin/sh", IMAGE, "-c", expire_at_once];
+            docker(&[&["run", "--rm", &network][..], &rights, &script].concat()).unwrap();
+        }
+        assert_eq!(ask(), "question");
     })
     .await;
 }

@@ -97,6 +97,8 @@ struct Namespace {
 impl Namespace {
     fn new() -> io::Result<Self> {
         rules::add_address(POD_ADDRESS, 32)?;
+        // A kernel that can't do this can still run the pod.
+        let _ = rules::extend_timeouts();
         let closed = rustix::net::socket(rustix::net::AddressFamily::INET, rustix::net::SocketType::STREAM, None)?;
         rustix::net::bind(&closed, &SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
         let closed_port = SocketAddr::try_from(rustix::net::getsockname(&closed)?).map_err(io::Error::other)?.port();

@@ -8,7 +8,7 @@ pub(super) mod links;
 mod netlink;
 mod redirect;
 
-pub(super) use self::netlink::{add_address, admit, hold, replace};
+pub(super) use self::netlink::{add_address, admit, extend_timeouts, hold, replace};
 pub(super) use self::redirect::{Protocol, ROUTE_NETWORK, Redirect};
 
 /// The mark of a packet whose connection must be refused.

@@ -1,5 +1,7 @@
 //! Sends packet rules and addresses to the Linux kernel.
 
+mod timeouts;
+
 use std::ffi::CStr;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -21,6 +23,11 @@ const LEAVING: Chain = Chain { name: b"leaving", kind: c"nat", hook: Hook::Postr
 const ARRIVING: Chain = Chain { name: b"arriving", kind: c"nat", hook: Hook::Prerouting, priority: -100 };
 const FILTER: Chain = Chain { name: b"filter", kind: c"filter", hook: Hook::Prerouting, priority: 0 };
 const ARRIVED: Chain = Chain { name: b"arrived", kind: c"nat", hook: Hook::Input, priority: 100 };
+/// The chains that give new connections their timeouts. Chains of this kind only see a connection's first packet.
+const TIMEOUTS: [Chain; 2] = [
+    Chain { name: b"outgoing-timeouts", kind: c"nat", hook: Hook::Output, priority: -101 },
+    Chain { name: b"incoming-timeouts", kind: c"nat", hook: Hook::Prerouting, priority: -101 },
+];
 /// The family IPv4 in netfilter.
 const IPV4: u8 = 2;
 /// Subsystem number of nftables, which a batch names.
@@ -73,6 +80,7 @@ enum Rule {
     FollowMark,
     /// Makes the source the same as the destination, if the address at this offset is that of a direct route.
     HideSource(u32),
+    ExtendTimeouts,
     AcceptLoopback,
     /// Accepts the packets of connections whose destination a rule has changed.
     AcceptRouted,
@@ -104,6 +112,18 @@ pub(crate) fn admit(routes: &[(Ipv4Addr, SocketAddrV4)]) -> io::Result<()> {
     )
 }
 
+/// Makes the kernel remember quiet TCP connections for as long as it can. By default, it forgets how to translate the addresses
+/// of a half-closed connection after a minute, and the client then waits for its response for ever.
+///
+/// # Errors
+/// If the kernel lacks `CONFIG_NF_CONNTRACK_TIMEOUT`.
+pub(crate) fn extend_timeouts() -> io::Result<()> {
+    transact(1, |batch, header| {
+        timeouts::define(batch.request().set_create().op_newobj_do(header).encode().push_table_bytes(TABLE));
+    })?;
+    TIMEOUTS.iter().try_for_each(|chain| fill(chain, [Rule::ExtendTimeouts]))
+}
+
 /// Sends the first packet of each connection that these rules match to a queue.
 ///
 /// # Errors
@@ -115,9 +135,25 @@ pub(crate) fn hold(held: &[Redirect], queue: u16) -> io::Result<()> {
 
 fn fill(&Chain { name, kind, hook, priority }: &Chain, rules: impl IntoIterator<Item = Rule>) -> io::Result<()> {
     let rules = Vec::from_iter(rules);
+    // The other two messages create the chain, and remove its earlier rules.
+    transact(rules.len() + 2, |batch, header| {
+        let mut chain = batch.request().set_create().op_newchain_do(header);
+        let place = chain.encode().push_table_bytes(TABLE).push_name_bytes(name).push_type(kind).nested_hook();
+        place.push_num(hook as u32).push_priority(priority).end_nested();
+        drop(chain);
+        batch.request().op_delrule_do(header).encode().push_table_bytes(TABLE).push_chain_bytes(name);
+        for rule in rules {
+            let message = batch.request().set_create().set_append().op_newrule_do(header).into_encoder();
+            rule.write(message.push_table_bytes(TABLE).push_chain_bytes(name).nested_expressions()).end_nested();
+        }
+    })
+}
+
+/// Applies all of the `count` messages that `write` adds, or none.
+fn transact(count: usize, write: impl FnOnce(&mut nftables::Chained<'static>, &Nfgenmsg)) -> io::Result<()> {
     let mut socket = NetlinkSocket::new();
-    // The beginning and end of the batch, the table, the chain, and the removal of earlier rules.
-    let messages = u32::try_from(rules.len() + 5).map_err(io::Error::other)?;
+    // The other three begin the batch, create the table, and end the batch.
+    let messages = u32::try_from(count + 3).map_err(io::Error::other)?;
     let mut batch = nftables::Chained::new(socket.reserve_seq(messages));
     let mut whole = Nfgenmsg::new();
     whole.set_res_id(NFTABLES);
@@ -125,15 +161,7 @@ fn fill(&Chain { name, kind, hook, priority }: &Chain, rules: impl IntoIterator<
     header.nfgen_family = IPV4;
     batch.request().op_batch_begin_do(&whole);
     batch.request().set_create().op_newtable_do(&header).encode().push_name_bytes(TABLE);
-    let mut chain = batch.request().set_create().op_newchain_do(&header);
-    let place = chain.encode().push_table_bytes(TABLE).push_name_bytes(name).push_type(kind).nested_hook();
-    place.push_num(hook as u32).push_priority(priority).end_nested();
-    drop(chain);
-    batch.request().op_delrule_do(&header).encode().push_table_bytes(TABLE).push_chain_bytes(name);
-    for rule in rules {
-        let message = batch.request().set_create().set_append().op_newrule_do(&header).into_encoder();
-        rule.write(message.push_table_bytes(TABLE).push_chain_bytes(name).nested_expressions()).end_nested();
-    }
+    write(&mut batch, &header);
     batch.request().op_batch_end_do(&whole);
     let batch = batch.finalize();
     socket.request_chained(&batch)?.recv_all().map_err(io::Error::other)
@@ -171,6 +199,7 @@ impl Rule {
                 let list = is_equal(load(list, PayloadBase::NetworkHeader, offset, 1), &[ROUTE_NETWORK]);
                 translate(load(list, PayloadBase::NetworkHeader, DESTINATION, 4), SNAT, None)
             }
+            Self::ExtendTimeouts => timeouts::apply(list),
             Self::AcceptLoopback => decide(is_equal(load_meta(list, MetaKeys::Iif), &LOOPBACK.to_ne_bytes()), ACCEPT),
             Self::AcceptRouted => {
                 let bit = IS_REDIRECTED.to_ne_bytes();

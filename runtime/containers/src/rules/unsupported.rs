@@ -9,6 +9,10 @@ pub(crate) fn replace(_: &[Redirect]) -> io::Result<()> {
     Err(Unsupported.into())
 }
 
+pub(crate) fn extend_timeouts() -> io::Result<()> {
+    Err(Unsupported.into())
+}
+
 pub(crate) fn hold(_: &[Redirect], _queue: u16) -> io::Result<()> {
     Err(Unsupported.into())
 }
