@@ -136,7 +136,9 @@ async fn scattered_files_only_reach_their_tasks_and_a_retry_replaces_them() {
     file.write_all_at(b"x", 1 << 20).and_then(|()| file.set_modified(stored_at)).unwrap();
     fails(lab.program(&["job", "retry", "batch"]), "damaged or missing").await;
     lab.write("data/b.txt", "4");
+    fs::remove_file(lab.folder.join("data/a")).unwrap();
     let output = finish(retry(".")).await;
+    assert!(output.stderr.contains("'data/a' matches none of the new input files"), "{output:?}");
     assert_eq!((output.code, &*output.stdout), (Some(0), "04\n"), "{output:?}");
     std::os::unix::fs::symlink("data/b", lab.folder.join("latest")).unwrap();
     fails(lab.run(options, script), "pass --follow-links").await;

@@ -73,6 +73,9 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
         let paths = scattering::paths_of(&client, &id).await?;
         if !paths.is_empty() {
             scattered = scattering::take(listing, &paths)?;
+            if let Some(text) = scattering::missing(&scattered, &paths) {
+                note(name, &text);
+            }
         }
     }
     let input = Input { listing, scattered, ..Input::default() }.upload(&client, name).await?;

@@ -60,6 +60,18 @@ pub(super) fn mismatch(files: &[File], list: &List) -> Option<String> {
     ))
 }
 
+/// Returns a note if the new input of a job lacks one of its paths. Values that look unlike the files may be other parameters.
+pub(super) fn missing(files: &[File], paths: &BTreeSet<PathBuf>) -> Option<String> {
+    let (absent, present): (Vec<_>, Vec<_>) = paths.iter().partition(|path| below(files, path).is_empty());
+    let kinds: BTreeSet<_> = present.iter().map(|path| (path.components().count(), path.extension())).collect();
+    let path = absent.iter().find(|path| kinds.contains(&(path.components().count(), path.extension())))?;
+    Some(format!(
+        "the --each value '{}' matches none of the new input files. Tasks keep their values, so if you have renamed a \
+         file, restore its name or start a new job",
+        path.display()
+    ))
+}
+
 /// Returns the paths that an existing job scatters.
 pub(super) async fn paths_of(client: &Client, job: &str) -> anyhow::Result<BTreeSet<PathBuf>> {
     match client.read(intents::path(job)?.push("scattered")).await {
