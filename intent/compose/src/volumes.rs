@@ -71,7 +71,7 @@ fn resolve_files(services: &mut [Service<'_>]) {
             Some(name) => mount
                 .field
                 .cx
-                .note(&name, "each replica gets its own writable copy; changes to it stay at the provider"),
+                .note(&name, "each replica gets its own writable copy, so your local file is never changed"),
             None => *path = None,
         }
     }

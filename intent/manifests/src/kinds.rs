@@ -95,7 +95,7 @@ pub(crate) fn classify(api_version: &str, kind: &str) -> Class {
         ("batch", "CronJob") => Class::Part(Kind::CronJob),
         ("extensions", "Ingress") | ("networking.istio.io", "Gateway" | "VirtualService") => Class::LeftOut(ROUTE),
         ("networking.k8s.io" | "extensions", "NetworkPolicy") => {
-            Class::LeftOut("left out: its rules are not enforced by Tombolo")
+            Class::LeftOut("left out: Tombolo doesn't enforce network policies")
         }
         ("" | "apps" | "extensions", "ControllerRevision" | "PodSecurityPolicy") => Class::LeftOut(CLUSTER),
         (

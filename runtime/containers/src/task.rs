@@ -314,8 +314,8 @@ impl PodTask {
             data.check(&declared, &of_images, &existing)?;
             if existing.iter().any(|name| !declared.contains(name) && !of_images.contains(name)) {
                 logs.note(
-                    "one of this workload's volumes is no longer mounted, but it has been kept and still counts \
-                     towards the disk limit: see `tombolo volume list`",
+                    "this workload no longer uses one of its earlier volumes. That volume has been kept, and still \
+                     counts towards the disk limit: see `tombolo volume list`",
                 );
             }
         }

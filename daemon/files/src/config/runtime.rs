@@ -43,7 +43,8 @@ kernel::settings! {
         /// empty, the container engine's default is used. On Kubernetes, give the name of a RuntimeClass.
         pub oci_runtime: String,
         /// Whether `sudo` and other set-user-ID programs work in new containers. These programs
-        /// grant no more privileges than starting the container as root would. `tombolo init` turns this on.
+        /// grant no more privileges than starting the container as root would. It is off unless you set it, but
+        /// `tombolo init` writes `sudo = true` into new configurations.
         pub sudo: bool,
         /// The program that runs containers: "docker" (for Docker or Podman) or "kubernetes".
         pub containers: ContainerEngine,
