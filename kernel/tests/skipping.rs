@@ -17,7 +17,7 @@ const IGNORED: &[(&str, usize)] = &[
     // Measurements: `just simulated-tasks`.
     ("simulations/tests/agents/tasks.rs", 1),
     ("simulations/tests/agents/usage.rs", 1),
-    // A measurement that docs/internals/performance.md describes.
+    // A measurement that docs/internals/experiments.md describes.
     ("simulations/tests/agents/pools.rs", 1),
     // The stage `simulator` runs them.
     ("simulations/tests/regressions.rs", 1),
