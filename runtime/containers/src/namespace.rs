@@ -5,7 +5,9 @@
 //! their own; packet rules lead connections to them to sockets that the daemon holds. The program also fills and measures
 //! the pod's volumes, whose files may belong to any user.
 
+mod idle;
 mod routes;
+mod tcp_table;
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::hash::{BuildHasher as _, RandomState};
@@ -97,8 +99,7 @@ struct Namespace {
 impl Namespace {
     fn new() -> io::Result<Self> {
         rules::add_address(POD_ADDRESS, 32)?;
-        // A kernel that can't do this can still run the pod.
-        let _ = rules::extend_timeouts();
+        idle::keep_connections();
         let closed = rustix::net::socket(rustix::net::AddressFamily::INET, rustix::net::SocketType::STREAM, None)?;
         rustix::net::bind(&closed, &SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
         let closed_port = SocketAddr::try_from(rustix::net::getsockname(&closed)?).map_err(io::Error::other)?.port();

@@ -6,7 +6,9 @@
 pub(super) mod links;
 #[cfg_attr(not(target_os = "linux"), path = "rules/unsupported.rs")]
 mod netlink;
+mod raw;
 mod redirect;
+pub(super) mod tracking;
 
 pub(super) use self::netlink::{add_address, admit, extend_timeouts, hold, replace};
 pub(super) use self::redirect::{Protocol, ROUTE_NETWORK, Redirect};

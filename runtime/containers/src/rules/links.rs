@@ -4,15 +4,12 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd as _, OwnedFd};
 
-use netlink_bindings::utils::{align, push_header};
 use rustix::io::Errno;
-use rustix::net::{RecvFlags, SendFlags, recv, send};
 
+use super::raw::{self, attribute, nested, unless};
 use super::redirect::ROUTE_NETWORK;
 
 // From linux/netlink.h, rtnetlink.h, if_link.h, if.h, ip.h and veth.h. The netlink bindings don't describe these links.
-const NLMSG_ERROR: u16 = 2;
-const NLM_F_REQUEST_AND_ACK: u16 = 0x5;
 const NLM_F_REPLACE: u16 = 0x100;
 const NLM_F_CREATE: u16 = 0x400;
 const RTM_NEWLINK: u16 = 16;
@@ -40,8 +37,6 @@ const RTA_OIF: u16 = 4;
 const OVER_LINK: [u8; 4] = [254, 4, 253, 1];
 const LOCAL: [u8; 4] = [254, 4, 254, 2];
 const LOOPBACK: u32 = 1;
-/// The length of netlink's header.
-const HEADER: usize = 16;
 
 /// Without ARP, an interface sends to its own hardware address, so both ends have the same one.
 const HARDWARE_ADDRESS: [u8; 6] = [2, 0, 0, 0, 0, 1];
@@ -90,33 +85,6 @@ fn interface(name: &str, flags: u32) -> Vec<u8> {
         .concat()
 }
 
-fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    push_header(&mut bytes, kind, value.len() as u16);
-    bytes.extend(value);
-    align(&mut bytes);
-    bytes
-}
-
-fn nested(path: &[u16], value: &[u8]) -> Vec<u8> {
-    path.iter().rfold(value.to_vec(), |inner, kind| attribute(*kind, &inner))
-}
-
-/// Returns the first bytes of the response.
 fn request(kind: u16, flags: u16, parts: &[Vec<u8>]) -> io::Result<[u8; 8]> {
-    let (socket, body) = (system::sockets::routing()?, parts.concat());
-    let (length, flags) = ((HEADER + body.len()) as u32, flags | NLM_F_REQUEST_AND_ACK);
-    let message = [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), &flags.to_ne_bytes(), &[0; 8], &body].concat();
-    send(&socket, &message, SendFlags::empty())?;
-    let mut response = [[0; 8]; 3];
-    recv(&socket, response.as_flattened_mut(), RecvFlags::empty())?;
-    let [header, _, start @ [a, b, c, d, ..]] = response;
-    match i32::from_ne_bytes([a, b, c, d]) {
-        code @ ..0 if header[4..6] == NLMSG_ERROR.to_ne_bytes() => Err(io::Error::from_raw_os_error(-code)),
-        _ => Ok(start),
-    }
-}
-
-fn unless<T>(expected: Errno, result: io::Result<T>) -> io::Result<Option<T>> {
-    result.map(Some).or_else(|error| if Errno::from_io_error(&error) == Some(expected) { Ok(None) } else { Err(error) })
+    raw::request(&system::sockets::routing()?, kind, flags, parts)
 }
