@@ -40,7 +40,7 @@ impl GovernanceState {
         if self.lists.get(&content.domain.key).is_some_and(|known| content.number < *known) {
             return Err(Refusal::new(
                 Code::Expired,
-                "the signature comes with an outdated list of the nodes that may sign for the signer's domain",
+                "the proposal or vote is out of date, because its domain has since changed which nodes may sign for it",
             ));
         }
         Ok(())
