@@ -93,3 +93,17 @@ async fn service_without_a_limit_gets_the_cpu_that_nobody_has_reserved() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn first_replica_keeps_its_files_when_its_service_is_scaled() {
+    with_echo(async |pair, client| {
+        run(client, "echo precious >/file");
+        for (replicas, host) in [("client=2", "client-1"), ("client=1", "client")] {
+            pair.consumer.expect(&["scale", "echo", replicas]).await.unwrap();
+            let look = || docker(&["exec", client, "/bin/busybox", "cat", "/file", "/etc/hostname"]);
+            let is_back = || look().is_some_and(|text| text == format!("precious\n{host}"));
+            pair.consumer.until("/v1/status", |_| is_back()).await.unwrap();
+        }
+    })
+    .await;
+}

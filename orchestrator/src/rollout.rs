@@ -5,6 +5,7 @@ mod parting;
 pub(crate) mod plan;
 pub(crate) mod proposal;
 mod regrouping;
+mod renaming;
 pub(crate) mod restoring;
 pub(crate) mod revision;
 pub(crate) mod submissions;

@@ -7,7 +7,7 @@ use kernel::Key;
 use super::backends::{backend, unready_backend};
 use crate::{
     intent::{Component, Protocol},
-    replica::set::ReplicaSet,
+    replica::{set::ReplicaSet, state::Replica},
     services::{AllPorts, Backend, PortView, ServiceView},
 };
 
@@ -37,7 +37,7 @@ pub(super) fn open_all_ports(set: &ReplicaSet, services: &mut Vec<ServiceView>) 
         }
         for (index, replica) in own().filter(|_| *replicas > 1) {
             let backend = backend(set, index, true).or_else(|| unready_backend(set, index));
-            // One with volumes may run under the name that it had as a single replica.
+            // One with data may run under the name that it had as a single replica.
             let name = component.replica_name(replica.number());
             let at = |port| backend.iter().map(|backend| Backend { port, ..backend.clone() }).collect();
             let udp = workload.ports.iter().filter(|port| port.protocol == Protocol::Udp);
@@ -46,6 +46,35 @@ pub(super) fn open_all_ports(set: &ReplicaSet, services: &mut Vec<ServiceView>) 
                 all_ports: Some(AllPorts { address: address(&name, &mut taken), backends: at(0) }),
                 ..ServiceView::new(name, Vec::new())
             });
+        }
+    }
+}
+
+/// Gives the replicas that run under an earlier name the address of their present one. A provider takes a pod's own address from
+/// the entry with the name under which the pod runs. `reader` is the replica that gets this list.
+pub(super) fn add_kept_names(set: &ReplicaSet, reader: Option<&Replica>, services: &mut Vec<ServiceView>) {
+    for replica in set.replicas() {
+        let Some(component) = set.intent().component(replica.component()).filter(|it| it.workload.all_ports) else {
+            continue;
+        };
+        let (kept, name) = (&replica.workload().name, component.replica_name(replica.number()));
+        if *kept == name {
+            continue;
+        }
+        let is_reader = reader.is_some_and(|it| it.origin() == replica.origin());
+        let Some(present) = services.iter_mut().find(|it| it.name == name) else { continue };
+        let Some(own) = present.all_ports.clone() else { continue };
+        if is_reader {
+            // The provider would forward the datagrams for the pod's own address in a circle.
+            present.udp_ports.clear();
+        }
+        match services.iter_mut().find(|it| it.name == *kept) {
+            None => services.push(ServiceView { all_ports: Some(own), ..ServiceView::new(kept.clone(), Vec::new()) }),
+            // For all other pods, this name leads to any replica.
+            Some(ServiceView { all_ports: Some(shared), .. }) if is_reader && *kept == component.workload.name => {
+                shared.address = own.address;
+            }
+            Some(_) => {}
         }
     }
 }

@@ -1,14 +1,17 @@
 //! The replicas that serve the services of an intent now.
 
-use super::{all_ports::open_all_ports, backends::serving};
+use super::{
+    all_ports::{add_kept_names, open_all_ports},
+    backends::serving,
+};
 use crate::{
     intent::{Component, Protocol, Service, ServicePort},
     replica::{set::ReplicaSet, state::Replica},
     services::{PortView, ServiceView, Services},
 };
 
-/// Returns the services with the replicas that serve them.
-pub(crate) fn services(set: &ReplicaSet) -> Services {
+/// Returns the services with the replicas that serve them, as `reader` sees them.
+pub(crate) fn services(set: &ReplicaSet, reader: Option<&Replica>) -> Services {
     let intent = set.intent();
     let namespace = intent.namespace().to_owned();
     let all =
@@ -24,6 +27,7 @@ pub(crate) fn services(set: &ReplicaSet) -> Services {
     let used = set.replicas().iter().filter(|replica| replica.is_service()).map(Replica::service_view);
     let mut services = intent.services().iter().map(service).chain(used).collect();
     open_all_ports(set, &mut services);
+    add_kept_names(set, reader, &mut services);
     all(services)
 }
 

@@ -204,7 +204,7 @@ impl Manager {
         let application = state.intent().run.as_ref().and_then(|run| self.intents.get(&run.of));
         let replica = state.set.replicas().get(owner.replica);
         let networks = replica.map(|replica| state.intent().networks_of(replica.component()).to_vec());
-        let services = state.intent().within.is_none().then(|| services(&application.unwrap_or(state).set))?;
+        let services = state.intent().within.is_none().then(|| services(&application.unwrap_or(state).set, replica))?;
         Some(Services { networks: networks.unwrap_or_default(), ..services })
     }
 

@@ -1,4 +1,4 @@
-//! Changes a replica that has persistent volumes. It keeps its contract if it can: without one, its provider may sell the capacity.
+//! Changes a replica that has volumes or other files. It keeps its contract if it can: without one, its provider may sell the capacity.
 //!
 //! ```text
 //!  old version ── Undeploy, with its data ──► the provider confirms the stop ── Deploy ──► on trial ── steady ──► as any other

@@ -33,6 +33,11 @@ impl Replica {
         })
     }
 
+    /// Returns whether it has such containers, and they would survive a restart. Those in a cluster don't.
+    pub(crate) fn has_lasting_containers(&self) -> bool {
+        self.exit.is_none() && self.container_files().is_some_and(|data| data.cluster.is_none())
+    }
+
     /// Returns the data that stays at its provider when it leaves.
     pub(super) fn data_to_leave(&self) -> Option<&ReplicaData> {
         self.own_data().or_else(|| self.container_files())

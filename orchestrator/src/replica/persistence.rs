@@ -55,7 +55,8 @@ impl ReplicaSet {
             self.infer_data();
         }
         for replica in &mut self.replicas {
-            replica.is_changing = replica.awaits_others && replica.own_data().is_some_and(|data| !data.is_claimed);
+            let data = if self.has_run { replica.data_to_leave() } else { replica.own_data() };
+            replica.is_changing = replica.awaits_others && data.is_some_and(|data| !data.is_claimed);
             replica.renews_images = replica.is_changing;
         }
     }

@@ -1,7 +1,4 @@
 //! Decides what an update does with each replica.
-//!
-//! A single replica is called `web`, and the first of several `web-1`. Its provider knows it by that name, so it keeps the name
-//! until another version replaces it.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +6,7 @@ use manager_messages::DataPlace;
 use rear_proto::{
     Code, Refusal,
     local::Placement,
-    workload::{self as message, Workload},
+    workload::{self as message, Status},
 };
 
 use super::{
@@ -17,6 +14,7 @@ use super::{
     parting::{Parting, Versions, has_newer_image},
     proposal::Proposal,
     regrouping::gather,
+    renaming::{changes_address, keep_names, keeps_containers},
     revision::{Revision, UpdateKind},
 };
 use crate::{
@@ -177,21 +175,34 @@ impl Rollout {
         self.heirs.iter().for_each(|(place, heir)| set.custody.reassign(*place, heir));
         self.deleted_idle.iter().for_each(|place| set.delete_idle(*place));
         set.prepare_update(cx, &self.successors);
-        if self.kind == UpdateKind::Adjustment {
-            set.drain(cx, |index| !self.successors.contains_key(&index));
-        }
         for (&before, &index) in &self.successors {
             let Some(fate) = self.fate(set, before, &self.new[index]) else { continue };
             self.fates.insert(before, fate);
             if fate == Fate::Replaced {
                 set.replace_by(cx, before, index);
+            } else if fate == Fate::ChangedInPlace
+                && let Some(stand_in) = self.stand_in(set, before)
+            {
+                set.replace_by(cx, stand_in, index);
             }
+        }
+        if self.kind == UpdateKind::Adjustment {
+            set.drain(cx, |index| !self.successors.contains_key(&index));
         }
         for index in
             (0..set.replicas().len()).filter(|index| self.fates.get(index).is_none_or(|it| *it == Fate::Replaced))
         {
             set.stop_for_good(cx, index, if set[index].is_slot() { Stop::Release } else { Stop::Removal });
         }
+    }
+
+    /// Returns a removed replica that can serve while another one restarts. One with volumes would take writes that are then lost.
+    fn stand_in(&self, set: &ReplicaSet, restarting: usize) -> Option<usize> {
+        (0..set.replicas().len()).filter(|index| !self.successors.contains_key(index)).find(|&index| {
+            set[index].component() == set[restarting].component()
+                && !set[restarting].has_volumes()
+                && set[index].run().is_some_and(|run| run.status == Status::Running)
+        })
     }
 
     /// Returns `None` for a slot of a job that is discarded.
@@ -218,8 +229,12 @@ impl Rollout {
             set.intent().protocol(old.component(), &port.name) == new.intent().protocol(old.component(), &port.name)
         });
         let same_place = self.may_stay(set, replacement);
-        let is_same =
-            old.workload() == replacement.workload() && has_protocols && has_images && same_place && !learns_names;
+        let is_same = old.workload() == replacement.workload()
+            && has_protocols
+            && has_images
+            && same_place
+            && !learns_names
+            && !changes_address(old, set.intent(), new.intent());
         // A submission gives a failed replica another try, and the others may need an ended service again.
         let tries_again = self.kind.is_submission() && old.failure().is_some();
         let has_files = same_place
@@ -229,7 +244,7 @@ impl Rollout {
             Fate::Replaced
         } else if is_same && !tries_again && !has_ended {
             Fate::Unchanged
-        } else if set.may_have_volumes(before) || has_files {
+        } else if set.may_have_volumes(before) || has_files || keeps_containers(set, before, new.intent()) {
             Fate::ChangedInPlace
         } else {
             Fate::Replaced
@@ -256,32 +271,6 @@ impl Rollout {
         let claims = (0..self.new.replicas().len()).filter(may_claim).map(claim).collect();
         set.adopt(cx, self.new, &self.successors, &self.fates, self.kind.is_submission());
         claims
-    }
-}
-
-/// Gives the first replica of each workload in a changed intent the name under which it runs, if it differs in nothing else.
-fn keep_names(set: &ReplicaSet, new: &mut ReplicaSet, kind: UpdateKind) {
-    for component in &new.intent().workloads.clone() {
-        let name = &component.workload.name;
-        let is_first = |replica: &Replica| replica.component() == *name && !replica.is_slot();
-        let (Some(before), Some(old), Some(first)) = (
-            set.intent().component(name),
-            set.replicas().iter().find(|replica| is_first(replica)),
-            new.replicas().iter().position(is_first),
-        ) else {
-            continue;
-        };
-        // The replicas of a workload with all ports reach each other by their names.
-        let may_keep = !component.workload.all_ports
-            && (!kind.is_submission() || before.replica_name(1) == component.replica_name(1));
-        let renamed = Workload { name: old.workload().name.clone(), ..new[first].workload().clone() };
-        // Its provider finds its volumes by that name.
-        if old.own_data().is_some()
-            || set.replicas().iter().position(is_first).is_some_and(|index| set.may_save_files(index, new.intent()))
-            || may_keep && (old.on().is_some() || old.exit().is_some()) && renamed == *old.workload()
-        {
-            new[first].assign(renamed);
-        }
     }
 }
 

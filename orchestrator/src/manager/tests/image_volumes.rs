@@ -37,11 +37,52 @@ fn scaling_up_finds_the_volume_of_a_removed_replica_under_its_name() {
 
 #[test]
 fn a_replica_that_gets_another_host_name_keeps_its_volume() {
-    let mut intent = service();
-    intent.workloads[0].workload.all_ports = true;
-    let mut harness = with_volume(intent);
+    let mut harness = with_volume(open_service());
     assert_eq!(keeps(&scale(&mut harness, 2)), [Keep::Wanted]);
     assert_eq!(requests_in(&confirm(&mut harness, 1)), ["deploy 1 db contract 5"]);
+}
+
+fn open_service() -> Intent {
+    let mut intent = service();
+    intent.workloads[0].workload.all_ports = true;
+    intent
+}
+
+#[test]
+fn first_replica_keeps_its_containers_and_a_removed_one_serves_while_it_restarts() {
+    let mut harness = running(open_service());
+    let out = scale(&mut harness, 2);
+    assert_eq!(requests_in(&out), ["undeploy 1 db contract 5", "look up 2", "respond 2"]);
+    assert_eq!(keeps(&out), [Keep::Wanted]);
+    assert_eq!(requests_in(&confirm(&mut harness, 1)), ["deploy 1 db contract 5"]);
+    place(&mut harness, 2, 6);
+    status(&mut harness, 1, Status::Running);
+    status(&mut harness, 2, Status::Running);
+
+    assert_eq!(requests_in(&update(&mut harness, open_service())), ["undeploy 1 db contract 5", "respond 2"]);
+    assert_eq!(requests_in(&confirm(&mut harness, 1)), ["deploy 1 db contract 5"]);
+    assert_eq!(requests_in(&status(&mut harness, 1, Status::Running)), ["undeploy 2 db-2 contract 6"]);
+}
+
+#[test]
+fn containers_stay_when_their_ports_open_although_the_node_restarts_meanwhile() {
+    let mut harness = running(service());
+    assert_eq!(requests_in(&update(&mut harness, open_service())), ["undeploy 1 db contract 5", "respond 2"]);
+    harness.restart();
+    assert_eq!(keeps(&sell(&mut harness, 1, 5)), [Keep::Wanted]);
+    assert_eq!(requests_in(&confirm(&mut harness, 1)), ["deploy 1 db contract 5"]);
+}
+
+#[test]
+fn replica_under_an_earlier_name_has_an_address_that_leads_only_to_itself() {
+    let mut harness = with_volume(open_service());
+    scale(&mut harness, 2);
+    let address = |reader, name: &str| {
+        let services = harness.manager.services(RequestId(reader)).unwrap().services;
+        services.into_iter().find(|it| it.name == name).unwrap().all_ports.unwrap().address
+    };
+    assert_eq!(address(1, "db"), address(2, "db-1"));
+    assert_ne!(address(1, "db"), address(2, "db"));
 }
 
 #[test]
