@@ -41,6 +41,13 @@ pub(crate) fn read<'a>(service: &Field<'a>) -> Vec<Published<'a>> {
             }
         }
     }
+    for field in service.list("expose") {
+        let Some(numbers) = field.text().and_then(|text| text.strip_suffix("/udp")) else { continue };
+        let is_published = |number| ports.iter().any(|port| (port.target, port.protocol) == (number, Protocol::Udp));
+        if range(numbers).is_some_and(|mut numbers| !numbers.all(is_published)) {
+            field.note(format!("other services can only reach published UDP ports: add '{numbers}/udp' to `ports`"));
+        }
+    }
     ports
 }
 

@@ -211,3 +211,8 @@ fn service_wants_sudo_unless_it_forbids_new_privileges() {
     let options = ["", "no-new-privileges=false", "no-new-privileges", "'no-new-privileges:true'"];
     assert_eq!(options.map(wants), [true, true, false, false]);
 }
+
+#[test]
+fn udp_port_that_is_only_exposed_gets_a_note() {
+    web("expose: [9000/udp]").runs().has_note("add '9000/udp' to `ports`");
+}
