@@ -40,7 +40,8 @@ impl GovernanceState {
         if self.lists.get(&content.domain.key).is_some_and(|known| content.number < *known) {
             return Err(Refusal::new(
                 Code::Expired,
-                "the proposal or vote is out of date, because its domain has since changed which nodes may sign for it",
+                "this node can't propose or vote yet, because its copy of your domain's list of authorised signers is \
+                 out of date: check that it can reach your other supernodes, and try again",
             ));
         }
         Ok(())
