@@ -73,8 +73,7 @@ async fn address_and_first_replica_stay_while_a_workload_is_scaled() {
     let three = while_visiting(&url, lab.consumer.json(&["scale", "page", "3", "--wait"])).await.unwrap();
     assert_eq!((address(&three), &three["workloads"][0]["contract"]), (url.clone(), &first["contract"]));
     assert_eq!(visited(&url).await.len(), 3);
-    let numbered = lab.consumer.expect(&["logs", "page", "--workload", "web-1"]).await.unwrap_err();
-    assert!(format!("{numbered:#}").contains("has kept its name: use 'web'"), "{numbered:#}");
+    lab.consumer.expect(&["logs", "page", "--workload", "web-1"]).await.unwrap();
     for replica in rows(&three["workloads"]) {
         let own = visited(text(&replica["endpoints"][0], "url")).await;
         assert_eq!(own, BTreeSet::from([text(replica, "node").to_owned()]));

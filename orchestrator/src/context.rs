@@ -44,6 +44,7 @@ impl TimerKey for Timer {
             TimerKind::Proposal => "end of the wait for providers to agree to a change",
             TimerKind::Schedules => "next run of a schedule",
             TimerKind::Drained => "stop of removed replicas",
+            TimerKind::Postponed => "postponed restart of a replica",
             TimerKind::Accounts => "next request for an account",
             TimerKind::Job => "next check of a job",
             TimerKind::Slots => "check of a job's waiting task slots",
@@ -79,6 +80,8 @@ pub(crate) enum TimerKind {
     Slots,
     /// The replicas that scaling has removed have had time for their last requests.
     Drained,
+    /// A replica that has to restart has waited long enough for its new siblings.
+    Postponed,
     /// A provider may have taken too long to start a replica.
     Starts,
 }

@@ -435,6 +435,7 @@ impl kernel::Manager for Manager {
                 TimerKind::Starts => self.with(cx, intent, IntentState::check_starts),
                 TimerKind::Schedules => self.follow_schedules(cx, intent),
                 TimerKind::Drained => self.with(cx, intent, |state, cx| state.set.stop_removed(cx)),
+                TimerKind::Postponed => self.with(cx, intent, |state, cx| state.set.restart_overdue(cx)),
                 TimerKind::Accounts => {
                     self.with(cx, intent, |state, cx| state.accounts.request_accounts(cx, &state.set))
                 }

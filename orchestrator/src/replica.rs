@@ -28,6 +28,7 @@ mod pinned;
 pub(crate) mod placer;
 mod placing;
 pub(crate) mod ports;
+mod postponed;
 mod preemption;
 pub(crate) mod relocation;
 mod replaced;

@@ -387,7 +387,8 @@ pub(crate) async fn restart(
 async fn restart_alone(state: &State, id: IntentId, workload: String, service: String) -> Result<bool, Problem> {
     let find = move |managers: &Managers, _| {
         let replicas = managers.orchestrator.workloads(&id).into_iter();
-        let named = replicas.filter(|it| it.name == workload || it.component == workload);
+        let first = managers.orchestrator.log_of(&id, Some(&workload)).map(|log| log.replica);
+        let named = replicas.filter(|it| first == Some(&it.name) || it.component == workload);
         let targets = named.filter(|it| placement(managers, &id, it).is_some()).map(|replica| {
             let name = current_name(&replica.name, &replica.component);
             target(managers, &id, Some(name), Some(service.clone())).map_err(|_| services::stopped(&service))

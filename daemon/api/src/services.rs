@@ -10,17 +10,6 @@ pub(crate) fn find(managers: &Managers, id: &IntentId, name: &str) -> Result<Ser
     let unchanged = ServicePlace { workload: name.to_owned(), container: None };
     let Some(intent) = managers.orchestrator.definition(id) else { return Ok(unchanged) };
     if let Some(place) = intent.find_service(name) {
-        let replicas = managers.orchestrator.workloads(id);
-        let has_replica = |name: &str| replicas.iter().any(|it| it.name == name);
-        let is_unnumbered = |it: &Component| it.replica_name(1) == place.workload && has_replica(&it.workload.name);
-        if !has_replica(&place.workload)
-            && intent.workloads.iter().any(is_unnumbered)
-            && let Some((service, _)) = name.rsplit_once('-')
-        {
-            let text =
-                format!("there is no replica '{name}', because the first one has kept its name: use '{service}'");
-            return Err(Refusal::new(Code::NotFound, text));
-        }
         return Ok(place);
     }
     if !is_compose(managers, id)

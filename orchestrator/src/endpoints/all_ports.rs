@@ -53,14 +53,9 @@ pub(super) fn open_all_ports(set: &ReplicaSet, services: &mut Vec<ServiceView>) 
 /// Gives the replicas that run under an earlier name the address of their present one. A provider takes a pod's own address from
 /// the entry with the name under which the pod runs. `reader` is the replica that gets this list.
 pub(super) fn add_kept_names(set: &ReplicaSet, reader: Option<&Replica>, services: &mut Vec<ServiceView>) {
-    for replica in set.replicas() {
-        let Some(component) = set.intent().component(replica.component()).filter(|it| it.workload.all_ports) else {
-            continue;
-        };
-        let (kept, name) = (&replica.workload().name, component.replica_name(replica.number()));
-        if *kept == name {
-            continue;
-        }
+    for (index, replica) in set.replicas().iter().enumerate() {
+        let kept = &replica.workload().name;
+        let Some(name) = set.address_name(index).filter(|name| name != kept) else { continue };
         let is_reader = reader.is_some_and(|it| it.origin() == replica.origin());
         let Some(present) = services.iter_mut().find(|it| it.name == name) else { continue };
         let Some(own) = present.all_ports.clone() else { continue };
@@ -70,8 +65,10 @@ pub(super) fn add_kept_names(set: &ReplicaSet, reader: Option<&Replica>, service
         }
         match services.iter_mut().find(|it| it.name == *kept) {
             None => services.push(ServiceView { all_ports: Some(own), ..ServiceView::new(kept.clone(), Vec::new()) }),
-            // For all other pods, this name leads to any replica.
-            Some(ServiceView { all_ports: Some(shared), .. }) if is_reader && *kept == component.workload.name => {
+            // All other pods keep the usual address of this name.
+            Some(ServiceView { all_ports: Some(shared), .. })
+                if is_reader && (kept == replica.component() || name == replica.component()) =>
+            {
                 shared.address = own.address;
             }
             Some(_) => {}

@@ -110,9 +110,7 @@ impl IntentState {
 
     /// Returns the first log of any replica, or the first one of the named workload or replica.
     pub(crate) fn log_of(&self, workload: Option<&str>) -> Option<Log<'_>> {
-        let named = |replica: &&Replica| {
-            workload.is_none_or(|name| replica.workload().name == name || replica.component() == name)
-        };
+        let named = |replica: &&Replica| workload.is_none_or(|name| replica.is_named(name));
         self.set.replicas().iter().filter(named).find_map(|replica| {
             let place = match replica.exit() {
                 Some(exit) => LogPlace::Kept(&exit.lines),
@@ -124,7 +122,7 @@ impl IntentState {
 
     /// Says why the named workload or replica, or else any, has no place although it should run.
     pub(crate) fn wait_of(&self, workload: Option<&str>) -> Option<String> {
-        let is_named = |it: &Replica| workload.is_none_or(|name| it.workload().name == name || it.component() == name);
+        let is_named = |it: &Replica| workload.is_none_or(|name| it.is_named(name));
         let unplaced = self.set.shown().filter(|(_, it)| is_named(it) && it.on().is_none() && it.exit().is_none());
         unplaced
             .filter(|_| self.set.is_live())

@@ -24,7 +24,8 @@ impl Replica {
     pub(super) fn container_files(&self) -> Option<&ReplicaData> {
         let keeps_files = self.policy.data.keeps_files() && self.provider != Provider::Outdated && !self.is_slot();
         let was_deployed =
-            matches!(self.state, State::Deployed { .. } | State::Restarting { .. } | State::Reclaiming { .. });
+            matches!(self.state, State::Deployed { .. } | State::Restarting { .. } | State::Reclaiming { .. })
+                || self.is_changing;
         self.data.as_ref().filter(|data| {
             keeps_files
                 && data.volumes == Volumes::None

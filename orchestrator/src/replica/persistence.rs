@@ -76,7 +76,7 @@ impl ReplicaSet {
                 attempt: replica.attempt,
                 failures: replica.failures,
                 on: left.map(|left| left.place.on).or_else(|| replica.on()),
-                is_unstarted: replica.awaits_others || replica.is_changing,
+                is_unstarted: replica.awaits_others || replica.is_changing || replica.course.postponed.is_some(),
                 last_ports: replica.last_ports.clone(),
                 data: left.map_or(replica.data, |left| left.data),
                 working_since: replica.slot.as_ref().and_then(Slot::stored_since),

@@ -168,6 +168,7 @@ impl ReplicaSet {
             }
             self.take_ports_late(cx, index);
             self.stop_replaced(cx, |replaced| replaced.by == index);
+            self.restart_relieved(cx);
         }
     }
 

@@ -64,12 +64,10 @@ impl Placer {
         name: Option<&str>,
     ) -> Result<(), Refusal> {
         let runs = |replica: &Replica| matches!(&replica.state, State::Deployed { run, .. } if !run.status.is_final());
-        let is_named =
-            |replica: &Replica| name.is_none_or(|name| replica.workload.name == name || replica.component == name);
         let is_meant = |index: &usize| {
             let replica = &set[*index];
             (runs(replica) || name.is_some() && replica.policy.data.resumes && replica.exit.is_some())
-                && is_named(replica)
+                && name.is_none_or(|name| replica.is_named(name))
                 && !replica.is_service()
         };
         let meant: Vec<_> = (0..set.replicas.len()).filter(is_meant).collect();

@@ -268,6 +268,15 @@ pub(crate) struct Course {
     pub(super) stop_order: Option<StopOrder>,
     /// The burstable containers that its provider was last told.
     pub(super) burstable: ContainerSet,
+    pub(super) postponed: Option<Box<Postponed>>,
+}
+
+/// A change for which a replica has yet to restart.
+#[derive(Debug)]
+pub(super) struct Postponed {
+    pub(super) workload: Workload,
+    /// The name whose address the replica has until then.
+    pub(super) address_name: Option<String>,
 }
 
 /// A cause that keeps a replica from running.
@@ -518,6 +527,13 @@ impl Replica {
         if let State::Deployed { run, .. } = &mut self.state {
             run.warnings = warnings;
         }
+    }
+
+    /// Returns whether a user means it by this name. One of several answers to its number, whichever name it has kept.
+    pub(crate) fn is_named(&self, name: &str) -> bool {
+        self.workload.name == name
+            || self.component == name
+            || self.has_siblings && name == format!("{}-{}", self.component, self.number)
     }
 
     /// Chooses the workload for its next deployment.

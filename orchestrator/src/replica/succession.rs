@@ -26,6 +26,8 @@ pub(crate) enum Fate {
     Unchanged,
     /// It gets its new version under the same contract.
     ChangedInPlace,
+    /// The same, but only once a sibling can serve in its place.
+    Postponed,
     Replaced,
 }
 
@@ -100,13 +102,20 @@ impl ReplicaSet {
             replica.is_trial = self.has_run && !replica.is_slot();
             replica.renews_images = renews_images;
         }
+        for (&before, &index) in successors {
+            if fates.get(&before) == Some(&Fate::Postponed) {
+                self.postpone(cx, before, new[index].workload.clone());
+            } else {
+                self[before].course.postponed = None;
+            }
+        }
         let mut in_place = Vec::new();
         let mut moved = Vec::new();
         for (before, mut replica) in std::mem::take(&mut self.replicas).into_iter().enumerate() {
             let Some((&index, fate)) = successors.get(&before).zip(fates.get(&before)) else { continue };
             let next = &mut new.replicas[index];
             match fate {
-                Fate::Unchanged => {}
+                Fate::Unchanged | Fate::Postponed => {}
                 Fate::ChangedInPlace => {
                     in_place.push((index, next.workload.clone()));
                     replica.renews_images |= renews_images;
@@ -138,6 +147,7 @@ impl ReplicaSet {
         in_place.into_iter().for_each(|(index, workload)| self.change_in_place(cx, index, workload));
         self.intent = new.intent;
         self.stopped = new.stopped;
+        self.restart_relieved(cx);
         self.apply_rules(cx);
         self.steps = Steps::default();
         self.events.add(cx.now, None, crate::view::Change::Changed);

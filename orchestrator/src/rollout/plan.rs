@@ -14,7 +14,7 @@ use super::{
     parting::{Parting, Versions, has_newer_image},
     proposal::Proposal,
     regrouping::gather,
-    renaming::{changes_address, keep_names, keeps_containers},
+    renaming::{keep_names, keeps_containers},
     revision::{Revision, UpdateKind},
 };
 use crate::{
@@ -176,7 +176,7 @@ impl Rollout {
         self.deleted_idle.iter().for_each(|place| set.delete_idle(*place));
         set.prepare_update(cx, &self.successors);
         for (&before, &index) in &self.successors {
-            let Some(fate) = self.fate(set, before, &self.new[index]) else { continue };
+            let Some(fate) = self.fate(set, before, index) else { continue };
             self.fates.insert(before, fate);
             if fate == Fate::Replaced {
                 set.replace_by(cx, before, index);
@@ -201,22 +201,23 @@ impl Rollout {
         (0..set.replicas().len()).filter(|index| !self.successors.contains_key(index)).find(|&index| {
             set[index].component() == set[restarting].component()
                 && !set[restarting].has_volumes()
-                && set[index].run().is_some_and(|run| run.status == Status::Running)
+                && is_running(&set[index])
         })
     }
 
     /// Returns `None` for a slot of a job that is discarded.
-    fn fate(&self, set: &ReplicaSet, before: usize, replacement: &Replica) -> Option<Fate> {
-        let old = &set[before];
+    fn fate(&self, set: &ReplicaSet, before: usize, index: usize) -> Option<Fate> {
+        let (old, replacement) = (&set[before], &self.new[index]);
         let new = &self.new;
         if old.is_slot() || replacement.is_slot() {
             return self.keeps_job.then_some(Fate::Unchanged);
         }
         // A workload that had no names to follow doesn't learn the first ones.
         let follows = |intent: &Intent, workload: &str| intent.has_names() || !intent.networks_of(workload).is_empty();
-        // The providers of its containers may lack an ability that they need now.
+        // The providers of its containers may lack an ability that they need now. Those that keep containers have all.
         let had = set.intent().port_words();
-        let needs_more = new.intent().port_words().iter().any(|word| !had.contains(word));
+        let needs_more =
+            new.intent().port_words().iter().any(|word| !had.contains(word)) && !old.has_lasting_containers();
         // Scaling gives only a single workload its first name, its own, which is not worth a restart.
         let needs_names = self.kind.is_submission();
         let is_container = matches!(old.workload().image, message::Image::Oci(_) | message::Image::Pod(_));
@@ -228,13 +229,15 @@ impl Rollout {
         let has_protocols = old.workload().ports.iter().all(|port| {
             set.intent().protocol(old.component(), &port.name) == new.intent().protocol(old.component(), &port.name)
         });
+        // Its programs may have announced its address to others.
+        let has_address = set.address_name(before) == new.address_name(index);
         let same_place = self.may_stay(set, replacement);
         let is_same = old.workload() == replacement.workload()
             && has_protocols
             && has_images
             && same_place
             && !learns_names
-            && !changes_address(old, set.intent(), new.intent());
+            && has_address;
         // A submission gives a failed replica another try, and the others may need an ended service again.
         let tries_again = self.kind.is_submission() && old.failure().is_some();
         let has_files = same_place
@@ -244,7 +247,10 @@ impl Rollout {
             Fate::Replaced
         } else if is_same && !tries_again && !has_ended {
             Fate::Unchanged
-        } else if set.may_have_volumes(before) || has_files || keeps_containers(set, before, new.intent()) {
+        } else if keeps_containers(set, before, new.intent()) {
+            let has_siblings = new.intent().component(old.component()).is_some_and(|it| it.replicas > 1);
+            if has_siblings && is_running(old) { Fate::Postponed } else { Fate::ChangedInPlace }
+        } else if set.may_have_volumes(before) || has_files {
             Fate::ChangedInPlace
         } else {
             Fate::Replaced
@@ -272,6 +278,10 @@ impl Rollout {
         set.adopt(cx, self.new, &self.successors, &self.fates, self.kind.is_submission());
         claims
     }
+}
+
+fn is_running(replica: &Replica) -> bool {
+    replica.run().is_some_and(|run| run.status == Status::Running)
 }
 
 /// Returns the replicas of a changed intent that take the places of the present ones, by index.

@@ -51,17 +51,6 @@ pub(super) fn keeps_containers(set: &ReplicaSet, index: usize, next: &Intent) ->
         && !set.intent().place.moves(&next.place, !replica.workload().resources.gpu.is_zero())
 }
 
-/// Returns whether a replica gets another address. Its programs may have announced the old one, so they must restart.
-pub(super) fn changes_address(replica: &Replica, before: &Intent, after: &Intent) -> bool {
-    let name = |intent: &Intent| {
-        intent
-            .component(replica.component())
-            .filter(|it| it.workload.all_ports)
-            .map(|it| it.replica_name(replica.number()))
-    };
-    name(before) != name(after)
-}
-
 fn without_network(component: &Component) -> intent::Workload {
     let mut workload = intent::Workload { all_ports: false, ..component.workload.comparable() };
     if let Image::Pod(pod) = &mut workload.image {

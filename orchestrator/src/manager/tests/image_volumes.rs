@@ -49,19 +49,47 @@ fn open_service() -> Intent {
 }
 
 #[test]
-fn first_replica_keeps_its_containers_and_a_removed_one_serves_while_it_restarts() {
+fn first_replica_keeps_its_containers_and_another_one_serves_while_it_restarts() {
     let mut harness = running(open_service());
-    let out = scale(&mut harness, 2);
-    assert_eq!(requests_in(&out), ["undeploy 1 db contract 5", "look up 2", "respond 2"]);
-    assert_eq!(keeps(&out), [Keep::Wanted]);
-    assert_eq!(requests_in(&confirm(&mut harness, 1)), ["deploy 1 db contract 5"]);
+    assert_eq!(requests_in(&scale(&mut harness, 2)), ["look up 2", "respond 2"]);
     place(&mut harness, 2, 6);
+    assert_eq!(keeps(&status(&mut harness, 2, Status::Running)), [Keep::Wanted]);
+    assert_eq!(requests_in(&confirm(&mut harness, 1)), ["deploy 1 db contract 5"]);
     status(&mut harness, 1, Status::Running);
-    status(&mut harness, 2, Status::Running);
 
     assert_eq!(requests_in(&update(&mut harness, open_service())), ["undeploy 1 db contract 5", "respond 2"]);
     assert_eq!(requests_in(&confirm(&mut harness, 1)), ["deploy 1 db contract 5"]);
     assert_eq!(requests_in(&status(&mut harness, 1, Status::Running)), ["undeploy 2 db-2 contract 6"]);
+}
+
+#[test]
+fn scaling_that_is_undone_before_a_sibling_runs_restarts_nothing() {
+    let mut harness = running(open_service());
+    for replicas in [2, 3, 1] {
+        assert_eq!(keeps(&scale(&mut harness, replicas)), []);
+    }
+}
+
+#[test]
+fn first_replica_does_not_wait_for_ever_for_an_unready_sibling() {
+    let mut harness = running(open_service());
+    scale(&mut harness, 2);
+    place(&mut harness, 2, 6);
+    assert!((0..5).any(|_| requests_in(&harness.wake()) == ["undeploy 1 db contract 5"]));
+}
+
+#[test]
+fn replica_that_waits_for_a_dependency_keeps_its_containers_through_another_change() {
+    let mut harness = running(service());
+    let mut next = open_service();
+    let mut setup = next.workloads[0].clone();
+    setup.workload.name = "setup".to_owned();
+    next.workloads.push(setup);
+    next.workloads[0].after.insert("setup".into(), crate::intent::Condition::Ready);
+    update(&mut harness, next);
+    assert_eq!(requests_in(&confirm(&mut harness, 1)), [""; 0]);
+    assert_eq!(keeps(&update(&mut harness, service())), [Keep::Wanted]);
+    assert_eq!(requests_in(&confirm(&mut harness, 1)), ["deploy 1 db contract 5"]);
 }
 
 #[test]
