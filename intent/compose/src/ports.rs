@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, ops::RangeInclusive};
 use intent::Protocol;
 use rear_proto::limits::MAX_PORTS;
 
-use crate::field::Field;
+use crate::{field::Field, tree::Value};
 
 /// A port of a service that the user's machine leads to.
 pub(crate) struct Published<'a> {
@@ -41,8 +41,10 @@ pub(crate) fn read<'a>(service: &Field<'a>) -> Vec<Published<'a>> {
             }
         }
     }
-    for field in service.list("expose") {
-        let Some(numbers) = field.text().and_then(|text| text.strip_suffix("/udp")) else { continue };
+    // A malformed `expose` is no reason to refuse the file.
+    for field in service.get("expose").filter(Field::is_list).iter().flat_map(Field::items) {
+        let Value::Text(entry) = &field.item.value else { continue };
+        let Some(numbers) = entry.text.strip_suffix("/udp") else { continue };
         let is_published = |number| ports.iter().any(|port| (port.target, port.protocol) == (number, Protocol::Udp));
         if range(numbers).is_some_and(|mut numbers| !numbers.all(is_published)) {
             field.note(format!("other services can only reach published UDP ports: add '{numbers}/udp' to `ports`"));

@@ -215,4 +215,5 @@ fn service_wants_sudo_unless_it_forbids_new_privileges() {
 #[test]
 fn udp_port_that_is_only_exposed_gets_a_note() {
     web("expose: [9000/udp]").runs().has_note("add '9000/udp' to `ports`");
+    web("expose: 9000").runs();
 }
