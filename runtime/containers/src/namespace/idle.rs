@@ -33,7 +33,6 @@ fn renew(seconds: u32) -> io::Result<()> {
 }
 
 #[cfg(test)]
-#[cfg(target_os = "linux")]
 mod tests {
     use std::env;
     use std::io::{Read as _, Write as _};
@@ -73,8 +72,9 @@ mod tests {
         let mut pairs = [(); 2].map(|()| (TcpStream::connect(name).unwrap(), listener.accept().unwrap().0));
         pairs[1].0.shutdown(Shutdown::Write).unwrap();
         assert_eq!(pairs[1].1.read(&mut [0]).unwrap(), 0);
-        // A delayed acknowledgement would create a new entry.
-        rustix::net::sockopt::set_tcp_quickack(&pairs[1].1, true).unwrap();
+        // This acknowledges the close at once. A delayed acknowledgement would create a new entry.
+        pairs[1].1.write_all(b"!").unwrap();
+        pairs[1].0.read_exact(&mut [0]).unwrap();
         let tracked =
             || pairs.iter().filter(|(_, server)| original_destination(server).is_ok_and(|to| to.port() == 80)).count();
         renew(RENEWED_SECONDS).unwrap();
