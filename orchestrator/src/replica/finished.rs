@@ -282,6 +282,7 @@ impl Placer {
             set.reason = Some(why.into());
         }
         set.stop_replaced(cx, |replaced| replaced.by == index);
+        set.end_postponement(cx, index);
         self.end_services(cx, set);
         set.note_running(cx);
     }

@@ -5,12 +5,12 @@ use rear_proto::workload::{Status, Workload};
 
 use super::{
     set::ReplicaSet,
-    state::{Postponed, Run},
+    state::{Postponed, Replica, Run},
 };
 use crate::context::{Context, TimerKind};
 
-/// The longest wait for a sibling that has started. It may not become ready until the replica has restarted.
-const PATIENCE: Span = Span::secs(60);
+/// The interval between two checks for siblings that have started without becoming ready.
+const PATIENCE: Span = Span::secs(150);
 
 impl ReplicaSet {
     /// Returns the name whose address a replica has, if it has all ports.
@@ -27,38 +27,54 @@ impl ReplicaSet {
 
     /// Lets a replica run on as it is. Call this before the intent changes.
     pub(super) fn postpone(&mut self, cx: &mut Context<'_>, index: usize, workload: Workload) {
-        self[index].course.postponed = Some(Box::new(Postponed { workload, address_name: self.address_name(index) }));
+        self[index].course.postponed =
+            Some(Box::new(Postponed { workload, address_name: self.address_name(index), has_seen_sibling: false }));
         cx.set_timer(TimerKind::Postponed, cx.now + PATIENCE);
     }
 
     /// Restarts the replicas that have a sibling to serve in their place.
     pub(super) fn restart_relieved(&mut self, cx: &mut Context<'_>) {
-        self.restart_postponed(cx, |run| run.status == Status::Running);
-    }
-
-    /// Restarts the replicas whose siblings have started without becoming ready.
-    pub(crate) fn restart_overdue(&mut self, cx: &mut Context<'_>) {
-        self.restart_postponed(cx, |_| true);
-        if self.is_live() && self.replicas.iter().any(|it| it.course.postponed.is_some()) {
-            cx.set_timer(TimerKind::Postponed, cx.now + PATIENCE);
-        }
-    }
-
-    fn restart_postponed(&mut self, cx: &mut Context<'_>, is_enough: fn(&Run) -> bool) {
-        for index in 0..self.replicas.len() {
-            let own = &self[index];
-            let mut siblings =
-                self.replicas.iter().filter(|it| it.component == own.component && it.number != own.number);
-            let is_due =
-                own.course.postponed.is_some() && self.is_live() && siblings.any(|it| it.run().is_some_and(is_enough));
-            let has_ended = own.exit.is_some() || own.run().is_some_and(|run| run.status.is_final());
-            let Some(postponed) = self[index].course.postponed.take_if(|_| is_due || has_ended) else { continue };
-            if has_ended {
-                self[index].workload = postponed.workload;
-            } else {
-                self.change_in_place(cx, index, postponed.workload);
+        for index in self.postponed() {
+            if self.runs_of_siblings(index).any(|run| run.status == Status::Running) {
+                self.end_postponement(cx, index);
             }
-            cx.mark_changed();
         }
+    }
+
+    /// Restarts the replicas whose siblings have been unready since the last check. These may be waiting for that restart.
+    pub(crate) fn restart_overdue(&mut self, cx: &mut Context<'_>) {
+        for index in self.postponed() {
+            let has_sibling = self.runs_of_siblings(index).next().is_some();
+            let Some(postponed) = &mut self[index].course.postponed else { continue };
+            if std::mem::replace(&mut postponed.has_seen_sibling, has_sibling) && has_sibling {
+                self.end_postponement(cx, index);
+            } else {
+                cx.set_timer(TimerKind::Postponed, cx.now + PATIENCE);
+            }
+        }
+    }
+
+    /// Applies a replica's postponed change, if it has one. A replica that has ended doesn't run again for it.
+    pub(super) fn end_postponement(&mut self, cx: &mut Context<'_>, index: usize) {
+        let replica = &mut self[index];
+        let Some(postponed) = replica.course.postponed.take() else { return };
+        if replica.exit.is_some() || replica.run().is_some_and(|run| run.status.is_final()) {
+            replica.workload = postponed.workload;
+        } else {
+            self.change_in_place(cx, index, postponed.workload);
+        }
+        cx.mark_changed();
+    }
+
+    fn postponed(&self) -> Vec<usize> {
+        (0..self.replicas.len()).filter(|index| self[*index].course.postponed.is_some() && self.is_live()).collect()
+    }
+
+    fn runs_of_siblings(&self, index: usize) -> impl Iterator<Item = &Run> {
+        let own = &self[index];
+        self.replicas
+            .iter()
+            .filter(|it| it.component == own.component && it.number != own.number)
+            .filter_map(Replica::run)
     }
 }

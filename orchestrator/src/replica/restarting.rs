@@ -88,6 +88,7 @@ impl Placer {
             set[index].renews_images = true;
             set[index].failures.count = 0;
             cx.is_dirty = true;
+            set.end_postponement(cx, index);
             if set[index].exit.is_some() { self.run_again(cx, set, index) } else { set.redeploy(cx, index) }
         }
         Ok(())

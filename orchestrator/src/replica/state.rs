@@ -277,6 +277,8 @@ pub(super) struct Postponed {
     pub(super) workload: Workload,
     /// The name whose address the replica has until then.
     pub(super) address_name: Option<String>,
+    /// Whether a sibling had been deployed at the last check.
+    pub(super) has_seen_sibling: bool,
 }
 
 /// A cause that keeps a replica from running.

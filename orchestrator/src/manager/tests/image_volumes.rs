@@ -74,8 +74,11 @@ fn scaling_that_is_undone_before_a_sibling_runs_restarts_nothing() {
 fn first_replica_does_not_wait_for_ever_for_an_unready_sibling() {
     let mut harness = running(open_service());
     scale(&mut harness, 2);
+    harness.now = harness.now + Span::secs(149);
     place(&mut harness, 2, 6);
-    assert!((0..5).any(|_| requests_in(&harness.wake()) == ["undeploy 1 db contract 5"]));
+    let started = harness.now;
+    assert!((0..9).any(|_| requests_in(&harness.wake()) == ["undeploy 1 db contract 5"]));
+    assert!(harness.now.since(started) > Span::secs(120), "the sibling's time counts from its own start");
 }
 
 #[test]
