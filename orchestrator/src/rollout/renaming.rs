@@ -24,8 +24,8 @@ pub(super) fn keep_names(set: &ReplicaSet, new: &mut ReplicaSet, kind: UpdateKin
             continue;
         };
         // The replicas of a workload with all ports reach each other by their names.
-        let may_keep = !component.workload.all_ports
-            && (!kind.is_submission() || before.replica_name(1) == component.replica_name(1));
+        let may_keep = before.replica_name(1) == component.replica_name(1)
+            || !component.workload.all_ports && !kind.is_submission();
         let renamed = Workload { name: old.workload().name.clone(), ..new[first].workload().clone() };
         // Its provider finds its volumes and containers by that name.
         if old.own_data().is_some()

@@ -96,6 +96,18 @@ fn replica_that_waits_for_a_dependency_keeps_its_containers_through_another_chan
 }
 
 #[test]
+fn replica_that_has_finished_under_an_earlier_name_does_not_run_again() {
+    let mut intent = open_service();
+    intent.workloads[0].workload.restart = rear_proto::workload::Restart::OnFailure;
+    let mut harness = running(intent);
+    scale(&mut harness, 2);
+    place(&mut harness, 2, 6);
+    finish(&mut harness, 1, Status::Succeeded);
+    release(&mut harness, 1);
+    assert_eq!(requests_in(&scale(&mut harness, 3)), ["look up 3", "respond 2"]);
+}
+
+#[test]
 fn containers_stay_when_their_ports_open_although_the_node_restarts_meanwhile() {
     let mut harness = running(service());
     assert_eq!(requests_in(&update(&mut harness, open_service())), ["undeploy 1 db contract 5", "respond 2"]);
