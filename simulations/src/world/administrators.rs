@@ -67,7 +67,7 @@ impl World {
         for node in 0..self.count() {
             let kept = self.managers(node).into_iter().flat_map(|managers| managers.rear.kept());
             let stays = |it: &&rear::Allocation| {
-                matches!(it.role, rear::Role::Found { .. }) || it.kept.is_some_and(|kept| kept.is_overdue())
+                it.kept.is_some_and(|kept| kept.expiry == rear::Expiry::Never || kept.is_overdue())
             };
             for id in kept.filter(stays).map(|it| it.id).collect::<Vec<_>>() {
                 self.command(node, Command::ReleaseWithData(id.0), None);
