@@ -22,8 +22,8 @@ impl World {
         if self.node(node).agent.is_none() {
             return;
         }
-        if let Some((_, held)) = &mut self.node_mut(node).sleep {
-            return held.push(event);
+        if let Some(sleep) = &mut self.node_mut(node).sleep {
+            return sleep.held.push(event);
         }
         self.note(|world| format!("  {} ◄ {}", world.name(node), abridged(&event)));
         self.notify_observers(&WorldEvent::Coming { node, event: &event });

@@ -6,7 +6,9 @@ use rear::offer::Offer;
 use rear_proto::Money;
 use vfabric::messages::RuntimeEvent;
 
-use super::{Node, ScheduledEvent, World, administrators::CLEAN_INTERVAL, observe::WorldEvent, retries::PendingStep};
+use super::{
+    Node, ScheduledEvent, World, administrators::CLEAN_INTERVAL, node::Sleep, observe::WorldEvent, retries::PendingStep,
+};
 use crate::plan::{FaultAct, NodeNo};
 
 impl World {
@@ -37,7 +39,7 @@ impl World {
             FaultAct::Sleep { node, lasts } => {
                 if self.node(node).agent.is_some() && self.node(node).sleep.is_none() {
                     self.cut(number, &[node], false);
-                    self.node_mut(node).sleep = Some((number, Vec::new()));
+                    self.node_mut(node).sleep = Some(Sleep { act: number, since: self.now, held: Vec::new() });
                     schedule_end(self, lasts);
                 }
             }
@@ -110,7 +112,7 @@ impl World {
             }
             FaultAct::Sleep { node, .. } => {
                 self.end_cut(number);
-                if self.node(node).sleep.as_ref().is_some_and(|(act, _)| *act == number) {
+                if self.node(node).sleep.as_ref().is_some_and(|sleep| sleep.act == number) {
                     self.wake_up(node);
                 }
             }
@@ -169,11 +171,11 @@ impl World {
     fn wake_up(&mut self, node: NodeNo) {
         let now = self.now;
         let it = self.node_mut(node);
-        let Some((_, held)) = it.sleep.take() else { return };
+        let Some(Sleep { since, held, .. }) = it.sleep.take() else { return };
+        let jump = it.clock.wake_up(now, now.since(since));
         it.clock.jumped = it.clock.read_and_store(now);
         self.note(|world| format!("{} wakes up", world.name(node)));
-        self.handle_event(node, Event::ClockJumped);
-        held.into_iter().for_each(|event| self.handle_event(node, event));
+        jump.into_iter().chain(held).for_each(|event| self.handle_event(node, event));
         self.plan_wake(node);
     }
 

@@ -51,8 +51,17 @@ pub(crate) struct Node {
     pub(crate) volumes: BTreeMap<Instance, u64>,
     /// Whether it has left for good.
     pub(crate) gone: bool,
-    /// While it is suspended: the number of the act, and the events that it handles afterwards.
-    pub(crate) sleep: Option<(u32, Vec<Event>)>,
+    pub(crate) sleep: Option<Sleep>,
+}
+
+/// The suspension of a node.
+#[derive(Debug)]
+pub(crate) struct Sleep {
+    /// The number of the fault that caused it.
+    pub(crate) act: u32,
+    pub(crate) since: Time,
+    /// The events that the node handles when it wakes up.
+    pub(crate) held: Vec<Event>,
 }
 
 /// The state of a node between start and end.
@@ -93,6 +102,8 @@ pub(crate) struct Clock {
     /// The milliseconds by which it is ahead of the world.
     pub(crate) ahead: i64,
     last_time: Time,
+    /// The total time for which the node has been suspended.
+    slept: Span,
     jumps: JumpDetector,
     /// The time of its last jump, by the clock itself.
     pub(crate) jumped: Time,
@@ -106,6 +117,7 @@ impl Default for Clock {
         Self {
             ahead: 0,
             last_time: begin,
+            slept: Span::ZERO,
             jumps: JumpDetector::new(begin, Span::ZERO, begin),
             jumped: begin,
             set: Span::ZERO,
@@ -222,6 +234,11 @@ impl Clock {
         Time(world.0.saturating_add_signed(self.ahead))
     }
 
+    /// Returns the monotonic clock, which doesn't count suspensions.
+    fn monotonic(&self, world: Time) -> Span {
+        Span(world.0).minus(self.slept)
+    }
+
     /// Returns the world's time at which the clock will show `at`.
     pub(crate) fn world_time(&self, at: Time, world: Time) -> Time {
         if at <= self.last_time {
@@ -233,14 +250,20 @@ impl Clock {
     /// Resumes the clock for a restart; returns the event for the agent if the clock was set back since the last run.
     pub(crate) fn resume(&mut self, world: Time) -> Option<Event> {
         let (watch, set) =
-            JumpDetector::resume(self.wall(world), Span(world.0), self.last_time, Some(self.jumps.since()));
+            JumpDetector::resume(self.wall(world), self.monotonic(world), self.last_time, Some(self.jumps.since()));
         self.jumps = watch;
         set.map(|set| self.apply_correction(set))
     }
 
+    /// Ends a suspension; returns the event for the agent if it was long enough for a daemon to notice.
+    pub(crate) fn wake_up(&mut self, world: Time, slept: Span) -> Option<Event> {
+        self.slept = self.slept.plus(slept);
+        self.jump(world)
+    }
+
     /// Returns the event for the agent if the clock has jumped.
     pub(crate) fn jump(&mut self, world: Time) -> Option<Event> {
-        Some(match self.jumps.check(self.wall(world), Span(world.0), self.last_time)? {
+        Some(match self.jumps.check(self.wall(world), self.monotonic(world), self.last_time)? {
             Jump::Ahead(_) => Event::ClockJumped,
             Jump::Set(set) => self.apply_correction(set),
         })
