@@ -46,6 +46,8 @@ pub(super) struct Changes<'a> {
     pub(super) arrived: Vec<&'a Allocation>,
     /// The guests with a new notice, and its deadline.
     pub(super) noticed: Vec<(&'a Allocation, NoticeCause, Time)>,
+    /// Whether a guest may have given up its turn. One without workloads is gone before its notice can be seen.
+    pub(super) may_end_turn: bool,
 }
 
 impl Notices {
@@ -76,6 +78,8 @@ impl Notices {
             });
             self.guests.insert(allocation.id, deadline);
         }
+        changes.may_end_turn = changes.noticed.iter().any(|(_, cause, _)| *cause == NoticeCause::Turn)
+            || before.iter().any(|(id, deadline)| deadline.is_none() && !self.guests.contains_key(id));
         changes
     }
 

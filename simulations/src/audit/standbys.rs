@@ -117,7 +117,9 @@ impl Offer<'_> {
                 ),
             );
         }
-        let taken = sum(self.staying.iter().map(|it| it.resources).chain([wanted]));
+        // The room of a guest whose turn has ended goes to the next borrower.
+        let next = self.orders.iter().filter(|it| changes.may_end_turn && it.borrower.is_some()).map(|it| it.part);
+        let taken = sum(self.staying.iter().map(|it| it.resources).chain([wanted]).chain(next));
         for (guest, ..) in changes.noticed.iter().filter(|(it, cause, _)| self.has(it) && *cause == NoticeCause::Owner)
         {
             if self.book.base.holds(&taken.saturating_add(&guest.resources)).is_ok() {
