@@ -29,6 +29,8 @@ pub const MAX_FILES: usize = 100_000;
 const BLOCK: u64 = 512;
 /// `tar` would need dozens of system calls to copy this many bytes.
 const LARGE_FILE: u64 = 128 << 10;
+/// The usual block size of XFS and Btrfs.
+const DISK_BLOCK: u64 = 4096;
 
 /// How much an archive says about its folders and links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,6 +38,14 @@ pub(crate) enum Fidelity {
     Exact,
     /// Without their times, which would change the digest of an unchanged input. Folders are writable, so that files can be added or moved.
     Input,
+}
+
+/// Where an archive has the contents of large files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Layout {
+    Compact,
+    /// At the start of a disk block, so that a file system can clone them out of the archive instead of copying them.
+    Aligned,
 }
 
 /// A part of a file.
@@ -93,27 +103,26 @@ impl<W: Write> Write for Hashing<W> {
     }
 }
 
-/// Writes an archive of input files, each under a name, and returns its size and digest.
-///
-/// # Errors
-/// If a file can't be read, with its path, or the archive can't be written.
-pub fn pack<P: AsRef<Path>, N: AsRef<Path>>(
+/// Writes a compact archive of files, each under a name, and returns its size and digest.
+pub(crate) fn pack<P: AsRef<Path>, N: AsRef<Path>>(
     files: impl IntoIterator<Item = (P, N)>,
     to: impl Write,
 ) -> io::Result<Packed> {
-    pack_with(files, to, Fidelity::Input, |_, contents, to| io::copy(&mut padded(contents), to).map(drop))
+    pack_with(files, to, Fidelity::Input, Layout::Compact, |_, contents, to| {
+        io::copy(&mut padded(contents), to).map(drop)
+    })
 }
 
-/// Writes the same archive as [`pack`], for a receiver that computes the digest itself.
+/// Writes an archive of a job's input, whose receiver computes the digest.
 ///
 /// # Errors
-/// As for `pack`, and if a file becomes shorter while it is read.
+/// If a file can't be read or becomes shorter meanwhile, with its path, or the archive can't be written.
 pub fn write<P: AsRef<Path>, N: AsRef<Path>>(
     files: impl IntoIterator<Item = (P, N)>,
     to: impl Write,
 ) -> io::Result<()> {
-    let written = pack_with(files, to, Fidelity::Input, |_, mut contents, hashing| {
-        io::copy(&mut contents, &mut hashing.to)?;
+    let written = pack_with(files, to, Fidelity::Input, Layout::Aligned, |_, mut contents, hashing| {
+        hashing.size += io::copy(&mut contents, &mut hashing.to)?;
         let problem = "the file became shorter while it was being sent: try again when no program is writing to it";
         if contents.limit() == 0 { Ok(()) } else { Err(io::Error::other(problem)) }
     });
@@ -131,6 +140,7 @@ pub(crate) fn pack_with<P: AsRef<Path>, N: AsRef<Path>, W: Write>(
     files: impl IntoIterator<Item = (P, N)>,
     to: W,
     fidelity: Fidelity,
+    layout: Layout,
     mut write: impl FnMut(&Path, Take<File>, &mut Hashing<BufWriter<W>>) -> io::Result<()>,
 ) -> io::Result<Packed> {
     let mut builder = Builder::new(Hashing::new(BufWriter::with_capacity(256 << 10, to)));
@@ -145,6 +155,9 @@ pub(crate) fn pack_with<P: AsRef<Path>, N: AsRef<Path>, W: Write>(
             builder.append_data(&mut header, name, io::empty())
         } else if metadata.is_file() {
             header.set_size(size);
+            if layout == Layout::Aligned && size >= LARGE_FILE {
+                align(&mut builder, name)?;
+            }
             builder.append_data(&mut header, name, io::empty())?;
             write(path, File::open(path)?.take(size), builder.get_mut())?;
             io::copy(&mut io::repeat(0).take(size.next_multiple_of(BLOCK) - size), builder.get_mut()).map(drop)
@@ -158,6 +171,20 @@ pub(crate) fn pack_with<P: AsRef<Path>, N: AsRef<Path>, W: Write>(
         append(path, name.as_ref()).map_err(named)?;
     }
     builder.into_inner()?.finish()
+}
+
+/// Pads an archive with a comment, which all readers ignore, so that the contents of the next file start at a disk block.
+fn align<W: Write>(builder: &mut Builder<Hashing<W>>, name: &Path) -> io::Result<()> {
+    let mut headers = Builder::new(Vec::new());
+    headers.append_data(&mut file_header(0), name, io::empty())?;
+    let start = builder.get_ref().size() + headers.get_ref().len() as u64;
+    if start.is_multiple_of(DISK_BLOCK) {
+        return Ok(());
+    }
+    // Even an empty comment takes one block for its header, and one for its keyword.
+    let start = start + 2 * BLOCK;
+    let text = Vec::from_iter((start..start.next_multiple_of(DISK_BLOCK)).map(|_| b' '));
+    builder.append_pax_extensions([("comment", text.as_slice())])
 }
 
 fn header_of(metadata: &Metadata, fidelity: Fidelity) -> Header {
@@ -194,14 +221,16 @@ pub(crate) fn unpack(archive: File, into: &Path) -> io::Result<()> {
     tar::Archive::new(io::BufReader::with_capacity(256 << 10, archive)).unpack(into)
 }
 
-/// Unpacks an archive of input files, whose folders are all writable. The kernel copies large files without a detour through this process.
+/// Unpacks an archive of input files, whose folders are all writable. `io::copy` leaves large files to the kernel, which clones them if
+/// the file system allows it.
 pub(crate) fn unpack_input(archive: &Path, into: &Path) -> io::Result<()> {
     let mut source = File::open(archive)?;
     for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
         let mut entry = entry?;
         let (header, size, path) = (entry.header(), entry.size(), into.join(entry.path()?));
         let is_large = header.entry_type().is_file() && size >= LARGE_FILE;
-        let Some(Ok(mut file)) = is_large.then(|| File::create_new(path)) else {
+        let create = || path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| File::create_new(&path));
+        let Some(Ok(mut file)) = is_large.then(create) else {
             entry.unpack_in(into)?;
             continue;
         };
@@ -243,45 +272,4 @@ pub fn entries(archive: &Path) -> io::Result<Vec<(PathBuf, Range<u64>)>> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn input_file_that_shrinks_while_it_is_read_is_an_error() -> io::Result<()> {
-        struct Truncating<'a>(&'a File);
-        impl Write for Truncating<'_> {
-            fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-                self.0.set_len(1).map(|()| bytes.len())
-            }
-
-            fn flush(&mut self) -> io::Result<()> {
-                Ok(())
-            }
-        }
-        let file = tempfile::NamedTempFile::new()?;
-        file.as_file().set_len(1 << 20)?;
-        let written = write([(file.path(), "table")], Truncating(file.as_file()));
-        assert!(written.is_err_and(|error| error.to_string().contains("became shorter")));
-        Ok(())
-    }
-
-    #[test]
-    fn small_and_large_input_files_keep_their_contents_permissions_and_times() -> io::Result<()> {
-        let (from, to) = (tempfile::tempdir()?, tempfile::tempdir()?);
-        let files = [("large", LARGE_FILE + 1), ("small", 1)];
-        for (name, size) in files {
-            let mut file = File::create(from.path().join(name))?;
-            file.write_all(&Vec::from_iter((0..=250).cycle().take(size as usize)))?;
-            file.set_modified(UNIX_EPOCH + Duration::from_secs(size))?;
-            file.set_permissions(Permissions::from_mode(0o551))?;
-        }
-        let archive = from.path().join("archive");
-        write(files.map(|(name, _)| (from.path().join(name), name)), File::create(&archive)?)?;
-        unpack_input(&archive, to.path())?;
-        let facts = |path: PathBuf| path.metadata().and_then(|it| Ok((it.mode(), it.mtime(), fs::read(&path)?)));
-        for (name, _) in files {
-            assert!(facts(to.path().join(name))? == facts(from.path().join(name))?, "{name}");
-        }
-        Ok(())
-    }
-}
+mod tests;

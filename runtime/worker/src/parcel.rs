@@ -11,7 +11,7 @@ use std::{
 };
 
 use crate::{
-    archive::{self, Fidelity},
+    archive::{self, Fidelity, Layout},
     family, folder,
     messages::Packed,
 };
@@ -64,15 +64,16 @@ impl Parcel {
             fs::create_dir(self.parts_folder())?;
         }
         let (files, mut moves) = (items.iter().map(|item| (&item.path, &item.name)), Vec::new());
-        let packed = archive::pack_with(files, File::create(&self.0)?, fidelity, |path, contents, to| {
-            let contents = &mut archive::padded(contents);
-            if movable.contains(path) {
-                moves.push((path.to_owned(), self.parts_folder().join(to.size().to_string())));
-                to.skip(contents)
-            } else {
-                io::copy(contents, to).map(drop)
-            }
-        })?;
+        let packed =
+            archive::pack_with(files, File::create(&self.0)?, fidelity, Layout::Compact, |path, contents, to| {
+                let contents = &mut archive::padded(contents);
+                if movable.contains(path) {
+                    moves.push((path.to_owned(), self.parts_folder().join(to.size().to_string())));
+                    to.skip(contents)
+                } else {
+                    io::copy(contents, to).map(drop)
+                }
+            })?;
         for (path, part) in moves {
             // A file may be in both a result and a checkpoint. The runner removes the originals.
             fs::hard_link(&path, &part).or_else(|_| fs::copy(&path, &part).map(drop))?;

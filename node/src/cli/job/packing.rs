@@ -249,8 +249,8 @@ async fn has(client: &Client, digest: Digest) -> anyhow::Result<bool> {
 }
 
 async fn digest_of(files: &[File]) -> anyhow::Result<Digest> {
-    let paths = paths(files);
-    Ok(spawn_blocking(move || archive::pack(paths, io::sink())).await??.digest)
+    let (paths, mut hashing) = (paths(files), archive::Hashing::new(io::sink()));
+    Ok(spawn_blocking(move || archive::write(paths, &mut hashing).and_then(|()| hashing.finish())).await??.digest)
 }
 
 async fn send(client: &Client, files: &[File]) -> anyhow::Result<Digest> {

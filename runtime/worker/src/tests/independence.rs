@@ -42,7 +42,8 @@ pub(super) fn with_input() -> TempDir {
     [source.join("d/f"), input.clone()].iter().for_each(|path| fs::create_dir_all(path).unwrap());
     ["a", ".hidden", "ü*", "d/e", "d/f/g"].iter().for_each(|name| fs::write(source.join(name), "0\n").unwrap());
     symlink("d/e", source.join("b c")).unwrap();
-    archive::pack(NAMES.map(|name| (source.join(name), name)), fs::File::create(input.join("1.tar")).unwrap()).unwrap();
+    archive::write(NAMES.map(|name| (source.join(name), name)), fs::File::create(input.join("1.tar")).unwrap())
+        .unwrap();
     folder
 }
 

@@ -51,7 +51,7 @@ fn with_files(files: &[(&str, &str)]) -> TempDir {
         fs::write(at(name), text).unwrap();
         fs::File::open(at(name)).unwrap().set_modified(time).unwrap();
     }
-    archive::pack(files.iter().map(|it| (at(it.0), it.0)), fs::File::create(at("input/1.tar")).unwrap()).unwrap();
+    archive::write(files.iter().map(|it| (at(it.0), it.0)), fs::File::create(at("input/1.tar")).unwrap()).unwrap();
     folder
 }
 
