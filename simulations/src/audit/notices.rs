@@ -1,9 +1,9 @@
 //! Checks notices: a guest gets the time in its contract and no more, and a closed machine takes no guests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use agent::{Managers, Output};
-use kernel::{AllocationId, Span, Time};
+use kernel::{AllocationId, FlavourId, Span, Time};
 use rear::{Allocation, Status};
 use rear_proto::lending::NoticeCause;
 use vfabric::messages::RuntimeCommand;
@@ -18,6 +18,8 @@ const SLACK: Span = Span::secs(5);
 #[derive(Debug, Default)]
 pub(super) struct Notices {
     guests: BTreeMap<AllocationId, Option<Deadline>>,
+    /// The offers of the guests that have no notice.
+    staying: BTreeMap<AllocationId, FlavourId>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -46,8 +48,8 @@ pub(super) struct Changes<'a> {
     pub(super) arrived: Vec<&'a Allocation>,
     /// The guests with a new notice, and its deadline.
     pub(super) noticed: Vec<(&'a Allocation, NoticeCause, Time)>,
-    /// Whether a guest may have given up its turn. One without workloads is gone before its notice can be seen.
-    pub(super) may_end_turn: bool,
+    /// The offers on which a guest may have given up its turn. One without workloads is gone before its notice can be seen.
+    pub(super) ended_turns: BTreeSet<FlavourId>,
 }
 
 impl Notices {
@@ -58,7 +60,7 @@ impl Notices {
     }
 
     pub(super) fn update<'a>(&mut self, world: &World, node: NodeNo, managers: &'a Managers) -> Changes<'a> {
-        let before = std::mem::take(&mut self.guests);
+        let (before, staying) = (std::mem::take(&mut self.guests), std::mem::take(&mut self.staying));
         let mut changes = Changes::default();
         for allocation in managers.rear.guests() {
             changes.arrived.extend((!before.contains_key(&allocation.id)).then_some(allocation));
@@ -77,9 +79,11 @@ impl Notices {
                 })
             });
             self.guests.insert(allocation.id, deadline);
+            self.staying.extend(allocation.role.flavour().filter(|_| deadline.is_none()).map(|it| (allocation.id, it)));
         }
-        changes.may_end_turn = changes.noticed.iter().any(|(_, cause, _)| *cause == NoticeCause::Turn)
-            || before.iter().any(|(id, deadline)| deadline.is_none() && !self.guests.contains_key(id));
+        let turns = changes.noticed.iter().filter(|(_, cause, _)| *cause == NoticeCause::Turn);
+        let gone = staying.into_iter().filter(|(id, _)| !self.guests.contains_key(id)).map(|(_, flavour)| flavour);
+        changes.ended_turns = turns.filter_map(|(guest, ..)| guest.role.flavour()).chain(gone).collect();
         changes
     }
 

@@ -118,7 +118,11 @@ impl Offer<'_> {
             );
         }
         // The room of a guest whose turn has ended goes to the next borrower.
-        let next = self.orders.iter().filter(|it| changes.may_end_turn && it.borrower.is_some()).map(|it| it.part);
+        let next = self
+            .orders
+            .iter()
+            .filter(|it| changes.ended_turns.contains(&it.flavour) && it.borrower.is_some())
+            .map(|it| it.part);
         let taken = sum(self.staying.iter().map(|it| it.resources).chain([wanted]).chain(next));
         for (guest, ..) in changes.noticed.iter().filter(|(it, cause, _)| self.has(it) && *cause == NoticeCause::Owner)
         {
