@@ -5,6 +5,7 @@
 //! their own; packet rules lead connections to them to sockets that the daemon holds. The program also fills and measures
 //! the pod's volumes, whose files may belong to any user.
 
+mod disk_use;
 mod idle;
 mod routes;
 mod tcp_table;
@@ -14,7 +15,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, chown};
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _, PermissionsExt as _, chown};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -27,6 +28,7 @@ use parking_lot::Mutex;
 use pod_files::merge;
 use rustix::process::{Resource, Rlimit, WaitOptions, setrlimit};
 
+pub(super) use self::disk_use::measure;
 use self::routes::Routes;
 use super::packet_queue;
 use super::rules::{self, Protocol, REFUSED_MARK, Redirect};
@@ -48,14 +50,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Pause before the next look for ended processes.
 const REAP_PAUSE: Duration = Duration::from_secs(5);
-/// Most files and folders to measure; volumes with more count as full.
-const MAX_MEASURED: usize = 1_000_000;
 /// Enough memory to copy a folder with that many long names.
 const MAX_COPY_MEMORY: u64 = 512 << 20;
-/// An empty file takes this much of the disk.
-const LEAST_FILE: u64 = 512;
-/// Size of a disk block in `st_blocks`.
-const BLOCK: u64 = 512;
 
 /// Serves the requests of a node's daemon in this process's network namespace, until the process is ended.
 pub(super) fn serve(folder: &Path) -> io::Result<()> {
@@ -287,33 +283,6 @@ fn reap() {
             thread::sleep(REAP_PAUSE);
         }
     }
-}
-
-/// Returns the bytes on the disk below these folders, without following links. A folder that can't be read counts as full.
-pub(super) fn measure(mut folders: Vec<PathBuf>) -> u64 {
-    let (mut bytes, mut seen, mut linked) = (0_u64, 0, std::collections::BTreeSet::new());
-    while let Some(folder) = folders.pop() {
-        let entries = match fs::read_dir(folder) {
-            Ok(entries) => entries,
-            // A container may change the volume meanwhile.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            Err(_) => return u64::MAX,
-        };
-        for entry in entries.flatten() {
-            let Ok(metadata) = entry.metadata() else { continue };
-            let is_first = metadata.is_dir() || metadata.nlink() < 2 || linked.insert((metadata.dev(), metadata.ino()));
-            let blocks = if is_first { metadata.blocks() } else { 0 };
-            bytes = bytes.saturating_add(blocks.saturating_mul(BLOCK).max(LEAST_FILE));
-            seen += 1;
-            if seen > MAX_MEASURED {
-                return u64::MAX;
-            }
-            if metadata.is_dir() {
-                folders.push(entry.path());
-            }
-        }
-    }
-    bytes
 }
 
 /// Answers queries until the process is ended.
