@@ -24,7 +24,9 @@ use worker::{
 use super::{
     digest_cache::{self, Entry, Recall},
     input::{File, Listing, Sources},
-    preview, scattering, stdin, values,
+    preview, scattering,
+    stamps::Stamps,
+    stdin, values,
 };
 use crate::cli::{
     api_path::ApiPath,
@@ -43,7 +45,7 @@ const MAX_ARCHIVES: usize = 250;
 const UPLOADS: usize = 3;
 /// The bytes that a file takes in an archive besides its content, at least.
 const ENTRY_BYTES: u64 = 512;
-/// The most names in the line about the files that stay.
+/// The most names in a line that lists files.
 const LISTED: usize = 6;
 
 /// The input of a job, before its upload.
@@ -154,6 +156,8 @@ impl Input {
             files.push(LibraryFile { name: STDIN_FILE.to_owned(), digest });
         }
         if let Some(listing) = &listing {
+            let paths = listing.files.iter().chain(&scattered).map(|file| file.path.clone()).collect();
+            let stamps = spawn_blocking(move || Stamps::take(paths)).await?;
             let cache = digest_cache::open();
             let bar = terminal::transfer("packing", listing.bytes() + bytes_of(&scattered));
             let own = if scattered.is_empty() { Vec::new() } else { parts(&scattered, MAX_ARCHIVES / 2) };
@@ -174,6 +178,7 @@ impl Input {
                 files.push(file?);
             }
             bar.finish_and_clear();
+            warn_of_changes(job, &spawn_blocking(move || stamps.changed()).await?);
         }
         if !values.lists.is_empty() {
             let Uploaded { digest, .. } =
@@ -191,11 +196,26 @@ impl Input {
 fn contents(listing: &Listing, scattered: &[File]) -> String {
     let files = listing.files.iter().chain(scattered).filter(|file| !file.is_folder).count();
     let part = if scattered.is_empty() { String::new() } else { format!(" ({} scattered)", scattered.len()) };
-    let mut names: Vec<_> = listing.left_out.iter().take(LISTED).map(|name| name.display().to_string()).collect();
-    names
-        .extend(listing.left_out.len().checked_sub(LISTED).filter(|more| *more > 0).map(|more| format!("{more} more")));
-    let left_out = if names.is_empty() { String::new() } else { format!("; left out: {}", names.join(", ")) };
+    let names = first_names(listing.left_out.iter());
+    let left_out = if names.is_empty() { names } else { format!("; left out: {names}") };
     format!("{}{part}, {}{left_out}", count(files, "file"), size(listing.bytes() + bytes_of(scattered)))
+}
+
+/// This isn't an error, because a project's folder often has a growing log that the job never reads.
+fn warn_of_changes(job: &str, changed: &[PathBuf]) {
+    if !changed.is_empty() {
+        let warning = format!(
+            "warning: {} changed while the input was being packed, so the job may get a mix of old and new data. If it needs \
+             this data, run it again when no program is writing to the input",
+            first_names(changed.iter())
+        );
+        preview::note(job, &warning);
+    }
+}
+
+fn first_names<'a>(paths: impl ExactSizeIterator<Item = &'a PathBuf>) -> String {
+    let more = paths.len().checked_sub(LISTED).filter(|more| *more > 0).map(|more| format!("{more} more"));
+    paths.take(LISTED).map(|path| path.display().to_string()).chain(more).collect::<Vec<_>>().join(", ")
 }
 
 fn bytes_of(files: &[File]) -> u64 {
