@@ -35,6 +35,8 @@ pub struct Volumes {
     pub(crate) below: PathBuf,
     pub(crate) owner: Option<(u32, u32)>,
     pub(crate) sizes: Vec<(String, u64)>,
+    /// Whether programs that nobody can pause may be writing here.
+    is_live: bool,
 }
 
 impl Volumes {
@@ -42,13 +44,18 @@ impl Volumes {
     pub fn connect(stream: impl AsyncRead + AsyncWrite + Send + 'static) -> Self {
         let (calls, queue) = mpsc::channel(MAX_QUEUED);
         let task = AbortOnDropHandle::new(tokio::spawn(exchange(stream, queue)));
-        Self { calls, _backend: Box::new(task), below: PathBuf::new(), owner: None, sizes: Vec::new() }
+        Self::new(calls, task)
     }
 
-    /// Reads a folder of this machine, as [`VolumeId::ONLY`].
+    /// Reads a folder of this machine that nothing else writes to, as [`VolumeId::ONLY`].
     pub fn folder(path: &Path) -> Self {
         let roots = [(VolumeId::ONLY, path.to_owned())].into();
         Self::local(Folders { roots, write_limit: None, settled_before: None }.server())
+    }
+
+    /// Reads a folder that other programs may be changing. A copy fails with [`Error::CannotPause`] unless they rest for long enough.
+    pub fn live_folder(path: &Path) -> Self {
+        Self { is_live: true, ..Self::folder(path) }
     }
 
     /// Writes a folder of this machine, as [`VolumeId::ONLY`].
@@ -69,7 +76,12 @@ impl Volumes {
                 let _ = caller.send(response);
             }
         });
-        Self { calls, _backend: Box::new(server), below: PathBuf::new(), owner: None, sizes: Vec::new() }
+        Self::new(calls, server)
+    }
+
+    fn new(calls: mpsc::Sender<Call>, backend: impl Send + Sync + 'static) -> Self {
+        let (below, sizes) = (PathBuf::new(), Vec::new());
+        Self { calls, _backend: Box::new(backend), below, owner: None, sizes, is_live: false }
     }
 
     /// Limits a provider or a folder to one relative path, with its contents and the folders above it.
@@ -97,7 +109,7 @@ impl Volumes {
     /// Returns the listing, and whether the volumes can be held still for a copy.
     pub(crate) async fn survey(&self) -> Result<(Listing, bool), Error> {
         match self.call(Request::List).await? {
-            Reply::Listing(listing) => Ok((listing, true)),
+            Reply::Listing(listing) => Ok((listing, !self.is_live)),
             Reply::Unpausable(listing) => Ok((listing, false)),
             Reply::Done | Reply::Pieces(_) | Reply::Missing(_) | Reply::Blocks(_) => Err(Error::Protocol),
         }

@@ -6,7 +6,7 @@ use std::{
     path::PathBuf,
 };
 
-use anyhow::{Context as _, anyhow, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use clap::Args;
 use daemon::api::schema::Volume;
 use serde_json::json;
@@ -158,7 +158,7 @@ impl Source {
 
     fn open(&self) -> Volumes {
         match self {
-            Self::Folder(path) => Volumes::folder(path),
+            Self::Folder(path) => Volumes::live_folder(path),
             Self::Archive { store, .. } => store.source(SNAPSHOT),
         }
     }
@@ -228,7 +228,14 @@ impl Writer {
 
     async fn write(&self, global: &Global, volume: &Volume, source: &Source) -> anyhow::Result<()> {
         let name = &volume.name;
-        let summary = self.copy(global, volume, source, async |transfer| transfer.run().await).await?;
+        let summary = match (self.copy(global, volume, source, async |transfer| transfer.run().await).await, source) {
+            (Err(error), Source::Folder(path)) if error.downcast_ref() == Some(&Error::CannotPause) => bail!(
+                "{} kept changing during the import, so {name} is incomplete: stop the program that writes to the \
+                 folder, and repeat the command",
+                path.display()
+            ),
+            (copied, _) => copied?,
+        };
         staging::note_skipped(&summary);
         let text = format!("wrote {} ({}) to {name}", count(summary.files as usize, "file"), size(summary.bytes));
         meter::report(global, &json!({ "volume": name, "files": summary.files, "bytes": summary.bytes }), &text)

@@ -180,3 +180,27 @@ async fn source_that_cannot_pause_is_only_copied_if_it_rests() {
     copy(&unpausable(&source, 3), &local(&target)).await.unwrap();
     assert_eq!(describe(&target), describe(&source));
 }
+
+/// Serves a sink, and changes the source after each of the first passes has read it.
+fn sink_of_changing(source: &TempDir, target: &TempDir, writes: u8) -> Volumes {
+    let (mut server, file, mut passes) = (writable(target).server(), source.path().join("log"), 0);
+    let serve = move |mut stream: &UnixStream| {
+        while let Ok(request) = frames::read(&mut stream) {
+            if matches!(request, crate::protocol::Request::EndPass) && passes < writes {
+                passes += 1;
+                fs::write(&file, [passes]).unwrap();
+            }
+            frames::write(&mut stream, &server.respond(request)).unwrap();
+        }
+    };
+    remote(serve).0
+}
+
+#[tokio::test]
+async fn live_folder_is_only_copied_if_it_rests() {
+    let [source, target] = folders();
+    let live = || Volumes::live_folder(source.path());
+    assert_eq!(copy(&live(), &sink_of_changing(&source, &target, u8::MAX)).await, Err(Error::CannotPause));
+    copy(&live(), &sink_of_changing(&source, &target, 3)).await.unwrap();
+    assert_eq!(describe(&target), describe(&source));
+}
