@@ -1,6 +1,6 @@
 //! Formats values for people, in table cells and in sentences.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, path::PathBuf};
 
 use daemon::{
     api::schema::{
@@ -28,6 +28,10 @@ pub(crate) fn listed(names: &[String]) -> String {
     const SHOWN: usize = 8;
     let shown = names.iter().take(SHOWN).map(Cell::cell).collect::<Vec<_>>().join(", ");
     if names.len() > SHOWN { format!("{shown} and {} more", names.len() - SHOWN) } else { shown }
+}
+
+pub(crate) fn listed_paths<'a>(paths: impl IntoIterator<Item = &'a PathBuf>) -> String {
+    listed(&paths.into_iter().map(|path| path.display().to_string()).collect::<Vec<_>>())
 }
 
 /// A value that can be shown in a table cell.

@@ -61,6 +61,7 @@ mod services;
 mod settings;
 mod setup;
 mod sim;
+mod stamps;
 mod submit;
 mod subscription;
 mod system;

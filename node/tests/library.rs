@@ -107,6 +107,19 @@ async fn publish_leaves_out_hidden_files_and_prints_the_size_of_the_list() {
     assert!(list.contains(&format!(" {size} ")), "{size}: {list}");
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn publish_refuses_files_whose_contents_are_not_stable() {
+    let sandbox = support::sandbox();
+    let node = sandbox.create_domain("alpha", "alpha", FAST).await.unwrap();
+    // The first has new contents whenever it is read.
+    for (path, reason) in [("/proc/sys/kernel/random/uuid", "changed during the upload"), ("/dev/null", "special file")]
+    {
+        refused(&node.command(&["library", "publish", "heart:1", path]).await.unwrap(), 1, &[path, reason]);
+    }
+    assert!(rows(&node.get("/v1/library").await.unwrap()).is_empty());
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fetch_that_cannot_write_a_whole_file_keeps_the_older_one() {
     let sandbox = support::sandbox();

@@ -17,6 +17,7 @@ use tokio::{sync::mpsc, task::spawn_blocking};
 use super::{
     Global,
     api_path::ApiPath,
+    cells::listed_paths,
     client::Client,
     exit::WrongUsage,
     replica::ReplicaArgs,
@@ -129,11 +130,21 @@ async fn upload(client: &Client, files: ApiPath, from: &str, to: &str) -> anyhow
     let (pieces, mut packed) = mpsc::channel(1);
     let packing = spawn_blocking(move || pack::pack(&source, &name, pieces, leave_out));
     let sent = client.upload_pieces(path, stream::poll_fn(move |context| packed.poll_recv(context))).await;
-    match packing.await? {
+    let changed = match packing.await? {
         // The daemon has closed the connection, and `sent` has the reason.
-        Err(error) if super::exit::is_closed(&error) => sent.map(drop),
-        packed => packed.and(sent.map(drop)),
+        Err(error) if super::exit::is_closed(&error) => return sent.map(drop),
+        packed => packed?,
+    };
+    sent?;
+    // This isn't an error, because people often copy folders that have a growing log.
+    if !changed.is_empty() {
+        terminal::eprint_line(&format!(
+            "warning: {} changed during the copy, so the container may have a mix of old and new data. If it needs \
+             this data, copy it again when no program is writing to it",
+            listed_paths(&changed)
+        ));
     }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use daemon::api::schema::{
     CheckRevisionBody, Done, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, PublishBody, Revision,
@@ -18,11 +18,12 @@ use rear_proto::library::{ItemName, MAX_BLOBS, REGISTRY, RevisionName};
 use super::{
     Global, TableArgs, amounts,
     api_path::ApiPath,
-    cells::{count, size},
+    cells::{count, listed_paths, size},
     client::Client,
     complete,
     local_images::{self, Input},
     response::{print_confirmation, print_response, read},
+    stamps::{Links, Stamps},
     tables, terminal,
 };
 
@@ -328,10 +329,7 @@ async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow:
     let names = found.iter().map(|(_, name)| name.clone()).collect();
     let body = CheckRevisionBody { item: revision.item.clone(), revision: revision.revision.clone(), files: names };
     client.post("/v1/library/check", &body).await?;
-    let mut files = Vec::new();
-    for (path, name) in found {
-        files.push(LibraryFile { name, digest: store(client, &path).await? });
-    }
+    let files = store_all(client, found).await?;
     let body = PublishBody { item: revision.item.clone(), revision: revision.revision.clone(), files };
     let mut response = client.post("/v1/library/revisions", &body).await?;
     if release {
@@ -346,6 +344,31 @@ async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow:
     print_confirmation(global, &response, &format!("{revision} {state}: {files}{size}"))
 }
 
+/// Stores the files of a revision. Fails if any of them changes meanwhile, because a release can't be corrected.
+async fn store_all(client: &Client, found: Vec<(PathBuf, String)>) -> anyhow::Result<Vec<LibraryFile>> {
+    let stamps = Stamps::take(found.iter().map(|(path, _)| path.clone()).collect(), Links::Followed);
+    let mut files = Vec::new();
+    let stored = async {
+        for (path, name) in found {
+            files.push(LibraryFile { name, digest: store(client, &path).await? });
+        }
+        anyhow::Ok(())
+    };
+    let stored = stored.await;
+    // A change of size also fails the upload, but with a less helpful reason.
+    let changed = stamps.changed();
+    ensure!(changed.is_empty(), changed_meanwhile(&changed));
+    stored.map(|()| files)
+}
+
+fn changed_meanwhile(paths: &[PathBuf]) -> anyhow::Error {
+    anyhow!(
+        "{} changed during the upload, so nothing was published: try again when no program is writing to the files, \
+         or publish a copy of them",
+        listed_paths(paths)
+    )
+}
+
 /// Stores a file, unless the library has its content already. Returns its digest.
 async fn store(client: &Client, path: &Path) -> anyhow::Result<Digest> {
     let (cannot, file) = (|| format!("cannot read {}", path.display()), path.to_owned());
@@ -354,7 +377,9 @@ async fn store(client: &Client, path: &Path) -> anyhow::Result<Digest> {
     if client.has(ApiPath::from("/v1/library/blobs").push_name("DIGEST", &digest.to_string())?).await? {
         return Ok(digest);
     }
-    let Uploaded { digest, .. } = read(&client.upload_file("/v1/library/blobs", path).await?)?;
+    let uploaded: Uploaded = read(&client.upload_file("/v1/library/blobs", path).await?)?;
+    // A write through a memory mapping may leave a file's times as they are.
+    ensure!(uploaded.digest == digest, changed_meanwhile(&[path.to_owned()]));
     Ok(digest)
 }
 
@@ -384,7 +409,13 @@ fn find_files(
     hidden: &mut Vec<PathBuf>,
 ) -> anyhow::Result<()> {
     let cannot = || format!("cannot read {}", path.display());
-    if !std::fs::metadata(path).with_context(cannot)?.is_dir() {
+    let metadata = std::fs::metadata(path).with_context(cannot)?;
+    if !metadata.is_dir() {
+        ensure!(
+            metadata.is_file(),
+            "{} is a special file, such as a pipe, socket or device: save its data in a regular file, or leave it out",
+            path.display()
+        );
         let parts = name.components().map(|part| match part {
             Component::Normal(part) => part.to_str().with_context(|| format!("{} is not UTF-8", path.display())),
             _ => bail!("{} doesn't have a valid file name for the library", path.display()),

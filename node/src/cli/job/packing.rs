@@ -24,16 +24,15 @@ use worker::{
 use super::{
     digest_cache::{self, Entry, Recall},
     input::{File, Listing, Sources},
-    preview, scattering,
-    stamps::Stamps,
-    stdin, values,
+    preview, scattering, stdin, values,
 };
 use crate::cli::{
     api_path::ApiPath,
     blob_writer,
-    cells::{count, size},
+    cells::{count, listed_paths, size},
     client::{Client, Unresponsive},
     response::read,
+    stamps::{Links, Stamps},
     terminal,
 };
 
@@ -45,8 +44,6 @@ const MAX_ARCHIVES: usize = 250;
 const UPLOADS: usize = 3;
 /// The bytes that a file takes in an archive besides its content, at least.
 const ENTRY_BYTES: u64 = 512;
-/// The most names in a line that lists files.
-const LISTED: usize = 6;
 
 /// The input of a job, before its upload.
 #[derive(Default)]
@@ -157,7 +154,7 @@ impl Input {
         }
         if let Some(listing) = &listing {
             let paths = listing.files.iter().chain(&scattered).map(|file| file.path.clone()).collect();
-            let stamps = spawn_blocking(move || Stamps::take(paths)).await?;
+            let stamps = spawn_blocking(move || Stamps::take(paths, Links::Kept)).await?;
             let cache = digest_cache::open();
             let bar = terminal::transfer("packing", listing.bytes() + bytes_of(&scattered));
             let own = if scattered.is_empty() { Vec::new() } else { parts(&scattered, MAX_ARCHIVES / 2) };
@@ -196,7 +193,7 @@ impl Input {
 fn contents(listing: &Listing, scattered: &[File]) -> String {
     let files = listing.files.iter().chain(scattered).filter(|file| !file.is_folder).count();
     let part = if scattered.is_empty() { String::new() } else { format!(" ({} scattered)", scattered.len()) };
-    let names = first_names(listing.left_out.iter());
+    let names = listed_paths(&listing.left_out);
     let left_out = if names.is_empty() { names } else { format!("; left out: {names}") };
     format!("{}{part}, {}{left_out}", count(files, "file"), size(listing.bytes() + bytes_of(scattered)))
 }
@@ -207,15 +204,10 @@ fn warn_of_changes(job: &str, changed: &[PathBuf]) {
         let warning = format!(
             "warning: {} changed while the input was being packed, so the job may get a mix of old and new data. If it needs \
              this data, run it again when no program is writing to the input",
-            first_names(changed.iter())
+            listed_paths(changed)
         );
         preview::note(job, &warning);
     }
-}
-
-fn first_names<'a>(paths: impl ExactSizeIterator<Item = &'a PathBuf>) -> String {
-    let more = paths.len().checked_sub(LISTED).filter(|more| *more > 0).map(|more| format!("{more} more"));
-    paths.take(LISTED).map(|path| path.display().to_string()).chain(more).collect::<Vec<_>>().join(", ")
 }
 
 fn bytes_of(files: &[File]) -> u64 {
