@@ -1,34 +1,31 @@
 //! `tombolo library …`: models, images and other files that domains publish, share and copy.
 
+mod publish;
+
 use std::{
     io::{self, IsTerminal as _},
-    path::{Component, Path, PathBuf},
+    path::{Path, PathBuf},
 };
 
-use anyhow::{Context as _, anyhow, bail, ensure};
+use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use daemon::api::schema::{
-    CheckRevisionBody, Done, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, PublishBody, Revision,
-    RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
+    Done, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, RevisionBody, ShareItemBody, SubscriptionChanged,
 };
-use kernel::{Digest, Quantity, Span};
+use kernel::{Quantity, Span};
 use orchestrator::local_images::{Source, library_name};
-use rear_proto::library::{ItemName, MAX_BLOBS, REGISTRY, RevisionName};
+use rear_proto::library::{ItemName, REGISTRY, RevisionName};
 
 use super::{
     Global, TableArgs, amounts,
     api_path::ApiPath,
-    cells::{count, listed_paths, size},
+    cells::size,
     client::Client,
     complete,
     local_images::{self, Input},
     response::{print_confirmation, print_response, read},
-    stamps::{Links, Stamps},
     tables, terminal,
 };
-
-/// The most files of a revision, which also has a manifest and its configuration.
-const MAX_FILES: usize = MAX_BLOBS - 2;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LibraryCommand {
@@ -207,7 +204,7 @@ pub(crate) async fn library(global: &Global, command: LibraryCommand) -> anyhow:
     let client = Client::find(global)?;
     match command {
         LibraryCommand::List(table) => tables::show(global, &tables::LIBRARY, &table).await,
-        LibraryCommand::Publish(args) => publish(global, &client, args).await,
+        LibraryCommand::Publish(args) => publish::publish(global, &client, args).await,
         LibraryCommand::Import { image, revision } => import(global, &client, &image, revision).await,
         LibraryCommand::Release { revision, about } => {
             let response = client.post("/v1/library/release", &release_body(&revision, about)).await?;
@@ -301,140 +298,6 @@ async fn import(global: &Global, client: &Client, image: &str, revision: Option<
 
 fn release_body(revision: &RevisionArg, AboutArgs { licence, description }: AboutArgs) -> RevisionBody {
     RevisionBody { licence, description, ..revision.body() }
-}
-
-async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow::Result<()> {
-    let PublishArgs { revision, paths, release, about } = args;
-    let (mut found, mut hidden) = (Vec::new(), Vec::new());
-    for path in &paths {
-        let name = path.file_name().map(Path::new).unwrap_or(Path::new(""));
-        find_files(&snapshot(path)?, name, path.is_dir(), &mut found, &mut hidden)?;
-    }
-    if found.is_empty() {
-        bail!("there are no files in {}", paths[0].display());
-    }
-    if found.len() > MAX_FILES {
-        bail!(
-            "too many files ({}): a revision can have at most {MAX_FILES}, so pack them into an archive",
-            found.len()
-        );
-    }
-    if let [first, others @ ..] = &hidden[..] {
-        let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-        terminal::eprint_line(&format!(
-            "note: left out {}{others}: hidden files are only published if you name them explicitly",
-            first.display()
-        ));
-    }
-    let names = found.iter().map(|(_, name)| name.clone()).collect();
-    let body = CheckRevisionBody { item: revision.item.clone(), revision: revision.revision.clone(), files: names };
-    client.post("/v1/library/check", &body).await?;
-    let files = store_all(client, found).await?;
-    let body = PublishBody { item: revision.item.clone(), revision: revision.revision.clone(), files };
-    let mut response = client.post("/v1/library/revisions", &body).await?;
-    if release {
-        response = client.post("/v1/library/release", &release_body(&revision, about)).await?;
-    }
-    let state = if release { "released" } else { "stored as a draft" };
-    let files = count(body.files.len(), "file");
-    // The size in the list includes the manifest, and counts equal files once.
-    let listed: Vec<Revision> = client.read("/v1/library").await?;
-    let stored = listed.iter().find(|it| it.item == revision.item && it.revision == revision.revision);
-    let size = stored.map(|stored| format!(", {}", size(stored.bytes))).unwrap_or_default();
-    print_confirmation(global, &response, &format!("{revision} {state}: {files}{size}"))
-}
-
-/// Stores the files of a revision. Fails if any of them changes meanwhile, because a release can't be corrected.
-async fn store_all(client: &Client, found: Vec<(PathBuf, String)>) -> anyhow::Result<Vec<LibraryFile>> {
-    let stamps = Stamps::take(found.iter().map(|(path, _)| path.clone()).collect(), Links::Followed);
-    let mut files = Vec::new();
-    let stored = async {
-        for (path, name) in found {
-            files.push(LibraryFile { name, digest: store(client, &path).await? });
-        }
-        anyhow::Ok(())
-    };
-    let stored = stored.await;
-    // A change of size also fails the upload, but with a less helpful reason.
-    let changed = stamps.changed();
-    ensure!(changed.is_empty(), changed_meanwhile(&changed));
-    stored.map(|()| files)
-}
-
-fn changed_meanwhile(paths: &[PathBuf]) -> anyhow::Error {
-    anyhow!(
-        "{} changed during the upload, so nothing was published: try again when no program is writing to the files, \
-         or publish a copy of them",
-        listed_paths(paths)
-    )
-}
-
-/// Stores a file, unless the library has its content already. Returns its digest.
-async fn store(client: &Client, path: &Path) -> anyhow::Result<Digest> {
-    let (cannot, file) = (|| format!("cannot read {}", path.display()), path.to_owned());
-    let reading = move || Digest::of_content(std::fs::File::open(file)?);
-    let digest = tokio::task::spawn_blocking(reading).await?.with_context(cannot)?;
-    if client.has(ApiPath::from("/v1/library/blobs").push_name("DIGEST", &digest.to_string())?).await? {
-        return Ok(digest);
-    }
-    let uploaded: Uploaded = read(&client.upload_file("/v1/library/blobs", path).await?)?;
-    // A write through a memory mapping may leave a file's times as they are.
-    ensure!(uploaded.digest == digest, changed_meanwhile(&[path.to_owned()]));
-    Ok(digest)
-}
-
-/// Returns the folder with the files of a model in the cache of Hugging Face's clients, which holds each file under two names. Any
-/// other path stays as it is.
-fn snapshot(path: &Path) -> anyhow::Result<PathBuf> {
-    let is_named =
-        |path: PathBuf| path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"models--"));
-    let snapshots = path.join("snapshots");
-    if !snapshots.is_dir() || !path.canonicalize().is_ok_and(is_named) {
-        return Ok(path.to_owned());
-    }
-    let commit = std::fs::read_to_string(path.join("refs/main")).unwrap_or_default();
-    if commit.is_empty() || !commit.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        bail!("the cached model has no 'main' revision: publish one of the folders in {}", snapshots.display());
-    }
-    Ok(snapshots.join(commit))
-}
-
-/// Collects the files at a path, each with its name in the revision. Hidden files in folders are for the programs that have
-/// made them.
-fn find_files(
-    path: &Path,
-    name: &Path,
-    is_root: bool,
-    found: &mut Vec<(PathBuf, String)>,
-    hidden: &mut Vec<PathBuf>,
-) -> anyhow::Result<()> {
-    let cannot = || format!("cannot read {}", path.display());
-    let metadata = std::fs::metadata(path).with_context(cannot)?;
-    if !metadata.is_dir() {
-        ensure!(
-            metadata.is_file(),
-            "{} is a special file, such as a pipe, socket or device: save its data in a regular file, or leave it out",
-            path.display()
-        );
-        let parts = name.components().map(|part| match part {
-            Component::Normal(part) => part.to_str().with_context(|| format!("{} is not UTF-8", path.display())),
-            _ => bail!("{} doesn't have a valid file name for the library", path.display()),
-        });
-        let name = parts.collect::<anyhow::Result<Vec<_>>>()?.join("/");
-        found.push((path.to_owned(), name));
-        return Ok(());
-    }
-    let mut entries = std::fs::read_dir(path).with_context(cannot)?.collect::<Result<Vec<_>, _>>()?;
-    entries.sort_by_key(std::fs::DirEntry::file_name);
-    for entry in entries {
-        if entry.file_name().as_encoded_bytes().starts_with(b".") {
-            hidden.push(entry.path());
-            continue;
-        }
-        let name = if is_root { PathBuf::from(entry.file_name()) } else { name.join(entry.file_name()) };
-        find_files(&entry.path(), &name, false, found, hidden)?;
-    }
-    Ok(())
 }
 
 async fn fetch(global: &Global, client: &Client, revision: &RevisionArg, to: Option<&Path>) -> anyhow::Result<()> {
