@@ -1,6 +1,8 @@
 //! The options of `job run` and `job retry`, with real daemons and a real engine.
 
-use std::fs::File;
+use std::{fs::File, process::Stdio};
+
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
 use crate::{
     containers::SETTINGS,
@@ -50,4 +52,26 @@ async fn job_with_a_checkpoint_survives_rm_and_can_start_over_with_all_its_sourc
         finish(lab.program(&["job", "retry", "batch", "--in", "code", "--in", "data", "--from-start", "--time=1h"]))
             .await;
     assert_eq!((output.code, &*output.stdout), (Some(0), "right"), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn input_that_changes_after_it_was_listed_is_named_unless_it_is_the_commands_own_output() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    lab.write("index", "old");
+    let mut command = lab.run("--stdin --in .", "true");
+    let mut job = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let (mut stderr, mut said) = (BufReader::new(job.stderr.take().unwrap()), String::new());
+    // The command lists the files, and then waits for the end of its standard input.
+    while !said.contains("sending 1 file") {
+        assert_ne!(stderr.read_line(&mut said).await.unwrap(), 0, "{said}");
+    }
+    lab.write("index", "old, and a part that wasn't listed");
+    drop(job.stdin.take());
+    stderr.read_to_string(&mut said).await.unwrap();
+    assert!(job.wait().await.unwrap().success() && said.contains("/index changed"), "{said}");
+
+    let log = File::create(lab.folder.join("log")).unwrap();
+    let status = lab.run("--in .", "true").stderr(log).status().await.unwrap();
+    let said = lab.read("log");
+    assert!(status.success() && said.contains("sending 2 files") && !said.contains("warning"), "{said}");
 }

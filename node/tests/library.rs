@@ -107,7 +107,6 @@ async fn publish_leaves_out_hidden_files_and_prints_the_size_of_the_list() {
     assert!(list.contains(&format!(" {size} ")), "{size}: {list}");
 }
 
-#[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn publish_refuses_files_whose_contents_are_not_stable() {
     let sandbox = support::sandbox();

@@ -127,8 +127,9 @@ async fn upload(client: &Client, files: ApiPath, from: &str, to: &str) -> anyhow
         },
     };
     let path = files.with_query("path", &folder.to_string_lossy())?;
+    let listing = spawn_blocking(move || pack::list(&source, &name, leave_out)).await??;
     let (pieces, mut packed) = mpsc::channel(1);
-    let packing = spawn_blocking(move || pack::pack(&source, &name, pieces, leave_out));
+    let packing = spawn_blocking(move || pack::pack(listing, pieces));
     let sent = client.upload_pieces(path, stream::poll_fn(move |context| packed.poll_recv(context))).await;
     let changed = match packing.await? {
         // The daemon has closed the connection, and `sent` has the reason.

@@ -1,28 +1,33 @@
 //! Detects files that another program changes while a command is sending them.
 //!
 //! The check spans the whole transfer rather than each file, because files may belong together, like a database and its journal.
+//! It starts when the files are listed. If none of them changes after that, the copy shows them as they were at that moment, and files that
+//! have appeared since don't matter.
 
 use std::{
     fs::{self, Metadata},
-    os::unix::fs::MetadataExt as _,
+    io,
+    os::{fd::AsFd, unix::fs::MetadataExt as _},
     path::{Path, PathBuf},
 };
 
 /// The state of some files before they were read.
+#[derive(Debug)]
 pub(super) struct Stamps {
     links: Links,
     files: Vec<(PathBuf, Option<Stamp>)>,
 }
 
 /// What the reader does with a symbolic link.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 pub(super) enum Links {
     Kept,
     Followed,
 }
 
-#[derive(PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 struct Stamp {
+    inode: (u64, u64),
     size: u64,
     modified: (i64, i64),
     /// The `ctime`, which also reveals an edit by a program that restores the modification time.
@@ -30,22 +35,15 @@ struct Stamp {
 }
 
 impl Stamps {
-    pub(super) const fn new(links: Links) -> Self {
-        Self { links, files: Vec::new() }
+    /// Leaves out the files that receive this command's own output, which is often redirected into the folder that it sends.
+    pub(super) fn take<'a>(paths: impl IntoIterator<Item = &'a PathBuf>, links: Links) -> Self {
+        let own = [inode_of(io::stdout()), inode_of(io::stderr())];
+        let stamped = paths.into_iter().map(|path| (path.clone(), Stamp::of(path, links)));
+        let files = stamped.filter(|(_, stamp)| stamp.as_ref().is_none_or(|stamp| !own.contains(&Some(stamp.inode))));
+        Self { links, files: files.collect() }
     }
 
-    pub(super) fn take(paths: Vec<PathBuf>, links: Links) -> Self {
-        let mut stamps = Self::new(links);
-        paths.into_iter().for_each(|path| stamps.add(path));
-        stamps
-    }
-
-    pub(super) fn add(&mut self, path: PathBuf) {
-        let stamp = Stamp::of(&path, self.links);
-        self.files.push((path, stamp));
-    }
-
-    /// Returns the files that have been changed or removed since they were added.
+    /// Returns the files that have been changed or removed since then.
     pub(super) fn changed(self) -> Vec<PathBuf> {
         let changed = self.files.into_iter().filter(|(path, before)| Stamp::of(path, self.links) != *before);
         changed.map(|(path, _)| path).collect()
@@ -61,8 +59,13 @@ impl Stamp {
         };
         let found = found.ok().filter(Metadata::is_file)?;
         let (modified, changed) = ((found.mtime(), found.mtime_nsec()), (found.ctime(), found.ctime_nsec()));
-        Some(Self { size: found.len(), modified, changed })
+        Some(Self { inode: (found.dev(), found.ino()), size: found.len(), modified, changed })
     }
+}
+
+fn inode_of(stream: impl AsFd) -> Option<(u64, u64)> {
+    let found = fs::File::from(stream.as_fd().try_clone_to_owned().ok()?).metadata().ok()?;
+    Some((found.dev(), found.ino()))
 }
 
 #[cfg(test)]
@@ -80,7 +83,7 @@ mod tests {
             fs::write(path, "old").unwrap();
             fs::File::open(path).unwrap().set_modified(UNIX_EPOCH).unwrap();
         }
-        let stamps = Stamps::take(files.iter().cloned().chain([at(".")]).collect(), Links::Kept);
+        let stamps = Stamps::take(files.iter().chain([&at(".")]), Links::Kept);
 
         fs::write(at("edited"), "new").unwrap();
         fs::write(at("grown"), "older").unwrap();
@@ -97,7 +100,7 @@ mod tests {
         let [file, link] = ["file", "link"].map(|name| folder.path().join(name));
         fs::write(&file, "old").unwrap();
         std::os::unix::fs::symlink(&file, &link).unwrap();
-        let [kept, followed] = [Links::Kept, Links::Followed].map(|links| Stamps::take(vec![link.clone()], links));
+        let [kept, followed] = [Links::Kept, Links::Followed].map(|links| Stamps::take([&link], links));
 
         fs::write(&file, "older").unwrap();
         assert_eq!((kept.changed(), followed.changed()), (vec![], vec![link]));

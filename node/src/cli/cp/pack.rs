@@ -29,36 +29,49 @@ impl Write for Pieces {
     }
 }
 
-/// Sends an archive in which `source` has this name; with an empty name, only the content of the folder. Returns the files that have
-/// changed meanwhile.
-pub(super) fn pack(
-    source: &Path,
-    name: &Path,
-    to: mpsc::Sender<Vec<u8>>,
-    leave_out: impl Fn(&Path, &str),
-) -> anyhow::Result<Vec<PathBuf>> {
-    let mut archive = Builder::new(BufWriter::with_capacity(PIECE, Pieces(Some(to))));
-    archive.follow_symlinks(false);
-    let mut stamps = Stamps::new(Links::Kept);
-    let mut waiting = vec![(source.to_owned(), name.to_owned())];
+/// The paths to send, each with its name in the archive.
+pub(super) struct Listing {
+    entries: Vec<(PathBuf, PathBuf)>,
+    stamps: Stamps,
+}
+
+/// Lists `source` under this name; with an empty name, only the content of the folder.
+pub(super) fn list(source: &Path, name: &Path, leave_out: impl Fn(&Path, &str)) -> anyhow::Result<Listing> {
+    let (mut waiting, mut entries) = (vec![(source.to_owned(), name.to_owned())], Vec::new());
     while let Some((path, name)) = waiting.pop() {
-        let mut append = || {
+        let mut visit = || {
             let kind = fs::symlink_metadata(&path)?.file_type();
             if kind.is_dir() {
                 for entry in fs::read_dir(&path)? {
                     let entry = entry?;
                     waiting.push((entry.path(), name.join(entry.file_name())));
                 }
-            } else if kind.is_file() {
-                stamps.add(path.clone());
-                return append_file(&mut archive, &path, &name);
-            } else if !kind.is_symlink() {
+            } else if !kind.is_file() && !kind.is_symlink() {
                 leave_out(&path, "it is a special file, such as a socket, pipe or device");
                 return Ok(());
             }
-            if name.as_os_str().is_empty() { Ok(()) } else { archive.append_path_with_name(&path, &name) }
+            entries.extend((!name.as_os_str().is_empty()).then(|| (path.clone(), name.clone())));
+            Ok(())
         };
-        if let Err(error) = append() {
+        unless_removed(visit()).with_context(|| format!("cannot read {}", path.display()))?;
+    }
+    let stamps = Stamps::take(entries.iter().map(|(path, _)| path), Links::Kept);
+    Ok(Listing { entries, stamps })
+}
+
+/// Sends the archive. Returns the files that have been changed or removed since they were listed.
+pub(super) fn pack(Listing { entries, stamps }: Listing, to: mpsc::Sender<Vec<u8>>) -> anyhow::Result<Vec<PathBuf>> {
+    let mut archive = Builder::new(BufWriter::with_capacity(PIECE, Pieces(Some(to))));
+    archive.follow_symlinks(false);
+    for (path, name) in entries {
+        let mut append = || {
+            if fs::symlink_metadata(&path)?.is_file() {
+                append_file(&mut archive, &path, &name)
+            } else {
+                archive.append_path_with_name(&path, &name)
+            }
+        };
+        if let Err(error) = unless_removed(append()) {
             // Without the mark at its end, the provider discards the archive.
             archive.get_mut().get_mut().0 = None;
             return Err(error).with_context(|| format!("cannot read {}", path.display()));
@@ -69,15 +82,35 @@ pub(super) fn pack(
     Ok(changed)
 }
 
+/// Temporary files and journals come and go, so one that has disappeared doesn't fail the copy.
+fn unless_removed(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
 /// Writes exactly as many bytes as the header announces. Any other number would shift all later entries.
 fn append_file(archive: &mut Builder<impl Write>, path: &Path, name: &Path) -> io::Result<()> {
-    let file = File::open(path)?;
+    let mut file = &File::open(path)?;
     let (metadata, mut header) = (file.metadata()?, Header::new_gnu());
     header.set_metadata(&metadata);
     let mut contents = file.take(metadata.len());
-    archive.append_data(&mut header, name, &mut contents)?;
-    let problem = "the file became shorter while it was being sent: try again when no program is writing to it";
-    if contents.limit() == 0 { Ok(()) } else { Err(io::Error::other(problem)) }
+    // From here on, an error leaves a partial entry, so it must never pass for a removed file.
+    archive.append_data(&mut header, name, &mut contents).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => io::Error::other(error),
+        _ => error,
+    })?;
+    let (is_short, is_long) = (contents.limit() > 0, file.read(&mut [0]).is_ok_and(|bytes| bytes > 0));
+    let is_resized = || file.metadata().is_ok_and(|now| now.len() != metadata.len());
+    if (is_short || is_long) && !is_resized() {
+        Err(io::Error::other(
+            "the file's contents don't match its size, as is usual in /proc and /sys: save them in a regular file first",
+        ))
+    } else if is_short {
+        Err(io::Error::other(
+            "the file became shorter while it was being sent: try again when no program is writing to it",
+        ))
+    } else {
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -87,12 +120,16 @@ mod tests {
     /// More than the packer can read ahead.
     const SIZE: u64 = 8 * PIECE as u64;
 
+    fn listed(path: &Path) -> Listing {
+        list(path, Path::new("data"), |_, _| {}).unwrap()
+    }
+
     /// Packs a file, and resizes it once its first bytes have arrived. Returns the archive and the outcome.
     fn pack_resizing(path: &Path, size: u64) -> (Vec<u8>, anyhow::Result<Vec<PathBuf>>) {
         fs::write(path, vec![7; SIZE as usize]).unwrap();
         let (to, mut pieces) = mpsc::channel(1);
         std::thread::scope(|scope| {
-            let packing = scope.spawn(|| pack(path, Path::new("data"), to, |_, _| {}));
+            let packing = scope.spawn(|| pack(listed(path), to));
             let mut archive = pieces.blocking_recv().unwrap();
             File::options().write(true).open(path).unwrap().set_len(size).unwrap();
             archive.extend(std::iter::from_fn(|| pieces.blocking_recv()).flatten());
@@ -115,5 +152,34 @@ mod tests {
         let (archive, outcome) = pack_resizing(file.path(), SIZE - 512);
         assert!(format!("{:#}", outcome.unwrap_err()).contains("became shorter"));
         assert!(!archive.ends_with(&[0; 512]), "the provider could mistake the end marker for the rest of the file");
+    }
+
+    #[test]
+    fn files_that_are_rotated_or_removed_after_the_listing_are_reported() {
+        let folder = tempfile::tempdir().unwrap();
+        let [journal, kept, log] = ["journal", "kept", "log"].map(|name| folder.path().join(name));
+        for path in [&journal, &kept, &log] {
+            fs::write(path, "old").unwrap();
+        }
+        let listing = listed(folder.path());
+        fs::remove_file(&journal).unwrap();
+        fs::rename(&log, log.with_extension("1")).unwrap();
+        fs::write(&log, "").unwrap();
+
+        let (to, mut pieces) = mpsc::channel(1);
+        let mut changed = pack(listing, to).unwrap();
+        changed.sort();
+        assert_eq!(changed, [journal, log]);
+        let mut archive = tar::Archive::new(io::Cursor::new(pieces.blocking_recv().unwrap()));
+        let mut names: Vec<_> = archive.entries().unwrap().map(|it| it.unwrap().path().unwrap().into_owned()).collect();
+        names.sort();
+        assert_eq!(names, ["data", "data/kept", "data/log"].map(PathBuf::from));
+    }
+
+    #[test]
+    fn file_without_a_true_size_fails_the_copy() {
+        let (to, _pieces) = mpsc::channel(1);
+        let error = pack(listed(Path::new("/proc/version")), to).unwrap_err();
+        assert!(format!("{error:#}").contains("don't match its size"), "{error:#}");
     }
 }

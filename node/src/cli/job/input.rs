@@ -22,7 +22,10 @@ use orchestrator::intent::Out;
 use worker::archive::MAX_FILES;
 
 use super::destinations::result_folders;
-use crate::cli::paths;
+use crate::cli::{
+    paths,
+    stamps::{Links, Stamps},
+};
 
 /// The file with further rules, written like `.gitignore`.
 const RULES: &str = ".tomboloignore";
@@ -51,12 +54,13 @@ pub(super) struct File {
 }
 
 /// The contents of a working folder.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Listing {
     /// In the order of their paths, each folder before its contents.
     pub(super) files: Vec<File>,
     pub(super) left_out: Vec<PathBuf>,
     pub(super) notes: Vec<String>,
+    pub(super) stamps: Stamps,
 }
 
 impl Sources {
@@ -83,6 +87,7 @@ impl Sources {
             return Err(clash(file, inner));
         }
         Ok((!self.paths.is_empty()).then(|| Listing {
+            stamps: Stamps::take(files.iter().map(|file| &file.path), Links::Kept),
             files,
             left_out,
             notes: link.into_iter().chain(replaced).collect(),

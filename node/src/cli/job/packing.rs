@@ -32,7 +32,6 @@ use crate::cli::{
     cells::{count, listed_paths, size},
     client::{Client, Unresponsive},
     response::read,
-    stamps::{Links, Stamps},
     terminal,
 };
 
@@ -152,9 +151,7 @@ impl Input {
             let digest = upload_written(client, move |to| io::copy(&mut file, to).map(drop)).await?;
             files.push(LibraryFile { name: STDIN_FILE.to_owned(), digest });
         }
-        if let Some(listing) = &listing {
-            let paths = listing.files.iter().chain(&scattered).map(|file| file.path.clone()).collect();
-            let stamps = spawn_blocking(move || Stamps::take(paths, Links::Kept)).await?;
+        if let Some(listing) = listing {
             let cache = digest_cache::open();
             let bar = terminal::transfer("packing", listing.bytes() + bytes_of(&scattered));
             let own = if scattered.is_empty() { Vec::new() } else { parts(&scattered, MAX_ARCHIVES / 2) };
@@ -172,9 +169,10 @@ impl Input {
             }
             let mut uploads = stream::iter(uploads).buffer_unordered(UPLOADS);
             while let Some(file) = uploads.next().await {
-                files.push(file?);
+                files.push(file.map_err(explain_removal)?);
             }
             bar.finish_and_clear();
+            let stamps = listing.stamps;
             warn_of_changes(job, &spawn_blocking(move || stamps.changed()).await?);
         }
         if !values.lists.is_empty() {
@@ -207,6 +205,16 @@ fn warn_of_changes(job: &str, changed: &[PathBuf]) {
             listed_paths(changed)
         );
         preview::note(job, &warning);
+    }
+}
+
+fn explain_removal(error: anyhow::Error) -> anyhow::Error {
+    if error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::NotFound) {
+        anyhow::anyhow!(
+            "{error}; it was removed while the input was being packed: try again when no program is writing to the input"
+        )
+    } else {
+        error
     }
 }
 

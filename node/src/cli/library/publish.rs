@@ -44,10 +44,11 @@ pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs)
             first.display()
         ));
     }
+    let stamps = Stamps::take(found.iter().map(|(path, _)| path), Links::Followed);
     let names = found.iter().map(|(_, name)| name.clone()).collect();
     let body = CheckRevisionBody { item: revision.item.clone(), revision: revision.revision.clone(), files: names };
     client.post("/v1/library/check", &body).await?;
-    let files = store_all(client, found).await?;
+    let files = store_all(client, found, stamps).await?;
     let body = PublishBody { item: revision.item.clone(), revision: revision.revision.clone(), files };
     let mut response = client.post("/v1/library/revisions", &body).await?;
     if release {
@@ -63,8 +64,7 @@ pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs)
 }
 
 /// Stores the files of a revision. Fails if any of them changes meanwhile, because a release can't be corrected.
-async fn store_all(client: &Client, found: Vec<(PathBuf, String)>) -> anyhow::Result<Vec<LibraryFile>> {
-    let stamps = Stamps::take(found.iter().map(|(path, _)| path.clone()).collect(), Links::Followed);
+async fn store_all(client: &Client, found: Vec<(PathBuf, String)>, stamps: Stamps) -> anyhow::Result<Vec<LibraryFile>> {
     let mut files = Vec::new();
     let stored = async {
         for (path, name) in found {
@@ -81,8 +81,7 @@ async fn store_all(client: &Client, found: Vec<(PathBuf, String)>) -> anyhow::Re
 
 fn changed_meanwhile(paths: &[PathBuf]) -> anyhow::Error {
     anyhow!(
-        "{} changed during the upload, so nothing was published: try again when no program is writing to the files, \
-         or publish a copy of them",
+        "{} changed during the upload, so nothing was published: try again when no program is writing to the files",
         listed_paths(paths)
     )
 }

@@ -230,7 +230,7 @@ impl Writer {
         let name = &volume.name;
         let summary = match (self.copy(global, volume, source, async |transfer| transfer.run().await).await, source) {
             (Err(error), Source::Folder(path)) if error.downcast_ref() == Some(&Error::CannotPause) => bail!(
-                "{} kept changing during the import, so {name} is incomplete: stop the program that writes to the \
+                "{} kept changing during the import, so {name} is incomplete: stop whatever writes to the \
                  folder, and repeat the command",
                 path.display()
             ),
