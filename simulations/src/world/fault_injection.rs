@@ -221,8 +221,8 @@ impl World {
         let now = self.now;
         let it = self.node_mut(node);
         it.clock.ahead = ahead;
-        // A node that is down checks its clock at its next start.
-        if it.agent.is_none() {
+        // A node that is down or suspended checks its clock when it runs again.
+        if it.agent.is_none() || it.sleep.is_some() {
             return;
         }
         let jump = it.clock.jump(now);
