@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use driver::lifecycle::Ended;
 use driver::pod::LEAST_DISK;
 use driver::{Cause, Reason, Status};
-use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, ResourceRequirements};
+use k8s_openapi::api::core::v1::{Container, ContainerStateTerminated, Pod, PodSpec, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::DeleteParams;
@@ -18,6 +18,9 @@ use super::status::{self, Meaning};
 use super::volumes::quota::once_permitted;
 use super::watching::Key;
 
+/// The start of the ids of CRI-O's containers.
+const CRI_O: &str = "cri-o://";
+
 /// A command that writes its findings to `/dev/termination-log`.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Probe<'a> {
@@ -25,6 +28,15 @@ pub(super) enum Probe<'a> {
     Program(&'a [&'a str]),
     /// A script for the image's shell.
     Script(&'a str),
+}
+
+/// The result of a probe whose container was created.
+#[derive(Debug)]
+pub(super) struct Report {
+    /// What it has written, or why it has failed.
+    pub(super) findings: Result<String, String>,
+    /// Whether the container runtime leaves the `VOLUME`s of images unmounted, so that no probe can find them.
+    pub(super) hides_volumes: bool,
 }
 
 impl Cluster {
@@ -38,7 +50,7 @@ impl Cluster {
         pod: &Pod,
         container: &Container,
         probe: Probe<'_>,
-    ) -> Result<String, Ended> {
+    ) -> Result<Report, Ended> {
         // No workload's pod has a dot in its name. The digest keeps late news of another inspection from counting as the result.
         let question = kernel::Digest::of(format!("{} {probe:?}", container.name).as_bytes()).to_string();
         let key = (key.0.clone(), format!("{}.inspect-{question:.8}", key.1));
@@ -55,14 +67,22 @@ impl Cluster {
         report
     }
 
-    async fn report_of(&self, key: &Key) -> Result<String, Ended> {
+    async fn report_of(&self, key: &Key) -> Result<Report, Ended> {
         let mut seen = self.pods.follow(key);
         let lost =
             || not_started("the cluster removed the helper pod that was inspecting the workload's image".to_owned());
         loop {
             let pod = seen.borrow_and_update().clone().ok_or_else(lost)?;
+            let end = end_of(&pod);
+            let hides_volumes = end.and_then(|end| end.container_id.as_ref()).is_some_and(|id| id.starts_with(CRI_O));
             match status::of(&pod, "the container's memory") {
-                Meaning::Status(Status::Succeeded) => return Ok(last_words(&pod).unwrap_or_default()),
+                Meaning::Status(Status::Succeeded) => {
+                    let text = end.and_then(|end| end.message.clone()).unwrap_or_default();
+                    return Ok(Report { findings: Ok(text), hides_volumes });
+                }
+                Meaning::Status(Status::Failed { reason }) if end.is_some() => {
+                    return Ok(Report { findings: Err(reason.text().to_owned()), hides_volumes });
+                }
                 Meaning::Status(Status::Failed { reason }) => return Err(Ended::Final(reason.text().to_owned())),
                 Meaning::Status(Status::BackingOff { reason, .. }) => return Err(Ended::Failure(reason)),
                 Meaning::Status(Status::Starting | Status::Running | Status::Stopped) => {}
@@ -77,9 +97,8 @@ fn not_started(text: String) -> Ended {
     Ended::Failure(Reason::new(Cause::NotStarted, text))
 }
 
-fn last_words(pod: &Pod) -> Option<String> {
-    let status = pod.status.as_ref()?.container_statuses.as_ref()?.first()?;
-    status.state.as_ref()?.terminated.as_ref()?.message.clone()
+fn end_of(pod: &Pod) -> Option<&ContainerStateTerminated> {
+    pod.status.as_ref()?.container_statuses.as_ref()?.first()?.state.as_ref()?.terminated.as_ref()
 }
 
 /// Returns that pod. It requests nothing, since a placeholder may still have the contract's room.

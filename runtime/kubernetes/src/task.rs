@@ -217,7 +217,7 @@ impl PodTask {
             cluster.replace::<Secret>(&key.0, secret).await.map_err(refusal)?;
         }
         pod.metadata.owner_references = owners;
-        if Box::pin(self.find_image_volumes(&mut pod, images)).await? {
+        if Box::pin(self.find_image_volumes(&mut pod, images, &volumes.layout)).await? {
             return Ok(false);
         }
         self.set_users(&mut pod).await?;

@@ -54,7 +54,7 @@ impl Cluster {
         name: &str,
     ) -> Result<Ids, Ended> {
         let report = self.inspect(key, pod, container, Probe::Program(&[COMMAND, "--", name])).await;
-        Ids::of(&report?, "", "").ok_or_else(|| {
+        Ids::of(&report?.findings.map_err(Ended::Final)?, "", "").ok_or_else(|| {
             Ended::Final(format!(
                 "the image of container '{}' has no user or group '{name}': use a name from the image's /etc/passwd \
                  or /etc/group, or a numeric id",

@@ -67,8 +67,7 @@ fn without_claim(volume: &PlannedVolume) -> Option<String> {
 
 /// Returns the warning about a container whose image's configuration is unknown.
 fn unread_image(container: &Container, layout: &Layout) -> String {
-    let mut kept = layout.volumes.iter().filter(|it| it.origin == Origin::Image).flat_map(|it| &it.paths);
-    let effect = if kept.any(|(name, _)| *name == container.name) {
+    let effect = if layout.has_image_volumes(&container.name) {
         "ignores the image's HEALTHCHECK: declare the health check yourself if you need it"
     } else {
         "ignores the image's HEALTHCHECK, and may lose the files in its VOLUMEs: declare any health check or volume \

@@ -66,6 +66,12 @@ pub(crate) struct Planner<'a> {
 }
 
 impl Layout {
+    /// Returns whether it keeps any `VOLUME` of a container's image.
+    pub(crate) fn has_image_volumes(&self, container: &str) -> bool {
+        let of_images = self.volumes.iter().filter(|it| it.origin == Origin::Image);
+        of_images.flat_map(|it| &it.paths).any(|(name, _)| name == container)
+    }
+
     pub(crate) fn volume(&self, key: &str) -> Option<&PlannedVolume> {
         self.volumes.iter().find(|volume| volume.key == key)
     }

@@ -2,11 +2,12 @@
 
 use driver::data::{Lifetimes, PodOptions};
 use driver::pod::PodSpec;
-use driver::{Driver as _, Status};
+use driver::{Cause, Driver as _, Status};
 use kernel::{Quantity, Resources};
 use serde_json::{Value, json};
 
 use crate::provider::{PROGRAM, Provider, Setup, WEB, beside, web_with};
+use crate::volumes::stop_and_keep;
 
 #[tokio::test(start_paused = true)]
 async fn worker_runs_the_command_of_its_container_and_has_time_to_hand_over_its_result() {
@@ -114,5 +115,57 @@ async fn node_without_its_own_image_finds_volumes_with_the_shell() {
         } else {
             assert!(provider.scheduled(WEB).await.ends_with("/web"));
         }
+    }
+}
+
+/// Starts a compose service whose image's configuration can't be read, and returns the pod that inspects the image.
+async fn inspect_compose_service(provider: &Provider) -> String {
+    let mut options = PodOptions::default();
+    (options.data.lifetimes, options.data.resumes) = (Lifetimes::Docker, true);
+    let spec = web_with(|spec| spec.pod.containers[0].image = "127.0.0.1:1/db".to_owned());
+    provider.driver.start_pod_with(spec, options).await.unwrap();
+    inspector(provider).await
+}
+
+fn found_by(runtime: &str, volumes: &str) -> Value {
+    json!({"exitCode": 0, "containerID": format!("{runtime}://1"), "message": volumes})
+}
+
+#[tokio::test]
+async fn compose_service_does_not_start_while_the_volumes_of_its_image_are_unknown() {
+    let failure = json!({"exitCode": 128, "reason": "StartError"});
+    for (end, starts) in [(found_by("containerd", ""), true), (found_by("cri-o", ""), false), (failure, false)] {
+        let provider = Setup::inside().start().await;
+        provider.kubelet.end(&inspect_compose_service(&provider).await, end);
+        if starts {
+            assert!(provider.scheduled(WEB).await.ends_with("/web"));
+        } else {
+            let reason = provider.back_off(WEB).await;
+            assert_eq!(reason.cause, Some(Cause::NotStarted));
+            assert!(reason.text().contains("'127.0.0.1:1/db' for VOLUMEs"), "{reason}");
+            assert_eq!(provider.pod_of(WEB), None);
+        }
+    }
+}
+
+#[tokio::test]
+async fn compose_service_whose_image_does_not_exist_fails_for_that_reason() {
+    let provider = Setup::inside().start().await;
+    provider.kubelet.wait(&inspect_compose_service(&provider).await, "ErrImagePull", "manifest unknown");
+    let Status::Failed { reason } = provider.end(WEB).await else { panic!() };
+    assert!(reason.text().starts_with("cannot get image"), "{reason}");
+}
+
+#[tokio::test]
+async fn compose_service_starts_with_the_volumes_of_its_earlier_run_if_an_inspection_cannot_tell() {
+    let provider = Setup::inside().start().await;
+    let class = json!({"metadata": {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}});
+    provider.api.create("/apis/storage.k8s.io/v1/storageclasses/standard", class).unwrap();
+    for end in [found_by("containerd", "/var/db"), found_by("cri-o", "")] {
+        provider.kubelet.end(&inspect_compose_service(&provider).await, end);
+        let pod = provider.scheduled(WEB).await;
+        assert_eq!(provider.object(&pod)["spec"]["containers"][0]["volumeMounts"][0]["mountPath"], "/var/db");
+        stop_and_keep(&provider).await;
+        provider.until_gone(&pod).await;
     }
 }
