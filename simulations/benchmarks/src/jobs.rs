@@ -57,8 +57,11 @@ pub(crate) async fn measure_growth(program: &Path) -> anyhow::Result<Vec<Row>> {
         let used = || anyhow::Ok([memory(&pair.customer)?, memory(&pair.provider)?]);
         let (before, mut growth) = (used()?, 0.0_f64);
         let jobs = async {
-            let (small, large) = (input(pair, INPUT).await?, input(pair, 10 * INPUT).await?);
-            let (few, many) = (tasks(pair, 2000, WRITE).await?, tasks(pair, 20_000, WRITE).await?);
+            // The sizes don't alternate, so that the disk writes after a large input can't slow down a small one.
+            let small = medians(async || input(pair, INPUT).await).await?;
+            let large = medians(async || input(pair, 10 * INPUT).await).await?;
+            let both = async || Ok([tasks(pair, 2000, WRITE).await?, tasks(pair, 20_000, WRITE).await?]);
+            let [few, many] = medians(both).await?;
             anyhow::Ok(vec![
                 Row::beside("a new input of 3 GB, beside one of 300 MB", large[0], small[0], 10.0),
                 Row::beside("the same, unchanged", large[1], small[1], 10.0),
