@@ -20,7 +20,6 @@ def follow(text):
 
 class Page(unittest.TestCase):
     def test_every_block_in_the_guides_is_run_or_marked(self):
-        setups = (CI / "guides/setups").read_text()
         scripts = (CI / "package").read_text() + (CI / "kubernetes/page").read_text()
         tests = (CI.parent / "integrations/snakemake/tests/test_workflows.py").read_text()
         tests += (CI / "installs").read_text()
@@ -32,7 +31,8 @@ class Page(unittest.TestCase):
                 self.assertEqual(listed.returncode, 0, listed.stderr)
                 if f'"docs/guides/{guide.name}"' in tests:
                     continue
-                if f"\nsetup_{guide.stem}()" not in setups and f"\n.ci/page docs/guides/{guide.name}" not in scripts:
+                has_setup = (CI / "guides/setups" / guide.stem).exists()
+                if not has_setup and f"\n.ci/page docs/guides/{guide.name}" not in scripts:
                     self.assertFalse(listed.stdout, "add the guide to .ci/guides/setups, or mark the block 'not run'")
 
     def test_stale_or_malformed_blocks_fail(self):
