@@ -103,7 +103,7 @@ use wait::WaitArgs;
 use crate::{cells, demo::DemoArgs, names, program};
 pub use crate::{exit, terminal};
 
-/// Join clusters into one peer-to-peer pool of compute
+/// Join machines and clusters into one peer-to-peer pool of compute
 #[derive(Debug, Parser)]
 #[command(name = "tombolo", version, propagate_version = true, max_term_width = 100)]
 struct Cli {

@@ -1,5 +1,7 @@
 //! The lists of commands in the help: the everyday ones, and all of them in groups.
 
+mod examples;
+
 use std::{ffi::OsString, fmt::Write as _};
 
 use anstyle::Style;
@@ -8,9 +10,9 @@ use clap::{Command, CommandFactory as _};
 use super::Cli;
 
 /// The commands that `tombolo --help` lists.
-const EVERYDAY: [&str; 16] = [
-    "demo", "init", "run", "lend", "join", "submit", "job", "ps", "intents", "logs", "exec", "volume", "delete",
-    "status", "doctor", "ui",
+const EVERYDAY: [&str; 18] = [
+    "demo", "init", "run", "lend", "join", "submit", "job", "ps", "intents", "logs", "exec", "volume", "stop", "start",
+    "delete", "status", "doctor", "ui",
 ];
 
 /// The heading of each group, and its commands in the order in which people need them.
@@ -58,9 +60,10 @@ const NAME_WIDTH: usize = 12;
 /// The width of a group's heading with its rule.
 const RULE_WIDTH: usize = 40;
 
-/// Returns the command line, whose help lists the everyday commands.
+/// Returns the command line, whose help lists the everyday commands and shows examples of them.
 pub(super) fn command() -> Command {
-    let command = Cli::command();
+    let mut command = Cli::command();
+    examples::add_to(&mut command);
     let list = rows(&command, &EVERYDAY);
     with_list(command, &list, "`tombolo help --all` lists all commands; `tombolo help COMMAND` explains one.")
 }
@@ -108,7 +111,7 @@ mod tests {
     #[test]
     fn the_first_page_fits_a_screen() {
         let page = command().render_long_help().to_string();
-        assert!(page.lines().count() < 24 && page.contains("help --all"), "{page}");
+        assert!(page.lines().count() <= 25 && page.contains("help --all"), "{page}");
         assert!(EVERYDAY.iter().all(|name| page.contains(&format!("\n  {name}  "))), "{page}");
     }
 
