@@ -25,7 +25,7 @@ async function jump(page, name, number) {
 async function stop(page) {
   await act(page, "Stop");
   await page.getByRole("heading", { name: "sweep stopped" }).waitFor();
-  await page.getByRole("region", { name: "Workloads" }).getByText("stopped").waitFor();
+  await page.getByRole("region", { name: "Replicas" }).getByText("stopped").waitFor();
   assert.equal(await page.getByRole("button", { name: "Why did it fail?" }).count(), 0);
 }
 

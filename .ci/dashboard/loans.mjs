@@ -6,12 +6,12 @@ import { act, asUser, go, inspectWidths, loaded, MARKUP, open, run, start, submi
 const BORROWER = "miras-thinkpad-x1-carbon-2026";
 const SERVER = { wasm: "example:hello", ports: [{ name: "http", port: 80 }] };
 
-const guest = (page) => page.getByRole("region", { name: "Guests" }).getByRole("row", { name: /^mira shop\/web wasm@.* running/ });
+const guest = (page) => page.getByRole("region", { name: "Borrowers' workloads" }).getByRole("row", { name: /^mira shop\/web wasm@.* running/ });
 const left = (page, text) => page.getByRole("list", { name: "Loans" }).getByText(text).waitFor();
 
 async function overviews(lender, borrower) {
   await guest(lender).waitFor();
-  assert.equal(await lender.locator("main h2").first().textContent(), "Guests");
+  assert.equal(await lender.locator("main h2").first().textContent(), "Borrowers");
   assert.equal(await lender.getByText("Run something").count(), 0);
   await left(lender, "0.9 cores left of 1 core");
   await inspectWidths(lender, "lender");
@@ -32,7 +32,7 @@ async function user() {
   await page.getByRole("button", { name: "Run the example" }).click();
   await page.getByRole("heading", { name: "hello running" }).waitFor();
   await page.getByRole("button", { name: "Restart" }).waitFor();
-  const buttons = { overview: [], intents: ["New intent"], market: ["Search all nodes"], partners: [], usage: [], library: ["Copy"], domain: [], node: [] };
+  const buttons = { overview: [], intents: ["New workload"], market: ["Search all nodes"], partners: [], usage: [], library: ["Copy"], domain: [], node: [] };
   for (const [name, expected] of Object.entries(buttons)) {
     await go(page, name);
     await page.locator(`nav [aria-current][href="#/${name}"]`).waitFor();

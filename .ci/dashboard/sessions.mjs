@@ -11,7 +11,7 @@ async function tab(context, address) {
 }
 
 /** Waits until the list of intents shows that a page may change things, or that it may not. */
-const rights = (page, disabled) => page.getByRole("button", { name: "New intent", disabled }).waitFor();
+const rights = (page, disabled) => page.getByRole("button", { name: "New workload", disabled }).waitFor();
 const stored = (page) => page.evaluate(() => JSON.parse(sessionStorage.getItem("tombolo-session")));
 
 export async function sessions(node) {

@@ -81,7 +81,7 @@ async function workload(user) {
 
 async function limits(user, beta) {
   await go(user, "intents");
-  await act(user, "New intent");
+  await act(user, "New workload");
   await user.getByText("Any of these changes would let the workload run").waitFor();
   await act(beta, "Change limits", { Limit: "cpu=1,memory=256Mi" });
   await user.getByRole("heading", { name: "hello running" }).waitFor();

@@ -26,7 +26,7 @@ async function offer(page, node) {
 async function ranking(page) {
   const rows = [/^import.*failed.*code 1/, /^billing.*restarting.*code 1.*\d restart/, /^render.*waiting for capacity.*64/, /^clash.*another program is using port/];
   for (const [at, hasText] of rows.entries()) await problems(page).getByRole("listitem").nth(at).filter({ hasText }).waitFor();
-  await page.getByRole("heading", { name: "4 of 5 intents aren't running" }).waitFor();
+  await page.getByRole("heading", { name: "4 of 5 workloads aren't running" }).waitFor();
 }
 
 async function overview(page, node) {
@@ -59,7 +59,7 @@ async function keyboard(page) {
   await page.locator("dialog button:focus", { hasText: "Cancel" }).waitFor();
   await page.keyboard.press("Escape");
   await page.getByRole("dialog").waitFor({ state: "detached" });
-  await enter(link(page, "All intents"));
+  await enter(link(page, "All workloads"));
   await enter(link(page, "shop"));
   await enter(button(page, "Scale"));
   await page.locator("dialog input:focus").waitFor();

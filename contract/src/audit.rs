@@ -302,7 +302,7 @@ impl DecodedLedger {
         if front.tunnel_key != back_contract.tunnel_key || stored.order.tunnel_key != back.order.tunnel_key {
             bad(format!(
                 "contract {id} resells the capacity bought under contract {back_id}, but the two contracts name \
-                 different encryption keys; the keys must match for traffic between the consumer and the provider to \
+                 different encryption keys; the keys must match for traffic between the borrower and the provider to \
                  be encrypted from end to end"
             ));
         }
@@ -329,7 +329,7 @@ fn verify_contract(id: ContractId, stored: &DecodedContract, domain: Option<&Dom
         if let Err(error) = endorsement.verify(&contract.tunnel_key, &order.seller, domain, any_domain, contract.start)
         {
             let text = format!(
-                "the seller's encryption key in contract {id} had no valid proof of ownership when the contract \
+                "the provider's encryption key in contract {id} had no valid proof of ownership when the contract \
                  started: {error}"
             );
             found.push(problem(id, ProblemKind::BadEndorsement, text));
@@ -401,10 +401,10 @@ fn find_missing(
             // The copy is older than the contract.
             _ if !other.covers(stored.contract.start) => continue,
             Side::Consumer => {
-                format!("contract {id} is in {here} (the buyer's), but missing in {there} (the seller's)")
+                format!("contract {id} is in {here} (the borrower's), but missing in {there} (the provider's)")
             }
             Side::Provider if stored.record.end.is_none() => {
-                format!("contract {id} is live in {here} (the seller's), but missing in {there} (the buyer's)")
+                format!("contract {id} is live in {here} (the provider's), but missing in {there} (the borrower's)")
             }
             Side::Provider => continue,
         };
@@ -468,7 +468,7 @@ fn compare_renewals(
             None if renewal.claimed().is_some_and(|renewal| !seller.covers(renewal.at)) => {}
             None => {
                 let text =
-                    format!("renewal {n} of contract {id} is in the buyer's ledger, but missing in the seller's");
+                    format!("renewal {n} of contract {id} is in the borrower's ledger, but missing in the provider's");
                 found.push(problem(id, ProblemKind::Missing, text));
             }
         }

@@ -207,7 +207,7 @@ impl Config {
     /// Returns the refusal for a buyer that has used up its promises of this hour, with the time after which it may
     /// retry.
     pub(crate) fn too_many_orders(most: u32, retry_after: Span) -> Refusal {
-        let text = format!("this buyer has reached the limit of {most} orders and renewals per hour");
+        let text = format!("this borrower has reached the limit of {most} orders and renewals per hour");
         Refusal::new(Code::Overloaded, text).retry_after(retry_after)
     }
 

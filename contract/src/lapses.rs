@@ -96,7 +96,7 @@ impl Lapses {
         };
         let rest = now.until(record.paused_until);
         let text = format!(
-            "the buyer has reserved flavour {flavour} {} times without using it, and may order it again in {}",
+            "the borrower has reserved flavour {flavour} {} times without using it, and may order it again in {}",
             record.lapses,
             Span::secs(rest.0.div_ceil(1000))
         );

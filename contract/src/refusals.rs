@@ -37,7 +37,8 @@ pub(crate) fn full_disk_of(node: &NodeId) -> Refusal {
 
 /// Returns the refusal for this node's user when this node's own disk is nearly full.
 pub(crate) fn full_disk_here(me: &NodeId) -> Refusal {
-    let text = format!("the disk of the buyer (this node, {me}) is nearly full; free some space to place new orders");
+    let text =
+        format!("the disk of the borrower (this node, {me}) is nearly full; free some space to place new orders");
     Refusal::new(Code::Storage, text)
 }
 

@@ -249,7 +249,7 @@ pub(crate) fn check_age(now: Time, order: &Order) -> Result<(), Refusal> {
         format!("order {key} was placed {age} ago, more than the {LATEST_START} allowed: place a new order")
     } else if ahead > LATEST_START {
         format!(
-            "the buyer's clock was {ahead} ahead of the seller's when order {key} was placed, more than the \
+            "the borrower's clock was {ahead} ahead of the provider's when order {key} was placed, more than the \
              {LATEST_START} allowed{CLOCK_REMEDY}"
         )
     } else {

@@ -218,7 +218,7 @@ fn refused_commands_list_all_obstacles() {
     assert_eq!(names(obstacles(beta.undescribe())), ["alpha is a partner"]);
     // On the consumer's side.
     let alpha = &mut two.sides[0];
-    let contract = "an intent is running in zone zone-0001 of beta under contract 03030303030303030303030303030303";
+    let contract = "a workload is running in zone zone-0001 of beta under contract 03030303030303030303030303030303";
     let registered = "zone zone-0001 of beta is registered here";
     assert_eq!(names(obstacles(alpha.deregister_zone(&zone_id(1), &KEYS[1], &running[0]))), [contract]);
     assert_eq!(names(obstacles(alpha.deregister(&KEYS[1], &running[0]))), [contract, registered]);

@@ -115,7 +115,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum IntentCommand {
-    /// Print a commented example intent that is ready to run: `tombolo intent new | tombolo submit --wait -`
+    /// Print a commented example intent file that is ready to run: `tombolo intent new | tombolo submit --wait -`
     New,
 }
 
@@ -266,14 +266,14 @@ enum Command {
     Release {
         /// The id, or a prefix of it
         id: String,
-        /// Also delete the customer's data on this machine; `tombolo ps --disk` lists it with its id
+        /// Also delete the borrower's data on this machine; `tombolo ps --disk` lists it with its id
         #[arg(long)]
         delete_data: bool,
         /// Let a borrower's workload get a new contract on this machine
         #[arg(long)]
         allow_return: bool,
     },
-    /// Run an image, a compose file, Kubernetes manifests or intents
+    /// Run an image, a compose file, manifests or an intent file
     Submit(Box<SubmitArgs>),
     /// Run a program once or many times, and fetch its results
     #[command(subcommand)]
@@ -284,10 +284,10 @@ enum Command {
         /// The folder
         folder: PathBuf,
     },
-    /// Print an example intent to start from
+    /// Print an example intent file to start from
     #[command(subcommand)]
     Intent(IntentCommand),
-    /// List the submitted workloads (intents), or show one of them
+    /// List the submitted workloads, or show one of them
     Intents(IntentsArgs),
     /// List what runs on this machine, and what you run elsewhere
     ///
@@ -309,9 +309,9 @@ enum Command {
     ///
     /// This command also works when the daemon isn't running.
     Doctor(DoctorArgs),
-    /// Explain why an intent is waiting, and what would help
+    /// Explain why a workload is waiting, and what would help
     Explain {
-        /// The intent's name, id, or a prefix of its id
+        /// The workload's name, id, or a prefix of its id
         #[arg(add = complete::intents())]
         id: String,
     },
@@ -326,29 +326,29 @@ enum Command {
     /// List, resize, export, import or back up volumes
     #[command(alias = "volumes")]
     Volume(volume::VolumeArgs),
-    /// List an intent's ports, or open one to other machines
+    /// List a workload's ports, or open one to other machines
     #[command(subcommand)]
     Port(port::PortCommand),
     /// Restart workloads on their current providers
     Restart(restart::RestartArgs),
-    /// Change the number of replicas of an intent's workloads
+    /// Change the number of replicas of a workload
     Scale(scale::ScaleArgs),
-    /// Stop an application or some of its services, and keep their data
+    /// Stop a workload or some of its services, and keep their data
     ///
     /// Stopped services release their CPUs and memory, but keep their volumes, container files and addresses. Use
     /// `start` or `submit` to start them again.
     Stop(lifecycle::StopArgs),
     /// Start stopped services and their dependencies
     Start(lifecycle::StartArgs),
-    /// Move an application to another provider, with its volumes
+    /// Move a workload to another provider, with its volumes
     ///
-    /// The application keeps running while its volumes are copied, and only stops while the final changes are copied. Files outside of volumes don't move.
+    /// The workload keeps running while its volumes are copied, and only stops while the final changes are copied. Files outside of volumes don't move.
     Move(lifecycle::MoveArgs),
-    /// Wait for an intent's jobs to finish
+    /// Wait for a workload's jobs to finish
     ///
     /// Exits with the exit code of the jobs.
     Wait(WaitArgs),
-    /// Delete intents and stop their workloads
+    /// Stop workloads and delete them
     Delete(delete::DeleteArgs),
     /// Verify the contract ledger, or compare it with another node's
     Audit(maintenance::AuditArgs),

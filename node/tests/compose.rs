@@ -63,7 +63,7 @@ async fn application_runs_with_its_names_order_files_and_volumes() {
     assert!(!shop.to_string().contains("s3$cret"));
 
     let again = pair.consumer.command(&["submit", word(&folder.join("compose.yaml"))]).await.unwrap();
-    assert!(again.stderr.contains("application shop unchanged"), "{again:?}");
+    assert!(again.stderr.contains("workload shop unchanged"), "{again:?}");
     pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
     assert_eq!(leftovers(pair.provider.id()), "");
     pair.audited().await;
@@ -79,7 +79,7 @@ async fn project_leaves_the_one_with_a_number_after_its_name_alone() {
         let text = format!("name: {name}\nservices:\n  web: {{ image: '{IMAGE}', scale: 0 }}\n");
         let folder = project(&pair.sandbox, &[("compose.yaml", text.as_bytes())]);
         let output = pair.consumer.command(&["submit", word(&folder)]).await.unwrap();
-        assert!(output.stderr.contains(&format!("application {name} {outcome}")), "{output:?}");
+        assert!(output.stderr.contains(&format!("workload {name} {outcome}")), "{output:?}");
     }
     pair.consumer.expect(&["delete", "shop", "shop-2", "--wait"]).await.unwrap();
     pair.audited().await;

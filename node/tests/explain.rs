@@ -61,7 +61,7 @@ async fn remedies_outside_of_the_intent_are_named() {
     assert!(explanation.contains("needs runtime=wasm, cpu>="), "{explanation}");
 
     let second = submit(&pair.consumer, &pages(&pair.sandbox, "second", 1)).await;
-    let wait = "wait: the intent will start when other workloads have released enough capacity on home";
+    let wait = "wait: the workload will start when other workloads have released enough capacity on home";
     assert_eq!(remedies(&pair.consumer, &second).await, [wait]);
     pair.consumer.expect(&["delete", &first]).await.unwrap();
     running(&pair.consumer, &second).await;

@@ -65,7 +65,7 @@ async fn commands_work(_: &Pair, node: &Node) {
     }
     for (args, reason) in [
         (&["box", "--container", "other"][..], "no container 'other', only main"),
-        (&["box", "--workload", "other"], "no running workload 'other'"),
+        (&["box", "--workload", "other"], "no running replica 'other'"),
         (&["box/17"], "has no tasks"),
         (&["nothing"], "nothing"),
     ] {
@@ -148,7 +148,7 @@ async fn restart_gives_a_new_container_under_the_same_contract() {
     with_box(false, async |_, node| {
         let contracts = live_contracts(node).await;
         assert_eq!(shell(node, "echo >/mark").await.code, Some(0));
-        refused(&node.command(&["restart", "box", "--workload", "other"]).await.unwrap(), 1, &["no running workload"]);
+        refused(&node.command(&["restart", "box", "--workload", "other"]).await.unwrap(), 1, &["no running replica"]);
         assert_eq!(node.expect(&["restart", "box"]).await.unwrap().trim(), "restarting box");
         while shell(node, "test -e /mark || echo new").await.stdout != "new\n" {}
         assert_eq!(live_contracts(node).await, contracts);

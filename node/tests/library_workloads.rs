@@ -169,7 +169,7 @@ async fn the_files_of_a_customer_leave_room_for_the_provider_and_go_when_it_need
     let large = mount("large").await;
     running(customer, &large).await;
     let small = mount("small").await;
-    customer.follow(&small, |intent| intent.to_string().contains("one customer may use at most")).await.unwrap();
+    customer.follow(&small, |intent| intent.to_string().contains("one borrower may use at most")).await.unwrap();
     publish(provider, "first", 200).await;
 
     for id in [small, large] {

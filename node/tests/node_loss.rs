@@ -115,7 +115,7 @@ async fn test_steps(victim: Party) {
         domains.ready().await;
         // The intent may continue by itself. In any case it can be deleted, and then nothing is left anywhere.
         let deleted = domains.c.command(&["delete", &name, "--wait"]).await.unwrap();
-        assert!(deleted.code == Some(0) || victim == Party::C && deleted.stderr.contains("no intent"), "{deleted:?}");
+        assert!(deleted.code == Some(0) || victim == Party::C && deleted.stderr.contains("no workload"), "{deleted:?}");
         for party in [Party::C, Party::SC, Party::SP, Party::P] {
             released(node(&mut domains, party)).await;
         }

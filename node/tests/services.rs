@@ -212,7 +212,9 @@ async fn accounts_survive_restarts_and_failures_of_their_commands_are_repeated()
     fs::write(folder.join("closed"), "").unwrap();
     let id = submit(&pair.consumer, &page_with_account(&pair.sandbox)).await;
     let has_reason = |intent: &Value| {
-        ["service 'db'", "the seller cannot create an account"].iter().all(|part| text(intent, "reason").contains(part))
+        ["service 'db'", "the provider cannot create an account"]
+            .iter()
+            .all(|part| text(intent, "reason").contains(part))
     };
     pair.consumer.follow(&id, has_reason).await.unwrap();
     fs::remove_file(folder.join("closed")).unwrap();

@@ -146,7 +146,7 @@ impl IntentState {
         let name = &self.set.intent().name;
         let text = match &mut self.batch {
             _ if self.set.is_deleting() => format!("job '{name}' has been deleted"),
-            None => format!("intent '{name}' has no tasks"),
+            None => format!("workload '{name}' has no tasks"),
             Some(batch) => return Ok((batch, &mut self.set, &mut self.placer)),
         };
         Err(Refusal::new(Code::NotFound, text))

@@ -114,7 +114,7 @@ impl Offer {
         let counts = self.policies.aggregatable?;
         (counts.min_count == 0 || counts.min_count > counts.max_count).then(|| {
             format!(
-                "allows buyers to combine between {} and {} instances: the minimum must be at least 1 and must not \
+                "allows borrowers to combine between {} and {} instances: the minimum must be at least 1 and must not \
                  exceed the maximum",
                 counts.min_count, counts.max_count
             )

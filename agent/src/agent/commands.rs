@@ -48,10 +48,10 @@ impl Agent {
                 let request = self.managers.orchestrator.request_of(&intent, workload.as_deref()).ok_or_else(|| {
                     let hint = self.managers.orchestrator.schedule_log_hint(intent, workload.as_deref());
                     let hint = hint.or_else(|| self.managers.orchestrator.waiting_hint(&intent, workload.as_deref()));
-                    let which = workload.map_or_else(String::new, |name| format!(" with a workload '{name}'"));
+                    let which = workload.map_or_else(String::new, |name| format!(" with a service '{name}'"));
                     Refusal::new(
                         Code::NotFound,
-                        hint.unwrap_or_else(|| format!("there is no running intent {intent}{which}")),
+                        hint.unwrap_or_else(|| format!("there is no running workload {intent}{which}")),
                     )
                 })?;
                 ManagerInput::Vfabric(vfabric::Input::Logs { ticket, request, from, wait })

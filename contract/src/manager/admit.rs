@@ -35,7 +35,7 @@ impl Manager {
         let order = reserve.order.open(from).map_err(|error| malformed(error.to_string()))?;
         if order.buyer != *from || order.seller != self.me || order.buyer == order.seller {
             return Err(malformed(format!(
-                "order {} does not name the sender as its buyer and this node as its seller",
+                "order {} does not name the sender as its borrower and this node as its provider",
                 order.key
             )));
         }
@@ -91,8 +91,9 @@ impl Manager {
         }
         let off = if theirs > now { "ahead of" } else { "behind" };
         let (difference, most) = (Span::secs(difference.0.div_ceil(1000)), self.config.clock_skew);
-        let text =
-            format!("the buyer's clock is {difference} {off} the seller's, more than the {most} allowed{CLOCK_REMEDY}");
+        let text = format!(
+            "the borrower's clock is {difference} {off} the provider's, more than the {most} allowed{CLOCK_REMEDY}"
+        );
         Err(Refusal::new(Code::ClockSkew, text))
     }
 
@@ -108,7 +109,7 @@ impl Manager {
         if self.credentials.is_none() {
             return refusal(
                 Code::Unavailable,
-                "the seller cannot yet prove that it is a member of its domain".to_owned(),
+                "the provider cannot yet prove that it is a member of its domain".to_owned(),
             );
         }
         check_age(now, order)?;
@@ -122,12 +123,12 @@ impl Manager {
         if order.renewal() > *max_term {
             return refusal(
                 Code::TooLarge,
-                format!("the requested contract duration of {} exceeds the seller's limit of {max_term}", order.term),
+                format!("the requested contract duration of {} exceeds the provider's limit of {max_term}", order.term),
             );
         }
         if order.activate_within > *max_activate_within {
             let text = format!(
-                "the buyer wants up to {} in which to start using the contract, but the seller allows at most \
+                "the borrower wants up to {} in which to start using the contract, but the provider allows at most \
                  {max_activate_within}",
                 order.activate_within
             );
@@ -138,7 +139,7 @@ impl Manager {
             if orders_for_others(caller) { self.config.pending_per_partner } else { self.config.pending_per_buyer };
         if own >= most || all >= *pending {
             let text = format!(
-                "too many reservations and contracts are waiting to be activated; {own} of them belong to this buyer"
+                "too many reservations and contracts are waiting to be activated; {own} of them belong to this borrower"
             );
             return Err(Refusal::new(Code::Overloaded, text).retry_after(self.config.activate_within));
         }

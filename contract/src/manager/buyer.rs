@@ -142,7 +142,7 @@ impl Manager {
             Stage::Reserving(_) => {
                 return Err(Refusal::new(
                     Code::Unavailable,
-                    format!("the seller has not confirmed reservation {key} yet"),
+                    format!("the provider has not confirmed reservation {key} yet"),
                 ));
             }
         }

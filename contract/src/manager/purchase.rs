@@ -73,7 +73,10 @@ impl Manager {
                 };
                 let answer =
                     self.sign_contract(cx, name, draft, reserved.price, reserved.notice(), trace).ok_or_else(|| {
-                        Refusal::new(Code::Unavailable, "the seller cannot yet prove that it is a member of its domain")
+                        Refusal::new(
+                            Code::Unavailable,
+                            "the provider cannot yet prove that it is a member of its domain",
+                        )
                     })?;
                 self.hold_purchased(cx, name);
                 Ok(Some(answer))

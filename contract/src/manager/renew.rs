@@ -92,13 +92,13 @@ impl Manager {
             Some(_) if relayed => Refusal::new(
                 Code::Unavailable,
                 format!(
-                    "contract {id} was bought for resale, and is renewed only when the customer \
+                    "contract {id} was bought for resale, and is renewed only when the borrower \
                      renews the resold contract"
                 ),
             ),
             None => Refusal::new(Code::NotFound, format!("there is no contract {id}")),
             Some(entry) if entry.record.side == Side::Provider => {
-                Refusal::new(Code::Unavailable, format!("only the buyer can renew contract {id}"))
+                Refusal::new(Code::Unavailable, format!("only the borrower can renew contract {id}"))
             }
             Some(entry) => match entry.record.end {
                 Some(end) => order_closed(&entry.name(), end.reason),

@@ -175,7 +175,7 @@ impl Manager {
         let Some(allocation) = self.sales.get(name).map(|sale| sale.allocation) else { return };
         let refusal = Refusal::new(
             Code::Overloaded,
-            "the buyer's stored data still belongs to an earlier contract, which is ending: repeat the order shortly",
+            "the borrower's stored data still belongs to an earlier contract, which is ending: repeat the order shortly",
         );
         self.denied(cx, allocation, refusal.retry_after(RETURN_PAUSE));
     }

@@ -55,7 +55,7 @@ impl Manager {
     pub(super) fn check_user(&self, caller: &Caller, order: &Order) -> Result<(), Refusal> {
         let Some(user) = self.user_of(order).filter(|_| matches!(caller, Caller::Member(_))) else { return Ok(()) };
         if let Some(claimed) = order.get(USER).filter(|claimed| *claimed != user) {
-            let text = format!("the buyer's node was invited for user {user}, so it can't order for user {claimed}");
+            let text = format!("the borrower's node was invited for user {user}, so it can't order for user {claimed}");
             return Err(Refusal::new(Code::NotShared, text));
         }
         let Some(limit) = self.roster.limits.get(&user) else { return Ok(()) };

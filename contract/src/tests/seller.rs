@@ -140,7 +140,7 @@ fn refusal_tells_old_orders_from_those_dated_ahead() {
     assert_eq!(
         refused(Time(NOW.0 + 61_000)),
         format!(
-            "the buyer's clock was 1m1s ahead of the seller's when order {key} was placed, \
+            "the borrower's clock was 1m1s ahead of the provider's when order {key} was placed, \
              more than the 1m allowed{CLOCK_REMEDY}"
         )
     );

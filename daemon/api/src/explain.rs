@@ -103,7 +103,7 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
 }
 
 fn unknown(id: &IntentId) -> Problem {
-    Problem::not_found(format!("there is no intent {id}"))
+    Problem::not_found(format!("there is no workload {id}"))
 }
 
 /// Searches offers for one workload of an intent.

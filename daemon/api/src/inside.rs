@@ -107,7 +107,7 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
         let why = services::stopped(service).text();
         missing(format!(
             "{why}. To repair its files, keep its container running: set 'entrypoint: [sleep, infinity]' on the \
-             service, and submit the application again"
+             service, and submit the workload again"
         ))
     };
     let mut replicas = managers.orchestrator.workloads(id);
@@ -131,7 +131,7 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
         }
         let intent = managers.orchestrator.name(id).map_or_else(|| id.to_string(), str::to_owned);
         let which = wanted.map(|name| format!(" '{name}'")).unwrap_or_default();
-        missing(format!("intent '{intent}' has no running workload{which}"))
+        missing(format!("workload '{intent}' has no running replica{which}"))
     })?;
     let names = match image {
         Image::Oci(_) => vec!["main".to_owned()],

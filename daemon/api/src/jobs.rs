@@ -53,7 +53,7 @@ pub(crate) fn jobs(state: &State) -> Result<&Jobs, Problem> {
 
 async fn tasks(state: &State, id: IntentId) -> Result<TasksView, Problem> {
     let tasks = state.0.agent.read(move |managers, _| managers.orchestrator.tasks(&id)).await?;
-    tasks.ok_or_else(|| Problem::not_found(format!("intent {id} has no tasks, or has been deleted")))
+    tasks.ok_or_else(|| Problem::not_found(format!("workload {id} has no tasks, or has been deleted")))
 }
 
 pub(crate) async fn input(state: State, Json(body): Json<InputBody>) -> Answer<JobInput> {
@@ -171,7 +171,7 @@ pub(crate) async fn scattered(state: State, Path(id): Path<String>) -> Answer<Sc
 
 pub(crate) async fn checkpoint(state: State, Path((id, task)): Path<(String, String)>) -> Result<Body, Problem> {
     let (id, task) = (resolve::intent(&state, &id).await?, parsed::<u32>(&task)?);
-    let absent = || Problem::not_found(format!("task {task} of intent {id} has no checkpoint"));
+    let absent = || Problem::not_found(format!("task {task} of workload {id} has no checkpoint"));
     let path = jobs(&state)?.checkpoints(id).remove(&task).ok_or_else(absent)?;
     tokio::fs::File::open(path).await.map(contents).map_err(|_| absent())
 }
@@ -245,7 +245,7 @@ pub(crate) fn result(Entry { outcome, node, inline }: Entry, needs_reset: bool) 
 pub(crate) async fn archive(state: State, Path((id, digest)): Path<(String, String)>) -> Result<Body, Problem> {
     let (id, digest) = (resolve::intent(&state, &id).await?, parsed::<Digest>(&digest)?);
     let file = tokio::fs::File::open(jobs(&state)?.archive(id, digest)).await;
-    file.map(contents).map_err(|_| Problem::not_found(format!("intent {id} has no result {digest}")))
+    file.map(contents).map_err(|_| Problem::not_found(format!("workload {id} has no result {digest}")))
 }
 
 #[derive(Deserialize, JsonSchema)]

@@ -12,7 +12,7 @@ pub(super) fn check_owner(state: &State, owner: Option<UserName>) -> Result<(), 
         return Ok(());
     }
     let owner = owner.as_ref().map_or("the node's owner", UserName::as_str);
-    Err(Problem::denied(format!("this application belongs to {owner}: run `tombolo intents` to list your own")))
+    Err(Problem::denied(format!("this workload belongs to {owner}: run `tombolo intents` to list your own")))
 }
 
 /// Makes a posted intent the caller's, and refuses the fields that would connect it to the workloads of others.

@@ -115,10 +115,10 @@ fn select(ports: Vec<PublishedPort>, body: &PortBody) -> Result<PublishedPort, P
     match &matching[..] {
         [only] => Ok(only.clone()),
         [] if others.is_empty() => {
-            Err(Problem::not_found("the intent doesn't publish any ports: add `ports` to its file"))
+            Err(Problem::not_found("the workload doesn't publish any ports: add `ports` to its file"))
         }
         [] => {
-            Err(Problem::not_found(format!("the intent doesn't publish that port; it publishes {}", listed(&others))))
+            Err(Problem::not_found(format!("the workload doesn't publish that port; it publishes {}", listed(&others))))
         }
         _ => Err(Problem::malformed(format!("several ports match: choose one of {}", listed(&matching)))),
     }

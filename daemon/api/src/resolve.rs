@@ -206,7 +206,7 @@ where
 
 /// Returns the intent that a text refers to. For a user, it never returns that of somebody else.
 pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Problem> {
-    let text = not_empty("intent", wanted)?;
+    let text = not_empty("workload", wanted)?;
     if let (Ok(id), None) = (text.parse(), state.user()) {
         return Ok(id);
     }
@@ -232,7 +232,7 @@ pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Prob
         since: Some(view.arrived),
         ..NamedObject::new(view.id, view.phase.name())
     });
-    let id = resolve("intent", text, &known.collect::<Vec<_>>())?;
+    let id = resolve("workload", text, &known.collect::<Vec<_>>())?;
     ownership::check_owner(state, all.get(&id).and_then(|view| view.user))?;
     Ok(id)
 }
@@ -247,7 +247,7 @@ fn full_name(state: &State, all: &Intents, text: &str) -> Result<String, Problem
     }
     if names.len() > 1 {
         let listed = Vec::from_iter(names.into_iter().take(MAX_LISTED)).join(" or ");
-        return Err(Problem::malformed(format!("several users have an intent '{text}': use {listed}")));
+        return Err(Problem::malformed(format!("several users have a workload '{text}': use {listed}")));
     }
     Ok(names.into_iter().next().unwrap_or(own))
 }

@@ -187,7 +187,9 @@ pub(crate) async fn update(
     Json(body): Json<SubmitBody>,
 ) -> Answer<Submitted> {
     if body.contract.is_some() {
-        return Err(Refusal::new(Code::Malformed, "an active intent can't be switched to a different contract").into());
+        return Err(
+            Refusal::new(Code::Malformed, "an active workload can't be switched to a different contract").into()
+        );
     }
     let id = resolve::intent(&state, &id).await?;
     let mut intent = posted_intent::read(&state, body.intent).await?;
@@ -220,7 +222,7 @@ pub(crate) async fn intent(
     // Read before the intents: a change in between is then reported again instead of missed.
     let version = state.0.seen.of(&id);
     let intents = state.0.reader.intents().await?;
-    intents.shown(&id, version).map(axum::Json).ok_or_else(|| Problem::not_found(format!("there is no intent {id}")))
+    intents.shown(&id, version).map(axum::Json).ok_or_else(|| Problem::not_found(format!("there is no workload {id}")))
 }
 
 pub(crate) async fn intent_events(state: State, Path(id): Path<String>) -> Answer<Vec<schema::IntentEvent>> {
@@ -453,7 +455,7 @@ async fn check_deletion(
         of_others.filter(is_named).any(|it| is_requested || is_lost(it.id))
     };
     if caller.scope < Scope::Admin && state.0.agent.read(deletes).await? {
-        return Err(caller.forbidden("deleting a customer's data", Scope::Admin));
+        return Err(caller.forbidden("deleting a borrower's data", Scope::Admin));
     }
     Ok(())
 }

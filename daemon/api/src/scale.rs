@@ -50,6 +50,6 @@ fn by_workload(
 async fn counts(state: &State, id: IntentId) -> Answer<ScaleBody> {
     let replicas = state.0.agent.read(move |managers, _| managers.orchestrator.replica_counts(&id)).await?;
     let replicas =
-        replicas.ok_or_else(|| Problem::not_found(format!("intent {id} doesn't exist, or has been deleted")))?;
+        replicas.ok_or_else(|| Problem::not_found(format!("workload {id} doesn't exist, or has been deleted")))?;
     Ok(axum::Json(ScaleBody { replicas }))
 }

@@ -20,7 +20,7 @@ pub(crate) fn find(managers: &Managers, id: &IntentId, name: &str) -> Result<Ser
     }
     let known: Vec<_> = intent.workloads.iter().flat_map(Component::service_names).collect();
     let text =
-        format!("application '{}' has no service '{}'; it has {}", intent.name, name.escape_debug(), known.join(", "));
+        format!("workload '{}' has no service '{}'; it has {}", intent.name, name.escape_debug(), known.join(", "));
     Err(Refusal::new(Code::NotFound, text))
 }
 

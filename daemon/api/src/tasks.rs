@@ -90,7 +90,7 @@ impl Snapshot {
         let read = move |managers: &Managers, _| {
             managers.orchestrator.tasks(&id).map(|view| (view, managers.orchestrator.ended_tasks(&id)))
         };
-        let absent = || Problem::not_found(format!("intent {id} has no tasks, or has been deleted"));
+        let absent = || Problem::not_found(format!("workload {id} has no tasks, or has been deleted"));
         let (view, ended) = state.0.agent.read(read).await?.ok_or_else(absent)?;
         let running = view.running.iter().map(|it| (it.task, Progress::Running));
         let ended =

@@ -20,7 +20,7 @@ import { html, render, useEffect, useState } from "./vendor/preact.js";
 /** Pages by their address, each with its title. */
 const PAGES = {
   overview: ["Overview", Overview],
-  intents: ["Intents", Intents],
+  intents: ["Workloads", Intents],
   market: ["Market", Market],
   partners: ["Partners", Partners],
   usage: ["Usage", Usage],
@@ -77,7 +77,7 @@ function App() {
   const [title, Page] = isScreen()
     ? PAGES.overview
     : page === "intents" && id
-      ? ["Intent", Intent]
+      ? ["Workload", Intent]
       : (PAGES[page] ?? PAGES.overview);
   const node = status?.[0];
   const name = node?.name ?? node?.id.slice(-8);

@@ -56,7 +56,7 @@ export function Figures({ node }) {
     </ul>`;
 }
 
-const KINDS = { own: "this node's intents", lent: "lent", borrowed: "borrowed" };
+const KINDS = { own: "this node's workloads", lent: "lent", borrowed: "borrowed" };
 
 /** The reserved capacity over time, by its user. */
 export function LastHour() {

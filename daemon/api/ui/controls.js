@@ -23,7 +23,7 @@ function Scale({ intent, replicas }) {
 }
 
 const Restart = ({ intent, names }) => html`
-  <${Act} label="Restart" isForUsers title=${`Restart ${intent.name}?`} text="Its workloads will restart on the same machines."
+  <${Act} label="Restart" isForUsers title=${`Restart ${intent.name}?`} text="Its replicas will restart on the same machines."
     fields=${names.length > 1 ? [{ name: "workload", label: "Workload", choices: [["", "all"], ...names.map((it) => [it, it])] }] : []}
     command=${(values) => `tombolo restart ${intent.id}${options(values)}`}
     run=${async ({ workload }) => void (await call("POST", `/v1/intents/${intent.id}/restart${workload ? `?${new URLSearchParams({ workload })}` : ""}`))} />`;
@@ -54,10 +54,10 @@ const Retry = ({ intent }) => html`
 
 function Delete({ intent }) {
   const contracts = intent.workloads.filter((workload) => workload.contract).length;
-  const stops = `This stops ${count(intent.workloads.length, "workload")}${contracts ? ` and ends ${count(contracts, "contract")}` : ""}. By default, providers keep volumes for a week.`;
+  const stops = `This stops ${count(intent.workloads.length, "replica")}${contracts ? ` and ends ${count(contracts, "contract")}` : ""}. By default, providers keep volumes for a week.`;
   return html`
     <${Act} label="Delete" isForUsers title=${`Delete ${intent.name}?`} verb="Delete" isDanger
-      text=${(hasEnded(intent) ? "Its workloads have already stopped. This also deletes its log." : stops) + (intent.tasks ? " Results that you haven't fetched will be lost." : "")}
+      text=${(hasEnded(intent) ? "Its replicas have already stopped. This also deletes its log." : stops) + (intent.tasks ? " Results that you haven't fetched will be lost." : "")}
       command=${() => `tombolo delete ${intent.id}`}
       run=${async () => {
         await call("DELETE", `/v1/intents/${intent.id}`);

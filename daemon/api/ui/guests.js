@@ -90,7 +90,7 @@ function Workloads({ guests }) {
     !isScreen() && ["", (it) => it.contract && html`<${Evict} guest=${it} />`],
   ].filter(Boolean);
   return html`
-    <${Table} data=${{ value: more ? rows.slice(0, MOST_ROWS) : rows, error }} columns=${columns} label="Guests" id=${(it) => it.allocation + it.workload} empty="Nobody else is using this machine." />
+    <${Table} data=${{ value: more ? rows.slice(0, MOST_ROWS) : rows, error }} columns=${columns} label="Borrowers' workloads" id=${(it) => it.allocation + it.workload} empty="Nobody else is using this machine." />
     ${more && html`<p>${isScreen() ? more : html`<button type="button" class="small" onClick=${() => setAll(true)}>Show ${more}</button>`}</p>`}`;
 }
 
@@ -100,7 +100,7 @@ export function Guests({ lending: { lent, paused, closed, resumesAt, hours, gues
   const isLender = lent || closed;
   if (!isLender && !hosted.length && !evictions.length) return null;
   return html`
-    <${Section} title="Guests" actions=${isLender && !isScreen() && html`<${paused ? Resume : Pause} />`}>
+    <${Section} title="Borrowers" actions=${isLender && !isScreen() && html`<${paused ? Resume : Pause} />`}>
       ${
         closed &&
         html`<p role="status">

@@ -5,8 +5,8 @@ import { Badge, STATES } from "./states.js";
 import { html } from "./vendor/preact.js";
 
 const WORDS = {
-  Intent: "An application to run, and the resources that it needs. Tombolo finds machines for it.",
-  Workload: "One of an intent's programs. Each running copy is called a replica.",
+  Workload: "Something that you run, such as a web service or a job. Tombolo finds machines for it.",
+  Replica: "One running copy of a workload's program.",
   Node: "A machine on which Tombolo runs.",
   Domain: "The nodes of one organisation. A supernode is a node that represents the domain to others.",
   Partner: "Another domain that yours shares capacity with.",
@@ -14,7 +14,8 @@ const WORDS = {
   Offer: "Capacity that a node makes available to others, and its price.",
   Contract: "A signed agreement to use part of an offer for a set time.",
   Loan: "Permission for another domain to use a machine, up to a limit.",
-  Guest: "Somebody else's workload that runs on this machine.",
+  Provider: "A node or domain that runs workloads for others.",
+  Borrower: "Somebody who runs workloads on a provider's machine.",
   Task: "One run of a job's program. A job can have many tasks.",
 };
 

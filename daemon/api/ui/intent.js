@@ -30,7 +30,7 @@ function Workloads({ intent, usage, nameOf }) {
       readings.get(it.name)?.[field] != null && write(readings.get(it.name)[field]);
   const has = (isSo) => intent.workloads.some(isSo);
   const columns = [
-    ["Workload", (it) => namesOf(it, services).join(", ")],
+    ["Name", (it) => namesOf(it, services).join(", ")],
     [
       "State",
       (it) =>
@@ -42,7 +42,7 @@ function Workloads({ intent, usage, nameOf }) {
     readings.size > 0 && ["Memory", use(MEMORY)],
     has((it) => it.price) && ["Price", (it) => price(it.price)],
   ].filter(Boolean);
-  return html`<${Table} data=${{ value: intent.workloads }} columns=${columns} label="Workloads" id=${(it) => it.name} empty="This intent has no workloads." />`;
+  return html`<${Table} data=${{ value: intent.workloads }} columns=${columns} label="Replicas" id=${(it) => it.name} empty="This workload has no replicas." />`;
 }
 
 function Use({ usage: { replicas, history } }) {
@@ -77,7 +77,7 @@ function Events({ id }) {
     <//>`;
 }
 
-const BACK = html`<p class="back"><a href="#/intents"><span aria-hidden="true">← </span>All intents</a></p>`;
+const BACK = html`<p class="back"><a href="#/intents"><span aria-hidden="true">← </span>All workloads</a></p>`;
 
 export function Intent({ id }) {
   const { value, error } = useApi(`/v1/intents/${id}`, `intent:${id}`);
@@ -86,7 +86,7 @@ export function Intent({ id }) {
   const { value: usage } = useReadings(isPlaced && !hasEnded(intent) && `/v1/intents/${id}/usage`, USAGE_INTERVAL);
   const nameOf = useNames();
   const [wantsLog, setWantsLog] = useState(false);
-  if (!intent) return html`${BACK}<h1>Intent</h1><p class=${error ? "problem" : "soft"}>${error ?? "Loading…"}</p>`;
+  if (!intent) return html`${BACK}<h1>Workload</h1><p class=${error ? "problem" : "soft"}>${error ?? "Loading…"}</p>`;
   const isJob = Boolean(intent.tasks) && intent.phase !== "Deleted";
   const commands = isJob
     ? [`job show ${intent.id}`, `job fetch ${intent.id}`, `job logs ${intent.id}`]
@@ -118,7 +118,7 @@ export function Intent({ id }) {
     <${UsedGpus} intent=${intent} />
     <section class="stack">
       <details>
-        <summary>Commands for this intent</summary>
+        <summary>Commands for this workload</summary>
         ${commands.map((it) => html`<${Copy} text=${`tombolo ${it}`} />`)}
       </details>
       <details>

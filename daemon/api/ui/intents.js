@@ -39,7 +39,7 @@ export function Intents() {
   ].filter(Boolean);
   const choices = Object.keys(STATES).filter((it) => states.has(it));
   return html`
-    <${Section} title="All intents" actions=${html`
+    <${Section} title="All workloads" actions=${html`
       ${
         choices.length > 1 &&
         html`
@@ -48,7 +48,7 @@ export function Intents() {
         </select>`
       }
       <${NewIntent} />`}>
-      <${Table} data=${{ ...data, value: rows }} columns=${columns} label="Intents" id=${(it) => it.id} find
-        empty=${html`There are no intents. An intent describes an application that you want to run. To create one, try <code>tombolo submit --image nginx --port 80</code>`} />
+      <${Table} data=${{ ...data, value: rows }} columns=${columns} label="Workloads" id=${(it) => it.id} find
+        empty=${html`There are no workloads. To run one, try <code>tombolo submit --image nginx --port 80</code>`} />
     <//>`;
 }

@@ -62,7 +62,7 @@ function Search({ nameOf }) {
 
 const Reserve = ({ offer, search }) => html`
   <${Act} label="Reserve" title=${`Reserve part of offer ${offer.id.slice(0, 8)}`} verb="Sign the contract"
-    text="Intents reserve capacity automatically. Use this to reserve it in advance."
+    text="Workloads reserve capacity automatically. Use this to reserve it in advance."
     fields=${[
       { name: "cpu", label: "CPU", value: "500m" },
       { name: "memory", label: "Memory", value: "64Mi" },
@@ -76,7 +76,7 @@ const Reserve = ({ offer, search }) => html`
       });
       search();
       return {
-        text: `The contract costs ${price(agreed)}. It expires unless an intent uses it within 5 minutes. To use it, run:`,
+        text: `The contract costs ${price(agreed)}. It expires unless a workload uses it within 5 minutes. To use it, run:`,
         copy: `tombolo submit --wait --contract ${contract} FILE`,
       };
     }} />`;

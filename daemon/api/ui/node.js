@@ -79,7 +79,7 @@ function Lending() {
   const data = useApi("/v1/lending", "contracts");
   if (!data.value?.length) return null;
   const columns = [
-    ["Customer", (it) => it.customer],
+    ["Borrower", (it) => it.customer],
     ["Contracts", (it) => `${it.contracts}${it.inForce ? `, ${it.inForce} active` : ""}`],
     ["Core hours", (it) => hours(it.coreSeconds)],
     ["GiB hours", (it) => hours(it.gibSeconds)],
@@ -102,7 +102,7 @@ export function ThisNode({ node }) {
         columns=${[
           ["Workload", (it) => it.workload],
           ["State", (it) => html`<${State} name=${it.status} /> <small>${it.reason}</small>`],
-          ["Customer", (it) => nameOf(it.customer)],
+          ["Borrower", (it) => nameOf(it.customer)],
           ["Since", (it) => html`<${Age} at=${it.since} />`],
           ["Capacity", (it) => amounts(it.resources)],
           ["Price", (it) => price(it.price)],

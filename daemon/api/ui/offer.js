@@ -42,7 +42,7 @@ const number = (name, label, value, min, step) => ({
 /** `own` are the present offers of this node. */
 export const Offer = ({ own }) => html`
   <${Act} label="Offer capacity" verb="Offer" isMain
-    text="The offer is available to your domain, and to partners that can use a zone containing this node. The price is for the whole offer; customers pay for the share that they reserve."
+    text="The offer is available to your domain, and to partners that can use a zone containing this node. The price is for the whole offer; borrowers pay for the share that they reserve."
     fields=${[
       number("cores", "Cores", 1, 0.1, 0.1),
       number("memory", "Memory in GiB", 1, 0.25, 0.25),

@@ -10,7 +10,7 @@ const PHASES = [
 ];
 
 /** Nodes of other domains appear only as the letters of their role. */
-const ROLES = { P: "provider", SP: "provider's supernode", SC: "customer's supernode", C: "customer", K: "catalogue" };
+const ROLES = { P: "provider", SP: "provider's supernode", SC: "borrower's supernode", C: "borrower", K: "catalogue" };
 
 /** Joins steps in a row at the same node. */
 function blocks(steps) {

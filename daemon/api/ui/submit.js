@@ -31,8 +31,8 @@ async function submit(text, isCheck) {
 const example = await fetch("ui/example.yaml").then((response) => response.text());
 
 export const NewIntent = () => html`
-  <${Act} label="New intent" isForUsers verb="Run"
-    text="Paste an intent, a Compose file or Kubernetes manifests, or edit the example below."
+  <${Act} label="New workload" isForUsers verb="Run"
+    text="Paste an intent file, a Compose file or Kubernetes manifests, or edit the example below."
     fields=${[{ name: "text", label: "YAML", kind: "long", value: example, required: true }]}
     command=${({ text }) => (text === example ? "tombolo intent new | tombolo submit --wait -" : withText("tombolo submit --wait", text))}
     extra=${{ label: "Check", run: ({ text }) => submit(text, true) }}

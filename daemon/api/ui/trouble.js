@@ -67,7 +67,7 @@ const WarningRow = ({ warning: { text, remedy } }) => html`
 
 function headline(troubled, live, warnings) {
   if (troubled.length === 1) return `${fullName(troubled[0])} isn't running`;
-  if (troubled.length) return `${troubled.length} of ${troubled.length + live.length} intents aren't running`;
+  if (troubled.length) return `${troubled.length} of ${troubled.length + live.length} workloads aren't running`;
   const failed = sum(live.filter(hasFailedTasks), (it) => it.tasks.failed);
   if (failed) return `${count(failed, "task")} failed`;
   if (warnings.length) return count(warnings.length, "warning");

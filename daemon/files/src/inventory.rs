@@ -103,8 +103,8 @@ pub const ENTRIES: &[Entry] = {
         entry("listened", File, Felt("the node may listen on other ports")),
         entry("daemon.log", Unread, Transient),
         entry("daemon.log.1", Unread, Transient),
-        entry("modules", Digests, Felt("intents whose components are lost must be submitted again")),
-        backed_up("bundles", Digests, Felt("intents whose ConfigMaps and Secrets are lost must be submitted again")),
+        entry("modules", Digests, Felt("workloads whose components are lost must be submitted again")),
+        backed_up("bundles", Digests, Felt("workloads whose ConfigMaps and Secrets are lost must be submitted again")),
         backed_up("archives", Folder, Felt("archived contracts are lost")),
         entry("results", Folders, Felt("job results are lost")),
         entry("volume-backups", Folder, Felt("volume backups are lost, along with their schedules")),
@@ -132,7 +132,9 @@ pub const ENTRIES: &[Entry] = {
         backed_up(
             "accounts",
             Files,
-            Imported("buyers of this node's services get new accounts, so remove their old accounts from each service"),
+            Imported(
+                "borrowers of this node's services get new accounts, so remove their old accounts from each service",
+            ),
         ),
         backed_up(
             "cluster-flavours.json",

@@ -86,12 +86,12 @@ impl Claims {
             if of_customer > for_one {
                 let (most, wanted) = (size(for_one), size(of_customer));
                 return Err(refusal(format!(
-                    "one customer may use at most {most} of the library's space (library.size), but this would need \
+                    "one borrower may use at most {most} of the library's space (library.size), but this would need \
                      {wanted}: ask the provider to raise that setting, or to give its node a larger disk"
                 )));
             }
             if all > for_all {
-                return Err(refusal("other customers have filled the library (library.size)"));
+                return Err(refusal("other borrowers have filled the library (library.size)"));
             }
             if of_contract > allowance && all > for_one {
                 return Err(refusal(format!("request more storage: the files take {}", size(of_contract))));
@@ -149,7 +149,7 @@ mod tests {
         let mut claims = Claims::default();
         assert!(
             claim(&mut claims, 1, 1, ROOM, "huge", 801)
-                .is_some_and(|why| why.contains("one customer may use at most 800"))
+                .is_some_and(|why| why.contains("one borrower may use at most 800"))
         );
         assert_eq!(claim(&mut claims, 1, 1, 0, "model", 800), None);
         assert!(claim(&mut claims, 1, 2, ROOM, "more", 1).is_some());
@@ -184,7 +184,7 @@ mod tests {
         let mut claims = Claims::default();
         assert_eq!(claim(&mut claims, 1, 1, ROOM, "first", 450), None);
         assert_eq!(claim(&mut claims, 2, 2, ROOM, "second", 450), None);
-        assert!(claim(&mut claims, 3, 3, ROOM, "third", 1).is_some_and(|why| why.contains("other customers")));
+        assert!(claim(&mut claims, 3, 3, ROOM, "third", 1).is_some_and(|why| why.contains("other borrowers")));
         assert_eq!(claim(&mut claims, 3, 3, 0, "first", 450), None, "a file that is here takes no more room");
         claims.retain(&BTreeSet::new());
         assert_eq!(claim(&mut claims, 3, 3, 0, "third", 800), None);

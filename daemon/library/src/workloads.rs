@@ -348,7 +348,7 @@ impl Parts {
         if needs_proof && !self.library.has_blob(customer, item, blob).await? {
             return Err(Refusal::new(
                 Code::NotFound,
-                "the customer's library doesn't have a file that the workload needs",
+                "the borrower's library doesn't have a file that the workload needs",
             ));
         }
         holder.into_iter().for_each(|it| self.holders.lock().insert(it));

@@ -141,7 +141,7 @@ fn check_image(image: &str, abroad: bool, policy: &Policy) -> Result<(), String>
         let reference: Reference = image.parse().map_err(|refusal: Refusal| refusal.text())?;
         let missing = || {
             format!(
-                "{image} needs a digest: submit the intent with a newer version of Tombolo, which looks the \
+                "{image} needs a digest: submit the workload with a newer version of Tombolo, which looks the \
                  digest up in the library"
             )
         };

@@ -53,14 +53,14 @@ fn excess(excess: Excess) -> Warning {
         Excess::Storage(offer) => (
             format!(
                 "data kept from ended contracts is using too much of the storage in this node's offer {offer}, so \
-                 the customers with the most data can't create new volumes"
+                 the borrowers with the most data can't create new volumes"
             ),
             format!("offer more storage, raise rear.kept-storage, or {delete}"),
         ),
         Excess::Number(most) => (
             format!(
                 "this node is keeping {most} sets of data from ended contracts, which is the limit, so it refuses new \
-                 workloads from the customers that own the most sets"
+                 workloads from the borrowers that own the most sets"
             ),
             delete,
         ),

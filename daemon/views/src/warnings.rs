@@ -67,7 +67,7 @@ fn data_at_risk(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
         (
             DataRisk::Overdue,
             "is past its retention period, so its provider may delete it",
-            "run the application again, or save the data with `tombolo volume export`",
+            "run the workload again, or save the data with `tombolo volume export`",
         ),
         (
             DataRisk::NotKept,
@@ -154,10 +154,10 @@ fn intents(managers: &Managers, now: Time) -> Option<Warning> {
     let seeks_place = waiting.iter().all(|(.., seeks_place)| *seeks_place);
     let text = match (&names[..], seeks_place) {
         ([], _) => return None,
-        ([name], true) => format!("intent {name} is waiting for capacity"),
-        ([name], false) => format!("intent {name} isn't running"),
-        (_, true) => format!("{} intents are waiting for capacity: {}", names.len(), listed(&names)),
-        (_, false) => format!("{} intents aren't running: {}", names.len(), listed(&names)),
+        ([name], true) => format!("workload {name} is waiting for capacity"),
+        ([name], false) => format!("workload {name} isn't running"),
+        (_, true) => format!("{} workloads are waiting for capacity: {}", names.len(), listed(&names)),
+        (_, false) => format!("{} workloads aren't running: {}", names.len(), listed(&names)),
     };
     Some(Warning::new(WarningKind::Intents, text, format!("run `tombolo explain {}` to see why", names[0])))
 }
@@ -171,7 +171,7 @@ fn ended_loans(managers: &Managers, now: Time) -> Option<Warning> {
     let intents = managers.orchestrator.waiting(now).filter(|(id, ..)| has_lost_loan(managers, id));
     let names: Vec<_> = intents.map(|(id, ..)| name(managers, &id)).collect();
     let remedy = format!(
-        "you can recover the data if the lender hasn't deleted it: ask for a new loan, or find the volumes with \
+        "you can recover the data if the provider hasn't deleted it: ask for a new loan, or find the volumes with \
          `tombolo volume list` and download each one with `tombolo volume export {}/VOLUME FILE`",
         names.first()?
     );
@@ -198,8 +198,10 @@ fn silence(managers: &Managers, now: Time) -> Option<Warning> {
     let names: Vec<_> = long_silent(managers, now).map(|id| name(managers, &id)).collect();
     let text = match &names[..] {
         [] => return None,
-        [name] => format!("a provider of intent {name} has been unreachable for a long time"),
-        _ => format!("providers of {} intents have been unreachable for a long time: {}", names.len(), listed(&names)),
+        [name] => format!("a provider of workload {name} has been unreachable for a long time"),
+        _ => {
+            format!("providers of {} workloads have been unreachable for a long time: {}", names.len(), listed(&names))
+        }
     };
     Some(Warning::new(
         WarningKind::Silence,

@@ -220,12 +220,12 @@ impl Backups {
         let mut all = self.providers.agent.read(|managers, _| managers.orchestrator.volumes()).await.map_err(failed)?;
         all.retain(|it| it.application == application && !it.is_deleted && it.state != VolumeUse::Unused);
         let Some(first) = all.first() else {
-            let text = format!("no application named '{application}' uses a volume: see `tombolo volume list`");
+            let text = format!("no workload named '{application}' uses a volume: see `tombolo volume list`");
             return Err(Refusal::new(Code::NotFound, text));
         };
         if all.iter().any(|it| it.intent != first.intent) {
             let text = format!(
-                "several applications are named '{application}': save each volume with `tombolo volume export` instead"
+                "several workloads are named '{application}': save each volume with `tombolo volume export` instead"
             );
             return Err(Refusal::new(Code::Closed, text));
         }

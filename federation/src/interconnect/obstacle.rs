@@ -90,7 +90,7 @@ impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Contract { by: Side::Ours, partner, zone, contract } => {
-                write!(f, "an intent is running in zone {zone} of {partner} under contract {contract}")
+                write!(f, "a workload is running in zone {zone} of {partner} under contract {contract}")
             }
             Self::Contract { by: Side::Theirs, partner, zone, contract } => {
                 write!(f, "contract {contract} of {partner} is active in zone {zone}")

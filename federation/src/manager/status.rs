@@ -91,7 +91,7 @@ impl Manager {
                      members) has renewed it, so this node can't prove that it is a member"
                 ),
                 "ask for a new token from `tombolo domain invite`, and run `tombolo join TOKEN` here, which keeps this node's \
-                 intents and data",
+                 workloads and data",
             )
         } else if !trust.is_issuer(&own.issuer) {
             (

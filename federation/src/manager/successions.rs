@@ -61,7 +61,7 @@ impl Manager {
     /// Refuses a key that was replaced. Its orders would lead to the data that now belongs to its heir.
     pub(super) fn check_not_replaced(&self, key: &DomainKey) -> Result<(), Refusal> {
         if self.successions.values().any(|it| it.replaced.contains(key) && !it.is_undone_for(key)) {
-            let text = "the lender has revoked the borrower's key with `tombolo lend --replace`. The borrower must \
+            let text = "the provider has revoked the borrower's key with `tombolo lend --replace`. The borrower must \
                 join again with a new key: run `tombolo join` on a new node, with an empty data directory";
             return Err(Refusal::new(Code::Closed, text));
         }

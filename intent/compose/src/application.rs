@@ -26,9 +26,7 @@ pub(crate) fn read(
     }
     if chosen.len() > MAX_WORKLOADS {
         let count = chosen.len();
-        top.refuse(format!(
-            "{count} services exceed the limit of {MAX_WORKLOADS}: split them into several applications"
-        ));
+        top.refuse(format!("{count} services exceed the limit of {MAX_WORKLOADS}: split them into several workloads"));
         return None;
     }
     let mut services: Vec<_> = chosen.into_iter().map(|(name, field)| Service::read(name, field, top)).collect();

@@ -54,7 +54,7 @@ pub(crate) fn restrict(top: &Field<'_>, requests: impl Iterator<Item = Request>,
         [vendor] => WordTest::Is(vendor.name().to_owned()),
         [_, _, ..] => {
             return top
-                .refuse("the services need GPUs from different vendors: submit the services as separate applications");
+                .refuse("the services need GPUs from different vendors: submit the services as separate workloads");
         }
     };
     if place.gpu.is_empty() {

@@ -75,7 +75,7 @@ impl<'a> Planner<'a, '_> {
             return None;
         }
         if self.visited.len() >= 2 * MAX_WORKLOADS {
-            return field.ok(Err("the project has too many builds: split it into several applications"));
+            return field.ok(Err("the project has too many builds: split it into several workloads"));
         }
         self.visited.insert(name, None);
         field.check_variables();

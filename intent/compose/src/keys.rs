@@ -17,7 +17,7 @@ const NOTED: [(&str, &str); 9] = [
     ("sysctls", "containers cannot change kernel settings"),
     ("init", "the program runs as the container's first process, without an init process"),
     ("dns dns_opt dns_search domainname mac_address", "the provider sets up the network"),
-    ("external_links", "only services in this application can be reached by name"),
+    ("external_links", "only services in this workload can be reached by name"),
     (
         "blkio_config cgroup_parent cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpuset",
         "use 'cpus' to set the limit",
@@ -101,7 +101,7 @@ fn check_network(name: &str, service: &Field<'_>) {
                 "left out: the service has its own network, and can be reached on the ports listed under 'ports'",
             ),
             _ if mode.starts_with("container:") => {
-                refuse(name, &field, "a service cannot join the network of a container outside the application")
+                refuse(name, &field, "a service cannot join the network of a container outside the workload")
             }
             _ => {}
         }

@@ -74,7 +74,7 @@ impl<'a> Loader<'a> {
         if file.get_mut("services").is_some_and(|services| services.entries_mut().len() > MAX_SERVICES) {
             cx.refuse(
                 &origin.name,
-                format!("a file can have at most {MAX_SERVICES} services: split them into several applications"),
+                format!("a file can have at most {MAX_SERVICES} services: split them into several workloads"),
             );
             return None;
         }

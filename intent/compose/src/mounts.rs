@@ -194,7 +194,7 @@ fn volume(
         declared.note("the provider creates a new volume, without the files from your machine");
     } else if let Some(name) = declared.get("name") {
         name.note(format!(
-            "ignored: within this application, the volume is identified by its key '{source}' under 'volumes'; don't \
+            "ignored: within this workload, the volume is identified by its key '{source}' under 'volumes'; don't \
              rename that key, because the volume's data is stored under it"
         ));
     }

@@ -39,8 +39,8 @@ impl GpuConditions {
         match self.resource.get_or_insert_with(|| (name.to_owned(), filters.clone())) {
             (_, known) if *known == filters => filters.into_iter().for_each(|filter| self.add(filter, at)),
             (other, _) => at.refuse(format!(
-                "another container requests '{other}', but an application can only use one kind of GPU: submit the \
-                 containers as two applications"
+                "another container requests '{other}', but a workload can only use one kind of GPU: submit the \
+                 containers as two workloads"
             )),
         }
     }
@@ -55,7 +55,7 @@ impl GpuConditions {
         if !known.is_empty() && !is_possible {
             let known: Vec<_> = known.into_iter().map(|known| Filter::Gpu(known.clone()).to_string()).collect();
             return at.refuse(format!(
-                "'{}' contradicts '{}' elsewhere: an application can only use one kind of GPU",
+                "'{}' contradicts '{}' elsewhere: a workload can only use one kind of GPU",
                 Filter::Gpu(filter),
                 known.join(", ")
             ));

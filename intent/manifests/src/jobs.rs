@@ -110,7 +110,7 @@ fn obstacle(job: &Template, all: &[Template]) -> Option<Obstacle> {
     } else if all.iter().any(is_namesake) {
         ("another workload has the same name as this Job or one of its pods", "rename one of them")
     } else if all.iter().any(|other| other.tasks.is_some()) {
-        ("only one Job in an application can do so", "submit this Job as an application of its own")
+        ("only one Job in a workload can do so", "submit this Job as a workload of its own")
     } else {
         return None;
     };

@@ -54,7 +54,7 @@ const CLUSTER_GROUPS: &[(&str, &str)] = &[
     ("networking.k8s.io", ROUTE),
     ("node.k8s.io", CLUSTER),
     ("policy", CLUSTER),
-    ("rbac.authorization.k8s.io", "left out: there is no cluster whose API the application could use"),
+    ("rbac.authorization.k8s.io", "left out: there is no cluster whose API the workload could use"),
     ("route.openshift.io", ROUTE),
     ("scheduling.k8s.io", CLUSTER),
     ("security.istio.io", CLUSTER),

@@ -160,9 +160,7 @@ fn convert_objects(
     }
     let count: usize = templates.iter().map(|template| template.instances.len()).sum();
     if count > MAX_WORKLOADS {
-        whole.refuse(format!(
-            "{count} workloads exceed the limit of {MAX_WORKLOADS}: submit them as several applications"
-        ));
+        whole.refuse(format!("{count} workloads exceed the limit of {MAX_WORKLOADS}: submit them in several groups"));
         return Err(report.errors());
     }
     let values = Values::read(objects, &namespace);

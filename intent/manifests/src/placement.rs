@@ -101,7 +101,7 @@ impl Conditions {
             let others = GpuFilters(self.gpus.filters.iter().filter(is_of_others).cloned().collect());
             if !others.is_empty() {
                 at.note(format!(
-                    "this pod's GPUs must also match '{others}', which other pods require, because an application \
+                    "this pod's GPUs must also match '{others}', which other pods require, because a workload \
                      can only use one kind of GPU"
                 ));
             }
@@ -162,7 +162,7 @@ impl Conditions {
             [value] => Some(value.clone()),
             _ => {
                 at.refuse(format!(
-                    "all workloads of an application share their placement rules: keep one value of '{label}'"
+                    "workloads that are submitted together share their placement rules: keep one value of '{label}'"
                 ));
                 None
             }
@@ -212,8 +212,7 @@ impl Conditions {
                 AWAY => match text.parse::<Span>() {
                     Ok(away) if self.away.is_none_or(|known| known == away) => self.away = Some(away),
                     Ok(_) => at.refuse(
-                        "another workload sets a different duration: use the same one throughout the application"
-                            .to_owned(),
+                        "another workload sets a different duration: use the same one for all workloads".to_owned(),
                     ),
                     Err(error) => at.refuse(error.to_string()),
                 },
@@ -221,9 +220,9 @@ impl Conditions {
                     Ok(priority) if self.priority.is_none_or(|known| known == priority) => {
                         self.priority = Some(priority)
                     }
-                    Ok(_) => at.refuse(
-                        "another workload sets a different priority: use the same one throughout the application",
-                    ),
+                    Ok(_) => {
+                        at.refuse("another workload sets a different priority: use the same one for all workloads")
+                    }
                     Err(error) => at.refuse(error),
                 },
                 _ => {
@@ -273,7 +272,7 @@ impl Conditions {
     }
 
     fn add_filter(&mut self, filter: Filter, at: &At, need: &mut Resources) {
-        let unsupported = format!("the filter '{filter}' cannot be used to place an application: remove it");
+        let unsupported = format!("the filter '{filter}' cannot be used to place a workload: remove it");
         let place = &mut self.place;
         match filter {
             Filter::Amount(Resource::Pods, _) => at.refuse(unsupported),
@@ -305,7 +304,7 @@ impl Conditions {
         let known = &mut self.place.domains;
         if !known.is_empty() && *known != domains {
             at.refuse(format!(
-                "another workload runs only in {}: all workloads of an application share their placement rules",
+                "another workload runs only in {}: workloads that are submitted together share their placement rules",
                 known.join(", ")
             ));
             return;
@@ -319,7 +318,7 @@ fn lower(ceiling: &mut Option<Rate>, rate: Rate, at: &At) {
     match ceiling.map(|known| (known, rate.within(&known))) {
         Some((_, Some(false))) => {}
         Some((known, None)) => at.refuse(format!(
-            "another price in this application is in {}: use the same currency for all prices",
+            "another price in this workload is in {}: use the same currency for all prices",
             known.currency
         )),
         None | Some((_, Some(true))) => *ceiling = Some(rate),
@@ -351,7 +350,7 @@ fn agree(known: &mut Option<String>, word: String, at: &At) {
     match known {
         Some(known) if !known.eq_ignore_ascii_case(&word) => {
             at.refuse(format!(
-                "'{word}' contradicts '{known}' elsewhere: all workloads of an application share their placement rules"
+                "'{word}' contradicts '{known}' elsewhere: workloads that are submitted together share their placement rules"
             ));
         }
         _ => *known = Some(word),

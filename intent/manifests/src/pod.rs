@@ -179,11 +179,7 @@ fn check(spec: &PodSpec, at: &At) {
     );
     at.note_if(!matches!(scheduler_name.as_deref(), None | Some("" | "default-scheduler")), "schedulerName", place);
     at.note_if(is_any(scheduling_gates.as_ref()), "schedulingGates", "left out: the pod starts immediately");
-    at.note_if(
-        scheduling_group.is_some(),
-        "schedulingGroup",
-        "left out: all replicas of an application start together",
-    );
+    at.note_if(scheduling_group.is_some(), "schedulingGroup", "left out: all replicas of a workload start together");
     at.note_if(*set_hostname_as_fqdn == Some(true), "setHostnameAsFQDN", "left out: pods always have short host names");
     // Clusters add these two by themselves.
     let is_added = |toleration: &Toleration| {

@@ -115,7 +115,7 @@ fn of_two_jobs_the_one_that_needs_tasks_gets_them() {
     let application = converted(&documents(&[&other(3), &job("completions: 100", "", "")]));
     assert_eq!(application.intent.job().unwrap().0.workload.name, "sum");
     assert_eq!(component(&application, "other").replicas, 3);
-    assert!(refused(&documents(&[&other(70), &job("completions: 100", "", "")])).contains("an application of its own"));
+    assert!(refused(&documents(&[&other(70), &job("completions: 100", "", "")])).contains("a workload of its own"));
 }
 
 #[test]

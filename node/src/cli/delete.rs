@@ -27,10 +27,10 @@ const STOP_TIMEOUT: Span = Span::secs(660);
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
-    /// The intents: their names, ids or id prefixes
+    /// The workloads: their names, ids or id prefixes
     #[arg(add = complete::intents(), required = true, value_name = "ID")]
     ids: Vec<String>,
-    /// Wait until all of the intents' resources are released
+    /// Wait until all of the workloads' resources are released
     #[arg(long)]
     wait: bool,
     /// How long to wait [default: 1m for the daemon to respond, and 11m for workloads to stop]
@@ -72,7 +72,7 @@ async fn request_deletion(client: &Client, id: IntentId, deletes_data: bool, tim
     let recorded = tokio::time::timeout(timeout, client.delete(call)).await;
     recorded.with_context(|| {
         format!(
-            "the daemon did not respond within {timeout:?} while deleting intent {id}: run `tombolo status` to check \
+            "the daemon did not respond within {timeout:?} while deleting workload {id}: run `tombolo status` to check \
              whether its disk is full"
         )
     })??;
@@ -114,7 +114,7 @@ async fn wait_until_gone(client: &Client, id: IntentId, watch: Stopwatch, timeou
             return Ok(());
         }
         if remaining.is_zero() {
-            bail!("intent {id} is being deleted, but its resources were not released within {timeout:?}");
+            bail!("workload {id} is being deleted, but its resources were not released within {timeout:?}");
         }
     }
 }

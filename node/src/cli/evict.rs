@@ -7,7 +7,7 @@ use super::{Global, TableArgs, api_path::ApiPath, cells::Cell as _, client::Clie
 
 #[derive(Debug, Args)]
 pub(crate) struct EvictArgs {
-    /// A workload or an application, as `tombolo ps` names it; use OWNER/NAME if several owners have that name
+    /// A workload or one of its services, as `tombolo ps` names it; use OWNER/NAME if several owners have that name
     #[arg(required_unless_present = "list")]
     name: Option<String>,
     /// A message for the workload's owner

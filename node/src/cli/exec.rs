@@ -30,7 +30,7 @@ const QUEUE: usize = 4;
 
 #[derive(Debug, Args)]
 pub(crate) struct ExecArgs {
-    /// The intent's name, id, or a prefix of its id. For a job, use NAME/17 to select the replica that runs task 17
+    /// The workload's name, id, or a prefix of its id. For a job, use NAME/17 to select the replica that runs task 17
     #[arg(add = complete::intents())]
     id: String,
     /// The service to run the command in; the same as --workload

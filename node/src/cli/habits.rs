@@ -11,16 +11,16 @@ use clap::{
 const HABITS: [(&[&str], &str); 19] = [
     (
         &["up", "apply", "create", "deploy", "compose", "stack"],
-        "`tombolo submit FILE` runs an intent, a compose file or Kubernetes manifests",
+        "`tombolo submit FILE` runs an intent file, a compose file or Kubernetes manifests",
     ),
     (&["list", "ls", "get", "pods"], "`tombolo intents` lists the workloads that you have submitted"),
-    (&["down"], "`tombolo stop NAME` stops an application, and keeps its data"),
-    (&["pause"], "`tombolo stop NAME` stops an application; `tombolo lend --pause` takes a lent machine back"),
-    (&["rm", "kill", "remove"], "`tombolo delete NAME` stops an intent; its providers keep its data for a while"),
+    (&["down"], "`tombolo stop NAME` stops a workload, and keeps its data"),
+    (&["pause"], "`tombolo stop NAME` stops a workload; `tombolo lend --pause` takes a lent machine back"),
+    (&["rm", "kill", "remove"], "`tombolo delete NAME` stops a workload; its providers keep its data for a while"),
     (&["daemon", "agent"], "`tombolo run` runs this node's daemon; `tombolo submit` runs a workload"),
     (
         &["describe", "inspect", "show", "events", "alloc"],
-        "`tombolo intents show NAME` shows an intent with its events",
+        "`tombolo intents show NAME` shows a workload with its events",
     ),
     (&["top", "stats"], "`tombolo ps --watch` shows the CPU and memory usage of running workloads"),
     (
@@ -54,7 +54,7 @@ const ARGUMENTS: [(&str, &str, &str); 4] = [
     ("submit", "-f", "list the files without `-f`: `tombolo submit FILE`"),
     ("exec", "", EXEC_ADVICE),
     ("scale", "--replicas", "write only the number: `tombolo scale NAME 3`"),
-    ("delete", "--all", "name each intent to delete: `tombolo delete NAME NAME`; `tombolo intents` lists them"),
+    ("delete", "--all", "name each workload to delete: `tombolo delete NAME NAME`; `tombolo intents` lists them"),
 ];
 
 /// Commands that are lists themselves, so that `list` after them adds nothing.
@@ -91,13 +91,13 @@ pub(super) fn advise(mut error: Error, command: Option<&str>) -> Error {
             let word = word(ContextKind::InvalidSubcommand);
             HABITS.iter().find(|(words, _)| words.contains(&word)).map(|(_, advice)| *advice)
         }
-        (ErrorKind::InvalidSubcommand, Some("intent")) => Some("`tombolo intents` lists and shows intents"),
+        (ErrorKind::InvalidSubcommand, Some("intent")) => Some("`tombolo intents` lists and shows workloads"),
         (ErrorKind::InvalidSubcommand, Some("intents")) if error.get(ContextKind::SuggestedSubcommand).is_none() => {
-            Some("`tombolo intents show NAME` shows one intent")
+            Some("`tombolo intents show NAME` shows one workload")
         }
         (ErrorKind::MissingRequiredArgument, Some("exec")) => Some(EXEC_ADVICE),
         (ErrorKind::InvalidSubcommand, Some("port")) if error.get(ContextKind::SuggestedSubcommand).is_none() => {
-            Some("`tombolo port list NAME` lists the ports of an intent")
+            Some("`tombolo port list NAME` lists the ports of a workload")
         }
         // A long option is more likely a mistyped one of the daemon.
         (ErrorKind::UnknownArgument, Some("run")) if error.get(ContextKind::SuggestedArg).is_none() => Some(

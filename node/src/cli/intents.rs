@@ -33,9 +33,9 @@ pub(crate) struct IntentsArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum IntentsCommand {
-    /// Show one intent: the placement, resource usage and addresses of its workloads, and its latest events
+    /// Show one workload: the placement, resource usage and addresses of its replicas, and its latest events
     Show {
-        /// The intent's name, id, or a prefix of its id
+        /// The workload's name, id, or a prefix of its id
         #[arg(add = complete::intents())]
         id: String,
         /// Also list the steps taken to place the workloads, each with its time and the node and manager (part of the
@@ -43,9 +43,9 @@ pub(crate) enum IntentsCommand {
         #[arg(long)]
         steps: bool,
     },
-    /// Start a deleted or failed intent again, with the data that its providers keep
+    /// Start a deleted or failed workload again, with the data that its providers keep
     Restore {
-        /// The intent's name, id, or a prefix of its id
+        /// The workload's name, id, or a prefix of its id
         #[arg(add = complete::intents())]
         id: String,
     },
@@ -176,7 +176,7 @@ pub(super) fn notes_of_kept(intent: &Intent) -> Vec<String> {
     let (mut notes, id) = (places_of_kept(intent), intent.id);
     // These commands are for the whole intent.
     if !notes.is_empty() && (is_deleted(intent) || !is_live(intent)) {
-        notes.push(format!("start it again with the data: tombolo intents restore {id}"));
+        notes.push(format!("start it again with the data: tombolo workloads restore {id}"));
         notes.push(format!("delete the data: tombolo delete {id} --delete-data"));
     }
     notes
@@ -211,8 +211,8 @@ async fn restore(global: &Global, id: &str) -> anyhow::Result<()> {
     let Intent { name, .. } = client.read(path(&id.to_string())?).await?;
     for other in named(&client, &name).await?.iter().filter(|it| it.id != id && is_live(it)) {
         terminal::eprint_line(&format!(
-            "note: another intent named '{}' is running without the restored data. Commands that use this name act on \
-             whichever intent is newer, so use an id to choose one. To remove the one without the data: tombolo delete \
+            "note: another workload named '{}' is running without the restored data. Commands that use this name act on \
+             whichever workload is newer, so use an id to choose one. To remove the one without the data: tombolo delete \
              {}",
             name.cell(),
             other.id,

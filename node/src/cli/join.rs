@@ -48,7 +48,7 @@ const QUERY_INTERVAL: Duration = Duration::from_millis(300);
 pub(crate) struct JoinArgs {
     /// The invitation from `tombolo lend`, `tombolo partner invite` or `tombolo domain invite`
     invitation: String,
-    /// Your name for the lender [default: the one in the invitation]
+    /// Your name for the provider [default: the one in the invitation]
     #[arg(long, value_name = "NAME", value_parser = partner_name)]
     name: Option<String>,
     #[command(flatten)]
@@ -94,7 +94,7 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
         client.learn_names().await;
         bail!(
             "only a supernode can accept invitations from other domains: run the same command {}. All members can \
-             then use the lender's capacity",
+             then use the provider's capacity",
             node.place_of_supernode()
         );
     }
@@ -249,7 +249,7 @@ async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow
     if !is_new && node.status.warnings.iter().any(|warning| warning.kind == WarningKind::Certificate.name()) {
         node.client()?.post("/v1/domain/rejoin", &RejoinBody { token: text }).await?;
         node.read_status().await?;
-        terminal::eprint_line("note: this node has a new certificate, and keeps its intents and data");
+        terminal::eprint_line("note: this node has a new certificate, and keeps its workloads and data");
     } else if !is_new {
         note_unused_invitation(&node).await?;
     }

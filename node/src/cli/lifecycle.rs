@@ -30,7 +30,7 @@ const START_TIMEOUT: Span = Span::secs(600);
 
 #[derive(Debug, Args)]
 struct Services {
-    /// The intent's name, id, or a prefix of its id
+    /// The workload's name, id, or a prefix of its id
     #[arg(add = complete::intents())]
     id: String,
     /// The names of the services, workloads or schedules [default: all]
@@ -64,10 +64,10 @@ pub(crate) struct StartArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct MoveArgs {
-    /// The intent's name, id, or a prefix of its id
+    /// The workload's name, id, or a prefix of its id
     #[arg(add = complete::intents())]
     id: String,
-    /// The domain to move the application to: a partner's name, or that of your own domain
+    /// The domain to move the workload to: a partner's name, or that of your own domain
     #[arg(long, value_name = "DOMAIN")]
     to: String,
     /// How long to wait; after that, the move continues in the background
@@ -133,7 +133,7 @@ pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<(
         bail!("{}: the move to {} was overridden by another command", name.cell(), args.to.cell());
     }
     terminal::eprint_line(
-        "note: if your file sets `where`, update it too, or the next `submit` may move the application back",
+        "note: if your file sets `where`, update it too, or the next `submit` may move the workload back",
     );
     let timeout = args.timeout.min(START_TIMEOUT);
     let watch = Stopwatch::start();

@@ -29,7 +29,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Args)]
 pub(crate) struct LogsArgs {
-    /// The intent's name, id, or a prefix of its id
+    /// The workload's name, id, or a prefix of its id
     #[arg(add = complete::intents())]
     id: String,
     /// The service, workload or replica whose log to print, if there are several

@@ -10,10 +10,10 @@ use super::{Global, cells::Cell as _, client::Client, complete, intents, respons
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PortCommand {
-    /// List the published ports of an intent, and who can reach them
+    /// List the published ports of a workload, and who can reach them
     #[command(alias = "ls")]
     List {
-        /// The intent's name, id, or a prefix of its id
+        /// The workload's name, id, or a prefix of its id
         #[arg(add = complete::intents())]
         id: String,
         /// List only the ports of this service or workload
@@ -22,7 +22,7 @@ pub(crate) enum PortCommand {
     },
     /// Open a published port to other machines, without adding authentication or encryption
     ///
-    /// It stays open across restarts and updates, until you close it or delete the intent.
+    /// It stays open across restarts and updates, until you close it or delete the workload.
     Open {
         #[command(flatten)]
         port: PortArgs,
@@ -36,7 +36,7 @@ pub(crate) enum PortCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct PortArgs {
-    /// The intent's name, id, or a prefix of its id
+    /// The workload's name, id, or a prefix of its id
     #[arg(add = complete::intents())]
     id: String,
     /// The service or workload, if more than one has ports; you can give a port number instead

@@ -58,7 +58,7 @@ pub(super) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
     ensure!(
         !daemon.as_ref().is_some_and(LocalDaemon::is_init),
         "the daemon is the first process of its container, so remove the container and its volume instead. In Kubernetes, \
-         run `tombolo node drain`, then `helm uninstall`, and follow the chart's notes to delete the customers' data"
+         run `tombolo node drain`, then `helm uninstall`, and follow the chart's notes to delete the borrowers' data"
     );
     let is_running = daemon.is_some();
     let holdings = Holdings::read(&data);
@@ -151,7 +151,7 @@ fn print_plan(data: &DataDir, holdings: &anyhow::Result<Holdings>, footprint: Op
             hosted.iter().for_each(|(owner, hosted)| item(&describe(owner.as_deref(), hosted)));
             if !applications.is_empty() {
                 let extent = if is_running { "with" } else { "and your access to" };
-                item(&format!("your applications, {extent} their data on other machines: {}", listed(applications)));
+                item(&format!("your workloads, {extent} their data on other machines: {}", listed(applications)));
             }
             if *members > 0 && data.domain_key().exists() {
                 item(&format!(

@@ -7,7 +7,7 @@ use super::{Global, cells::Cell as _, client::Client, complete, replica::Replica
 
 #[derive(Debug, Args)]
 pub(crate) struct RestartArgs {
-    /// The intent's name, id, or a prefix of its id. For a job, use NAME/17 to select the replica that runs task 17
+    /// The workload's name, id, or a prefix of its id. For a job, use NAME/17 to select the replica that runs task 17
     #[arg(add = complete::intents())]
     id: String,
     /// Restart only this service, workload or replica

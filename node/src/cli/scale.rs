@@ -21,10 +21,10 @@ use crate::exit::{AlreadyReported, WrongUsage};
 
 #[derive(Debug, Args)]
 pub(crate) struct ScaleArgs {
-    /// The intent's name, id, or a prefix of its id
+    /// The workload's name, id, or a prefix of its id
     #[arg(add = complete::intents())]
     id: String,
-    /// The number of replicas: N for an intent with one workload, or WORKLOAD=N for each workload or service to change
+    /// The number of replicas: N for a workload with one service, or WORKLOAD=N for each service to change
     #[arg(required = true, value_name = "[WORKLOAD=]N", value_parser = parse_count, add = complete::services())]
     replicas: Vec<Count>,
     /// Wait until all replicas are running
@@ -79,11 +79,11 @@ fn by_workload(counts: Vec<Count>, known: &BTreeMap<String, u16>) -> Result<BTre
         let workload = match (workload, &*names) {
             (Some(named), _) => named,
             (None, [only]) => (*only).to_owned(),
-            (None, []) => return Err(WrongUsage("the intent has no workload with replicas".to_owned())),
+            (None, []) => return Err(WrongUsage("the workload has no service with replicas".to_owned())),
             (None, [first, ..]) => {
                 let all = names.join(", ");
                 return Err(WrongUsage(format!(
-                    "the intent has several workloads ({all}): choose one, as in {first}={number}"
+                    "the workload has several services ({all}): choose one, as in {first}={number}"
                 )));
             }
         };

@@ -38,7 +38,7 @@ const CLUSTER_TIMEOUT: Duration = Duration::from_secs(180);
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "If this machine has no node yet")]
 pub(super) struct NewNode {
-    /// The name of the new node's domain, which is shown to the lender or borrower [default: the name of this machine]
+    /// The name of the new node's domain, which is shown to the provider or borrower [default: the name of this machine]
     #[arg(long, value_name = "NAME", value_parser = domain::name)]
     domain: Option<String>,
     /// An address to listen on, such as /ip4/0.0.0.0/tcp/7401; may be repeated [default: port 7401 on all addresses]

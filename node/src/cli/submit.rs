@@ -52,40 +52,40 @@ use super::{
 
 #[derive(Debug, Args)]
 pub(crate) struct SubmitArgs {
-    /// Compose files, Kubernetes manifests or intents, or folders with them; `-` reads standard input
+    /// Compose files, Kubernetes manifests or intent files, or folders with them; `-` reads standard input
     #[arg(required_unless_present = "image", value_name = "FILE", value_hint = ValueHint::AnyPath)]
     words: Vec<OsString>,
-    /// Wait until the intents run, and print their providers, prices and addresses; with -v, also print each step of
+    /// Wait until the workloads run, and print their providers, prices and addresses; with -v, also print each step of
     /// the protocol
     #[arg(long)]
     wait: bool,
     /// How long to wait for the workloads to start. With --image, the default is 10m. Otherwise, the default is 65s
-    /// plus the longest shutdown grace period that a workload requests. If the intent sets `wait`, the 65s are replaced
-    /// by that time plus 5s (at least 1m). The default timeout doesn't count time spent copying volumes, or waiting for
-    /// a provider that is making room or will resume lending at a known time
+    /// plus the longest shutdown grace period that a workload requests. If an intent file sets `wait`, the 65s are
+    /// replaced by that time plus 5s (at least 1m). The default timeout doesn't count time spent copying volumes, or
+    /// waiting for a provider that is making room or will resume lending at a known time
     #[arg(long, value_name = "SPAN")]
     timeout: Option<Span>,
-    /// The application's name. Submitting a compose file or manifests under an existing name updates that application.
-    /// The default is the name of the image, compose project or first file. If a different application already has that
-    /// default name, the first workload's name is used instead
+    /// The workload's name. Submitting a compose file or manifests under an existing name updates that workload.
+    /// The default is the name of the image, compose project or first file. If a different workload already has that
+    /// default name, the first service's name is used instead
     #[arg(long)]
     name: Option<String>,
-    /// Update the active intent of the same name, if there is one
+    /// Update the active workload of the same name, if there is one
     #[arg(long, conflicts_with = "contract")]
     replace: bool,
-    /// Update the intent of the same name, even if data must be deleted. A workload starts with empty volumes if its
-    /// data is unavailable, or can't be moved to its new provider. An application that has ended also starts again with
+    /// Update the workload of the same name, even if data must be deleted. A replica starts with empty volumes if its
+    /// data is unavailable, or can't be moved to its new provider. A workload that has ended also starts again with
     /// empty volumes
     #[arg(long, conflicts_with = "contract")]
     delete_data: bool,
     /// Fill the volumes from this backup before any service starts; see `tombolo volume backups`
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["contract", "replace", "delete_data"])]
     from_backup: Option<u64>,
-    /// With --from-backup, the user whose backup to restore. The restored application belongs to that user
+    /// With --from-backup, the user whose backup to restore. The restored workload belongs to that user
     #[arg(long, value_name = "NAME", requires = "from_backup")]
     user: Option<UserName>,
     /// Print the workloads and any ignored fields, without running anything. With --image and `-o yaml`, print an
-    /// intent that you can save as a file
+    /// intent file that you can save
     #[arg(long)]
     dry_run: bool,
     /// Run on an existing contract, such as one that `reserve` made
@@ -242,7 +242,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
                 let body = ApplicationBody { intent: value, names: names.clone() };
                 let response = client.post(args.call("/v1/applications".into())?, &body).await?;
                 let Applied { id, name, outcome, .. } = read(&response)?;
-                terminal::eprint_line(&format!("application {} {}", name.cell(), outcome.cell()));
+                terminal::eprint_line(&format!("workload {} {}", name.cell(), outcome.cell()));
                 services::print_warnings(&services::of(&client, id).await.ports);
                 response
             }
@@ -293,7 +293,7 @@ async fn refuse_taken_names(client: &Client, intents: &[Described]) -> anyhow::R
         if intents::named(client, &intent.name).await?.iter().any(intents::is_live) {
             let name = intent.name.cell();
             bail!(
-                "the intent '{name}' already exists: pass `--replace` to update it, or `--name NAME` to run a second \
+                "the workload '{name}' already exists: pass `--replace` to update it, or `--name NAME` to run a second \
                  one"
             )
         }
@@ -310,7 +310,7 @@ async fn confirm_empty_start(client: &Client, name: &str) -> anyhow::Result<()> 
     let answer = io::stdin().lines().next().transpose()?.unwrap_or_default();
     if !matches!(&*answer.trim().to_lowercase(), "y" | "yes") {
         bail!(
-            "nothing was submitted. To start the deleted intent with its data, run `tombolo intents restore {}`",
+            "nothing was submitted. To start the deleted workload with its data, run `tombolo intents restore {}`",
             deleted.id
         );
     }
@@ -345,8 +345,8 @@ async fn print_notes(
     let (all, name) = (intents::named(client, &intent.name).await?, intent.name.cell());
     if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|it| intents::is_live(it)).count() > 1 {
         terminal::eprint_line(&format!(
-            "note: another intent named '{name}' is still active, but the name now refers to the new one; pass \
-             `--replace` to update an existing intent instead"
+            "note: another workload named '{name}' is still active, but the name now refers to the new one; pass \
+             `--replace` to update an existing workload instead"
         ));
     }
     for failure in all.iter().filter(|it| ids.contains(&it.id)).filter_map(|it| it.move_failure.as_ref()) {

@@ -33,10 +33,10 @@ pub(crate) struct VolumeArgs {
 
 #[derive(Debug, Subcommand)]
 enum VolumeCommand {
-    /// List volumes, including those of stopped and deleted applications
+    /// List volumes, including those of stopped and deleted workloads
     #[command(alias = "ls")]
     List {
-        /// Only list the volumes of this application
+        /// Only list the volumes of this workload
         #[arg(value_name = "APP", conflicts_with_all = ["hosted", "limit"], add = complete::intents())]
         application: Option<String>,
         #[command(flatten)]
@@ -44,7 +44,7 @@ enum VolumeCommand {
     },
     /// Change the size of a volume
     ///
-    /// This restarts the services that use it. The new size is kept when you submit the application again, unless you
+    /// This restarts the services that use it. The new size is kept when you submit the workload again, unless you
     /// have changed the volume's size in the file that you submit.
     #[command(alias = "extend")]
     Resize {
@@ -69,7 +69,7 @@ enum VolumeCommand {
     ///
     /// The services that use it must be stopped. If the import is interrupted, repeat the command to resume it.
     Import(import::ImportArgs),
-    /// Back up an application's volumes to this node, once or on a schedule
+    /// Back up a workload's volumes to this node, once or on a schedule
     Backup(backup::BackupArgs),
     /// List the backups of volumes
     Backups,
@@ -77,7 +77,7 @@ enum VolumeCommand {
     ///
     /// The services that use them must be stopped.
     Restore(import::RestoreArgs),
-    /// Delete backups of an application
+    /// Delete backups of a workload
     DeleteBackup(backup::DeleteArgs),
 }
 

@@ -26,7 +26,7 @@ const MARGIN: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub(crate) struct WaitArgs {
-    /// The intent's name, id, or a prefix of its id
+    /// The workload's name, id, or a prefix of its id
     #[arg(add = complete::intents())]
     id: String,
     /// How long to wait; without a limit by default

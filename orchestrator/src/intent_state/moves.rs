@@ -63,7 +63,7 @@ impl IntentState {
             return Ok(());
         };
         if !self.set.is_live() {
-            return Err(Refusal::new(Code::Closed, "the application has ended"));
+            return Err(Refusal::new(Code::Closed, "the workload has ended"));
         }
         for part in parts.iter() {
             if !part.sources.iter().all(|it| self.set.holding(it.place.into()).is_ok_and(|it| !it.data.is_gone)) {

@@ -17,7 +17,7 @@ impl IntentState {
         self.check_restored()?;
         if self.relocation.is_some() {
             let text = format!(
-                "'{}' is moving: wait until the move has finished, or cancel it by submitting the intent's previous \
+                "'{}' is moving: wait until the move has finished, or cancel it by submitting the workload's previous \
                  version",
                 self.intent().name
             );
@@ -26,7 +26,7 @@ impl IntentState {
         // Beside a workload without replicas, jobs that have succeeded decide the phase.
         let is_paused = self.set.is_live() && self.intent().workloads.iter().any(|it| it.replicas == 0);
         if self.phase().has_ended() && !is_paused || self.set.is_deleting() {
-            let text = format!("intent '{}' has ended or is ending: submit it again", self.intent().name);
+            let text = format!("workload '{}' has ended or is ending: submit it again", self.intent().name);
             return Err(Refusal::new(Code::Closed, text));
         }
         Ok(())

@@ -29,7 +29,7 @@ impl Manager {
         backup: Option<BackupContents>,
     ) -> Result<(), Refusal> {
         if let Some(known) = self.intents.get(&id) {
-            let text = format!("a different intent with id {id} already exists");
+            let text = format!("a different workload with id {id} already exists");
             return if *known.intent() == intent { Ok(()) } else { Err(Refusal::new(Code::KeyReused, text)) };
         }
         intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
@@ -47,7 +47,7 @@ impl Manager {
         let requests = intent.requests();
         if contract.is_some() && intent.port_words().contains(&crate::intent::UDP) {
             let text =
-                "a manually created contract doesn't guarantee UDP support: submit the intent without the contract";
+                "a manually created contract doesn't guarantee UDP support: submit the workload without the contract";
             return Err(Refusal::new(Code::Malformed, text));
         }
         if contract.is_some() && intent.job().is_some() {
@@ -58,8 +58,8 @@ impl Manager {
         }
         if contract.is_some() && requests != 1 {
             let text = format!(
-                "intent '{}' has {requests} replicas, but a manually created contract runs only one; submit \
-                 each replica as a separate intent",
+                "workload '{}' has {requests} replicas, but a manually created contract runs only one; submit \
+                 each replica as a separate workload",
                 intent.name,
             );
             return Err(Refusal::new(Code::Malformed, text));
@@ -80,7 +80,7 @@ impl Manager {
             ));
         }
         if self.intents.len() >= self.config.intents && !self.forget_oldest_ended(cx) {
-            let text = format!("this node has reached its limit of {} intents; delete some", self.intents.len());
+            let text = format!("this node has reached its limit of {} workloads; delete some", self.intents.len());
             return Err(Refusal::new(Code::Overloaded, text));
         }
         if let Some(run) = intent.run.clone() {
@@ -93,7 +93,7 @@ impl Manager {
             let Heirs { whole, regrouped } = heirs(&latest.set, &intent);
             if let Some(heir) = regrouped.keys().next() {
                 let text = format!(
-                    "cannot change which services share the volumes of '{heir}' after the application has ended: run \
+                    "cannot change which services share the volumes of '{heir}' after the workload has ended: run \
                      `tombolo intents restore` and then submit the change, or add --delete-data to start with empty \
                      volumes"
                 );
@@ -153,7 +153,7 @@ impl Manager {
         id: IntentId,
         change: fn(&mut IntentState, &mut Context<'_>) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
-        let mut result = Err(Refusal::new(Code::NotFound, format!("no provider has data for intent {id}")));
+        let mut result = Err(Refusal::new(Code::NotFound, format!("no provider has data for workload {id}")));
         self.with(cx, id, |state, cx| result = change(state, cx));
         result
     }
@@ -192,7 +192,7 @@ impl Manager {
         id: IntentId,
         control: Control,
     ) -> Result<(), Refusal> {
-        let mut result = Err(Refusal::new(Code::NotFound, format!("there is no intent {id}")));
+        let mut result = Err(Refusal::new(Code::NotFound, format!("there is no workload {id}")));
         self.with(cx, id, |state, cx| {
             result = match control {
                 Control::Restart(workload) => state
@@ -264,7 +264,7 @@ impl Manager {
         }
         self.delete_runs(cx, id, deletes_data);
         let known = self.deleted.iter().any(|view| view.id == id);
-        if known { Ok(()) } else { Err(Refusal::new(Code::NotFound, format!("there is no intent {id}"))) }
+        if known { Ok(()) } else { Err(Refusal::new(Code::NotFound, format!("there is no workload {id}"))) }
     }
 
     /// Deletes the runs of an intent whose schedules are gone.

@@ -393,8 +393,8 @@ fn uses_contract_made_by_hand() {
         intent: intent(&[("web", replicas)]),
         contract: Some(contract(5)),
     };
-    let refused = "respond 1 Malformed: intent 'test' has 2 replicas, but a manually created contract runs only one; \
-        submit each replica as a separate intent";
+    let refused = "respond 1 Malformed: workload 'test' has 2 replicas, but a manually created contract runs only one; \
+        submit each replica as a separate workload";
     assert_eq!(requests_in(&harness.handle(submit(2))), [refused]);
     assert_eq!(requests_in(&harness.handle(submit(1))), ["use 1 contract 5", "respond 1"]);
     assert_eq!(requests_in(&harness.handle(ready(RequestId(1), 5))), ["deploy 1 web contract 5"]);
@@ -424,11 +424,11 @@ fn submit_is_idempotent_and_enforces_limits() {
     );
     assert_eq!(requests_in(&harness.handle(submit(1, good.clone()))), ["look up 1", "respond 1"]);
     check(&mut harness, submit(1, good.clone()), "respond 1");
-    let reused = "respond 1 KeyReused: a different intent with id 01010101010101010101010101010101 already exists";
+    let reused = "respond 1 KeyReused: a different workload with id 01010101010101010101010101010101 already exists";
     check(&mut harness, submit(1, intent(&[("db", 1)])), reused);
     check(
         &mut harness,
         submit(2, good),
-        "respond 1 Overloaded: this node has reached its limit of 1 intents; delete some",
+        "respond 1 Overloaded: this node has reached its limit of 1 workloads; delete some",
     );
 }

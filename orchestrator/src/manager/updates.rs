@@ -32,7 +32,7 @@ impl Manager {
             return respond(
                 ticket,
                 id,
-                Err(Refusal::new(Code::NotFound, format!("there is no active intent {id}"))),
+                Err(Refusal::new(Code::NotFound, format!("there is no active workload {id}"))),
                 cx,
             );
         };
@@ -85,7 +85,7 @@ impl Manager {
     ) {
         self.with(cx, id, |state, cx| cx.is_dirty |= state.move_failure.take().is_some());
         let state =
-            self.intents.get(&id).ok_or_else(|| Refusal::new(Code::NotFound, format!("there is no intent {id}")));
+            self.intents.get(&id).ok_or_else(|| Refusal::new(Code::NotFound, format!("there is no workload {id}")));
         let revision = state.and_then(|state| {
             state.check_live()?;
             let revision = next(&state.set)?;

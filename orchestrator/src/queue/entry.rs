@@ -362,7 +362,7 @@ impl QueueEntry {
 }
 
 pub(crate) fn behind_earlier_intent() -> Refusal {
-    Refusal::new(Code::Unavailable, "an earlier intent is ahead of it in the queue")
+    Refusal::new(Code::Unavailable, "an earlier workload is ahead of it in the queue")
 }
 
 /// Returns the longest pause between two searches before the intent has run.

@@ -65,7 +65,7 @@ impl Placer {
         match capacity {
             CapacityState::Closed => {}
             CapacityState::Gone => {
-                self.fail(cx, set, "the capacity that this intent was using is no longer available".to_owned())
+                self.fail(cx, set, "the capacity that this workload was using is no longer available".to_owned())
             }
             CapacityState::Open(place) => {
                 for index in 0..set.replicas.len() {

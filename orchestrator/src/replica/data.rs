@@ -41,7 +41,7 @@ pub(crate) const RESULT_RETRIES: u8 = 8;
 /// The same for a slot whose provider has ended the contract: the later ones ask for less.
 pub(crate) const SLOT_RETRIES: u8 = 3;
 
-const LOAN_ENDED: &str = "the loan has ended. Unless the lender has deleted the data, you can still download it with `tombolo volume export`";
+const LOAN_ENDED: &str = "the loan has ended. Unless the provider has deleted the data, you can still download it with `tombolo volume export`";
 
 impl Replica {
     /// Returns whether it has persistent volumes: it declares some, or its provider has reported those of its image.
@@ -487,7 +487,7 @@ impl Placer {
         }
         let cut_off: Vec<_> = (0..set.replicas.len()).filter(|index| set[*index].is_cut_off()).collect();
         if cut_off.is_empty() {
-            let text = format!("intent '{}' isn't waiting for data at any provider", set.intent.name);
+            let text = format!("workload '{}' isn't waiting for data at any provider", set.intent.name);
             return Err(Refusal::new(Code::NotFound, text));
         }
         for index in cut_off {

@@ -156,16 +156,19 @@ impl Placer {
         let refusal = |text| Err(Refusal::new(Code::Closed, text));
         if set.is_live() && !phase.has_ended() {
             return refusal(format!(
-                "intent '{}' hasn't ended, so there is nothing to restore: run `tombolo intents show` to see its \
+                "workload '{}' hasn't ended, so there is nothing to restore: run `tombolo intents show` to see its \
                  status",
                 set.intent.name
             ));
         }
         if set.custody.kept_data().is_empty() {
-            return refusal(format!("no provider has data for intent '{}': submit the intent again", set.intent.name));
+            return refusal(format!(
+                "no provider has data for workload '{}': submit the workload again",
+                set.intent.name
+            ));
         }
         if set.is_releasing() {
-            let text = format!("intent '{}' is still being stopped", set.intent.name);
+            let text = format!("workload '{}' is still being stopped", set.intent.name);
             return Err(Refusal::new(Code::Unavailable, text).retry_after(Span::secs(1)));
         }
         let repeats_all = set.intent.job().is_none() && set.replicas.iter().all(Replica::has_succeeded);

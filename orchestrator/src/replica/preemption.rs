@@ -138,7 +138,7 @@ impl ReplicaSet {
                 let is_in_cluster = replica.data.is_some_and(|data| data.cluster.is_some());
                 let files = if is_in_cluster { "mounted files" } else { "files" };
                 return Some(format!(
-                    "the lender can take the machine back with {notice} of notice. The workload then stops until the machine \
+                    "the provider can take the machine back with {notice} of notice. The workload then stops until the machine \
                      is available again, and keeps its {files}. If the workload doesn't need its files, set {} to let it move \
                      instead",
                     replica.ephemeral_key()
@@ -151,7 +151,7 @@ impl ReplicaSet {
             String::new()
         };
         Some(format!(
-            "the lender can take the machine back with {notice} of notice{harm}. To prevent this in new contracts, ask the lender to \
+            "the provider can take the machine back with {notice} of notice{harm}. To prevent this in new contracts, ask the provider to \
              run `tombolo lend --notice none`"
         ))
     }

@@ -76,7 +76,7 @@ impl Placer {
             let remedy = if set.has_stopped_parts() { ": if it is stopped, use `tombolo start`" } else { "" };
             return Err(Refusal::new(
                 Code::NotFound,
-                format!("intent '{}' has no running workload{which}{remedy}", set.intent.name),
+                format!("workload '{}' has no running replica{which}{remedy}", set.intent.name),
             ));
         }
         if let Some(once) = meant.iter().map(|index| &set[*index]).find(|it| !it.policy.may_repeat()) {

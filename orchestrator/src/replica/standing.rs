@@ -158,7 +158,7 @@ impl Placer {
         {
             match survey {
                 Some(diagnosis) => return diagnosis.to_string(),
-                None if replica.is_held() => return "other intents are ahead of it in the queue".to_owned(),
+                None if replica.is_held() => return "other workloads are ahead of it in the queue".to_owned(),
                 None => {}
             }
         }

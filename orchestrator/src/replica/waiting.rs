@@ -140,7 +140,7 @@ impl Placer {
     /// Fails the intent with the last reason for missing capacity and the time it waited.
     pub(super) fn fail_wait(&self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
         let mut why = set.reason.take().unwrap_or_else(|| {
-            "this node was stopped while the intent was still waiting for capacity".to_owned().into()
+            "this node was stopped while the workload was still waiting for capacity".to_owned().into()
         });
         let is_surveyed = |it: &Replica| it.is_slot() || self.unsuitable(set, it).is_some();
         if let Some((_, replica)) = set.shown().find(|(_, replica)| is_surveyed(replica))

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The way to a change that can't keep the data.
-const ANEW: &str = "save the files with `tombolo cp`, delete the application with `tombolo delete`, and submit it \
+const ANEW: &str = "save the files with `tombolo cp`, delete the workload with `tombolo delete`, and submit it \
      again with empty volumes";
 /// The providers that don't list their volumes, and can't copy them.
 pub(super) const NO_COPIES: &str =

@@ -58,10 +58,10 @@ impl Rollout {
     pub(crate) fn plan(set: &ReplicaSet, revision: &Revision) -> Result<Self, Refusal> {
         let &Revision { ref intent, ref stopped, kind, .. } = revision;
         if !set.is_live() {
-            return Err(Refusal::new(Code::Closed, format!("intent '{}' has ended or is ending", set.intent().name)));
+            return Err(Refusal::new(Code::Closed, format!("workload '{}' has ended or is ending", set.intent().name)));
         }
         if set.contract().is_some() {
-            let text = "an intent on a manually created contract can't be changed: delete it, and submit it again";
+            let text = "a workload on a manually created contract can't be changed: delete it, and submit it again";
             return Err(Refusal::new(Code::Malformed, text));
         }
         if set.intent().within.is_some() || set.buys_capacity() || intent.within.is_some() {

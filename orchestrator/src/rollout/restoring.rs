@@ -38,7 +38,7 @@ pub(crate) fn plan_restore(mut intent: Intent, backup: BackupContents) -> Result
         let users = intent.workloads.iter_mut().filter(|it| replica <= it.replicas.max(1) && expects(it));
         let Some(user) = users.max_by_key(|it| it.workload.name == component) else {
             return Err(refusal(&format!(
-                "no service mounts the backup's volume '{shown}'. Submit the version of the application that was backed up, and make your \
+                "no service mounts the backup's volume '{shown}'. Submit the version of the workload that was backed up, and make your \
                  changes afterwards"
             )));
         };

@@ -164,7 +164,7 @@ fn resolve(set: &ReplicaSet, names: &[String]) -> Result<BTreeSet<String>, Refus
 fn unknown<'a>(set: &ReplicaSet, kind: &str, name: &str, known: impl Iterator<Item = &'a str>) -> Refusal {
     let known: Vec<_> = known.collect();
     let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-    let text = format!("intent '{}' has no {kind} '{}'; it has {known}", set.intent().name, name.escape_debug());
+    let text = format!("'{}' has no {kind} '{}'; it has {known}", set.intent().name, name.escape_debug());
     Refusal::new(Code::NotFound, text)
 }
 

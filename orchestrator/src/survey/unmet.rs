@@ -44,9 +44,9 @@ impl Unmet {
                 return ability(format!("can't {}", describe(word)), remedy(word, offer).to_owned());
             }
             _ if Home::is_filter(filter) => {
-                let problem = "can't reach the application's other services, because services can only connect if \
+                let problem = "can't reach the workload's other services, because services can only connect if \
                      they all run in the same Kubernetes cluster, or all outside Kubernetes";
-                return ability(problem.to_owned(), "use `tombolo move` to move the whole application".to_owned());
+                return ability(problem.to_owned(), "use `tombolo move` to move the whole workload".to_owned());
             }
             // This filter comes from the image, and the next one from `where`.
             Filter::Word(Field::Architecture, WordTest::In(needed)) => {

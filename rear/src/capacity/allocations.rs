@@ -172,7 +172,7 @@ impl Capacity {
             return Err(Refusal::new(Code::Unavailable, closed.cause.sentence()));
         }
         if let Consumer::Remote { excess: Some(_), .. } = consumer {
-            let mut refusal = Refusal::new(Code::Unavailable, "the buyer's domain has used up its quota");
+            let mut refusal = Refusal::new(Code::Unavailable, "the borrower's domain has used up its quota");
             refusal.retry_after = self.queue_order(cx, flavour, wanted, consumer);
             return Err(refusal);
         }

@@ -48,7 +48,7 @@ impl Capacity {
         };
         let displaced = self.unused.displaced(&flavour, available, part, buyer).ok_or_else(|| {
             let text = format!(
-                "offer {flavour}: the capacity is held by the buyer's own unused reservations: use or release them"
+                "offer {flavour}: the capacity is held by the borrower's own unused reservations: use or release them"
             );
             Refusal::new(Code::Unavailable, text)
         })?;

@@ -216,7 +216,7 @@ impl Manager {
         deletes_data: bool,
     ) {
         if !deletes_data {
-            let text = format!("{id} holds a customer's data: add --delete-data to delete that data");
+            let text = format!("{id} holds a borrower's data: add --delete-data to delete that data");
             return cx.emit(Effect::Respond { ticket, result: Err(Refusal::new(Code::Unavailable, text)) });
         }
         self.evicting.entry(id).or_default().push(ticket);

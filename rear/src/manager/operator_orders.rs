@@ -139,7 +139,7 @@ impl Manager {
         }
         let id = match self.orders.get(&key).copied() {
             Some(id) if !self.operator_orders.contains_key(&id) => {
-                return refuse(Code::Unavailable, format!("reservation {key} belongs to an intent"), cx);
+                return refuse(Code::Unavailable, format!("reservation {key} belongs to a workload"), cx);
             }
             Some(id) => id,
             // The reservation may be older than the last restart: the Contract Manager knows.
@@ -242,7 +242,7 @@ impl Manager {
         let refusal = match found.map(|(_, role)| role) {
             Some(Role::Local { .. }) => Refusal::new(
                 Code::Unavailable,
-                format!("allocation {hex} is used by an intent: to release it, delete the intent"),
+                format!("allocation {hex} is used by a workload: to release it, delete the workload"),
             ),
             Some(Role::Node { .. } | Role::Forwarding { .. }) => {
                 // The response follows when the capacity is free; Contract informs the buyer.

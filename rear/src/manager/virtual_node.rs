@@ -75,7 +75,7 @@ impl Manager {
             return self.fail(cx, id, refusal);
         };
         if self.origin_of(&allocation).is_some() {
-            let text = format!("contract {contract} belongs to another intent");
+            let text = format!("contract {contract} belongs to another workload");
             return self.fail(cx, id, Refusal::new(Code::Unavailable, text));
         }
         self.requests.insert(id, Request::new(None, trace, Stage::Peering(allocation)));

@@ -175,7 +175,7 @@ fn allocation_of_an_intent_can_not_be_released_by_the_operator() {
     let local = n.manager.allocations().next().unwrap().id;
     let out = n.handle(Input::OperatorRelease { ticket: T, id: local.0, deletes_data: false });
     check(&out, "Err(Unavailable)");
-    assert!(refusal_text(&out).contains("is used by an intent"));
+    assert!(refusal_text(&out).contains("is used by a workload"));
     check(&n.handle(Input::OperatorRelease { ticket: T, id: [77; 16], deletes_data: false }), "Err(NotFound)");
 }
 

@@ -71,7 +71,7 @@ impl NameServer {
                 if noted.lock().elsewhere.insert(asked.clone()) {
                     self.logs.note(&format!(
                         "this pod cannot reach '{asked}', which runs outside the pod's Kubernetes cluster: set the \
-                         application's `where` to a single provider, so that all its services run there"
+                         workload's `where` to a single provider, so that all its services run there"
                     ));
                 }
                 Some(Vec::new())

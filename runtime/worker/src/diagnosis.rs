@@ -20,7 +20,7 @@ const FIRST_LINE: u64 = 256;
 
 /// The note for an interrupted task that has used up its grace period.
 pub(crate) const TOO_SLOW: &str = "the task didn't exit in time after SIGTERM and was killed, so it loses all work since its \
-    last checkpoint: save checkpoints regularly, or ask the lender for more time (`tombolo lend --notice`)";
+    last checkpoint: save checkpoints regularly, or ask the provider for more time (`tombolo lend --notice`)";
 
 fn read_any(files: [&str; 2]) -> String {
     files.iter().find_map(kernel_files::read).unwrap_or_default()

@@ -89,7 +89,7 @@ pub(super) fn capacity(flavour: &Flavour, partition: &Resources) -> usize {
 
 /// Returns the remedy for an intent that has given up, if it would run now.
 pub(super) fn again() -> String {
-    "submit the intent again: there is capacity for it now".to_owned()
+    "submit the workload again: there is capacity for it now".to_owned()
 }
 
 /// Returns the remedies for a replica that can't use other providers.
@@ -98,20 +98,20 @@ pub(super) fn tied(tie: Tie) -> Vec<String> {
         // Clients replace this form of an id with the node's name.
         let node = node.short();
         format!(
-            "wait for node {node}, which has the intent's {what}: that node must be online and offer you enough \
-             capacity. Its operator may need to resume lending (`tombolo lend --resume`), undo your workload's \
+            "wait for node {node}, which has the workload's {what}: that node must be online and offer you enough \
+             capacity. Its operator may need to resume lending (`tombolo lend --resume`), undo the workload's \
              eviction (`tombolo evict --undo`), stop draining the node (`tombolo node drain --end`), or renew your \
              loan (`tombolo lend --to NAME`)"
         )
     };
     let start_empty =
-        "discard the intent's data and start with empty volumes: submit it again with --delete-data".to_owned();
+        "discard the workload's data and start with empty volumes: submit it again with --delete-data".to_owned();
     match tie {
         Tie::Data(node) => vec![wait(node, "data"), start_empty],
         // --delete-data would also delete the volumes of the application's other services.
         Tie::Files(node) => vec![
             wait(node, "files"),
-            "start the intent on another node without its files: submit it again with --replace and --ephemeral. For \
+            "start the workload on another node without its files: submit it again with --replace and --ephemeral. For \
              a compose file, set 'x-tombolo: { ephemeral: true }' instead of passing --ephemeral"
                 .to_owned(),
         ],
@@ -132,7 +132,7 @@ pub(super) fn refused(code: Code) -> Option<String> {
         }
         Code::ClockSkew => "correct the clock of the provider or of this node: `timedatectl set-ntp true`",
         Code::QuotaExceeded => {
-            "ask the partner for a higher limit: a lender raises it with `tombolo lend --cpu`, `--memory`, `--gpu` or `--storage`"
+            "ask the partner for a higher limit: a provider raises it with `tombolo lend --cpu`, `--memory`, `--gpu` or `--storage`"
         }
         Code::Overloaded => "wait: the provider is overloaded, and this node will try again",
         _ => return None,
@@ -272,7 +272,7 @@ fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<Str
             })
     };
     let offer = offers.iter().find(is_busy)?;
-    let start = if replicas.has_given_up { "submit it again" } else { "wait: the intent will start" };
+    let start = if replicas.has_given_up { "submit it again" } else { "wait: the workload will start" };
     if offer.is_lent && LendingTerms::read(&offer.terms.flavour.properties).closed.is_some() {
         return Some(format!("{start} when {} resumes lending", offer.place));
     }
@@ -293,7 +293,7 @@ fn abilities(selector: &Selector, offers: &[Offer]) -> Vec<String> {
     let runtimes = Selector { filters: filters.cloned().collect() };
     let remedy = |offer: &Offer| {
         let unmet = Unmet::find(&runtimes, &offer.terms.flavour, None)?;
-        Some(format!("find a provider that can run the intent: {} {unmet}", offer.place))
+        Some(format!("find a provider that can run the workload: {} {unmet}", offer.place))
     };
     let all: BTreeSet<_> = offers.iter().map(remedy).collect::<Option<_>>().unwrap_or_default();
     all.into_iter().take(MAX_CHANGES).collect()

@@ -110,7 +110,7 @@ impl SoldServices {
                         "cannot create a buyer's account for a service that this node sells: {why}"
                     );
                     // The buyer needs no details of this machine.
-                    let text = "the seller cannot create an account now";
+                    let text = "the provider cannot create an account now";
                     Status::Failed { reason: Reason::new(Cause::NotStarted, text) }
                 }
             };

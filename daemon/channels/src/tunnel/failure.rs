@@ -47,7 +47,7 @@ pub(super) enum Failure {
     /// The contract has reached its limit of open connections at one of its ends.
     #[error(
         "the contract has reached the {}'s limit of {limit} open connections: raise 'network.streams-per-contract' on that node",
-        match side { Side::Consumer => "consumer", Side::Provider => "provider" }
+        match side { Side::Consumer => "borrower", Side::Provider => "provider" }
     )]
     Full {
         /// The end.

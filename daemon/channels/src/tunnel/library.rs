@@ -31,7 +31,7 @@ pub(super) async fn serve(
     workload: String,
 ) -> Result<(), Failure> {
     let Some(library) = state.library.get() else {
-        let refusal = Refusal::new(Code::NotFound, "the customer has no library");
+        let refusal = Refusal::new(Code::NotFound, "the borrower has no library");
         return messages::close(&mut stream, Verdict::Refused(refusal), state.environment.run_number()).await;
     };
     direct::accept(state, &mut stream).await?;

@@ -14,7 +14,7 @@ pub(super) fn check(config: &Config, status: &Status, peers: &[Peer]) -> Check {
     let all = [
         (status.members, config.federation.members, "members of the domain", "federation.members"),
         (status.partners, config.federation.partners, "partners", "federation.partners"),
-        (status.intents, config.orchestrator.intents, "intents", "orchestrator.intents"),
+        (status.intents, config.orchestrator.intents, "workloads", "orchestrator.intents"),
         (connections, most, "connections", "transport.max-connections"),
     ];
     let close = all.iter().filter(|(count, limit, ..)| count.saturating_mul(5) > limit.saturating_mul(4));

@@ -20,7 +20,7 @@ pub(super) fn note(job: &str, text: &str) {
 
 /// Prints the first task of a job that isn't submitted.
 pub(super) fn show(global: &Global, intent: &Intent, values: &Values, notes: &[String]) -> anyhow::Result<()> {
-    let (component, tasks) = intent.job().context("the intent has no tasks")?;
+    let (component, tasks) = intent.job().context("the workload has no tasks")?;
     let command = Task { number: 1, values: values.of(1) }.preview(&component.command())?;
     if global.json() {
         let plan = json!({ "tasks": tasks.count, "command": command, "notes": notes });

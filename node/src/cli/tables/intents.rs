@@ -13,7 +13,7 @@ use crate::{
 pub(crate) const INTENTS: Table<Intent> = Table {
     path: "/v1/intents",
     empty: EmptyTable {
-        text: "there are no intents",
+        text: "there are no workloads",
         remedy: Some("tombolo submit --image nginx --port 80"),
         ..NOTHING
     },

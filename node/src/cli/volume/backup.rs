@@ -33,7 +33,7 @@ const PATIENCE: Patience = Patience { timeout: Span::secs(60) };
 
 #[derive(Debug, Args)]
 pub(super) struct BackupArgs {
-    /// The application's name
+    /// The workload's name
     #[arg(value_name = "APP", add = complete::intents())]
     application: String,
     /// Repeat the backup at this interval, such as 1d
@@ -49,7 +49,7 @@ pub(super) struct BackupArgs {
 
 #[derive(Debug, Args)]
 pub(super) struct DeleteArgs {
-    /// The application's name
+    /// The workload's name
     #[arg(value_name = "APP", add = complete::intents())]
     application: String,
     /// The backups to delete, by their numbers in `tombolo volume backups`

@@ -41,7 +41,7 @@ pub(super) struct ImportArgs {
 
 #[derive(Debug, Args)]
 pub(super) struct RestoreArgs {
-    /// The application, or a single volume as APP/VOLUME
+    /// The workload, or a single volume as APP/VOLUME
     #[arg(value_name = "APP", add = complete::intents())]
     name: String,
     /// The backup's number, from `tombolo volume backups`
@@ -100,7 +100,7 @@ pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Resul
             _ => select::one(&all, &format!("{application}/{name}")).map_err(|error| {
                 anyhow!(
                     "{error}. Restore one volume at a time by naming it as APP/VOLUME, or delete the \
-                    application and submit it with --from-backup {number}"
+                    workload and submit it with --from-backup {number}"
                 )
             })?,
         };
@@ -253,5 +253,5 @@ fn note_next_step(volume: &Volume) {
         "Kept" => "intents restore",
         _ => return,
     };
-    terminal::eprint_line(&format!("note: run `tombolo {command} {}` to start the application", volume.names().0));
+    terminal::eprint_line(&format!("note: run `tombolo {command} {}` to start the workload", volume.names().0));
 }

@@ -18,7 +18,7 @@ fn deleted_intent_stops_and_releases_everything() {
     assert_eq!((harness.view().phase, harness.rows.len(), harness.manager.requests.len()), (Phase::Deleted, 0, 0));
     assert_eq!(requests_in(&harness.handle(delete(4))), ["respond 4"]);
     let other = harness.handle(Input::Delete { ticket: Ticket(5), id: IntentId([8; 16]), deletes_data: false });
-    assert_eq!(requests_in(&other), ["respond 5 NotFound: there is no intent 08080808080808080808080808080808"]);
+    assert_eq!(requests_in(&other), ["respond 5 NotFound: there is no workload 08080808080808080808080808080808"]);
 }
 
 #[test]

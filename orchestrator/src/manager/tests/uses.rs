@@ -96,7 +96,7 @@ fn workloads_run_on_with_the_same_account_after_a_restart() {
 #[test]
 fn a_seller_without_an_account_is_replaced_and_the_reason_names_the_service() {
     let mut harness = running();
-    let failed = Status::Failed { reason: "the seller cannot create an account now".into() };
+    let failed = Status::Failed { reason: "the provider cannot create an account now".into() };
     let out = status(&mut harness, DB, failed);
     assert_eq!(out, ["avoid 2", "undeploy 2 db contract 5", "look up 3"]);
     assert_eq!(requests_in(&data::confirm(&mut harness, DB.0)), ["release 2"]);

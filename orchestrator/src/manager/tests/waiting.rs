@@ -123,7 +123,7 @@ fn a_wait_that_ends_while_the_node_is_stopped_fails_the_intent() {
             assert_eq!(harness.view().phase, phase);
             let why = match refused {
                 true => "workload 'web': Unavailable: no node has capacity; gave up after 1m",
-                false => "this node was stopped while the intent was still waiting for capacity; gave up after 1m",
+                false => "this node was stopped while the workload was still waiting for capacity; gave up after 1m",
             };
             assert!(
                 phase != Phase::Failed || harness.view().reason.as_deref() == Some(why),

@@ -98,7 +98,7 @@ async fn connections_are_limited_and_leave_room_for_requests() {
     }
     assert!(crate::expose::Opener::is_full(&consumer.tunnels, &target));
     let error = consumer.opens_within(Duration::ZERO).await.err().unwrap();
-    assert!(error.to_string().contains("the consumer's limit of 3 open connections"), "{error}");
+    assert!(error.to_string().contains("the borrower's limit of 3 open connections"), "{error}");
     consumer.requests(1);
     assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
     assert_eq!(consumer.answer(1).await, Ok(done()));
