@@ -69,7 +69,9 @@ class Packing(unittest.TestCase):
         self.program.chmod(0o600)
         archive, wheel = bundle.write_archive(self.folder), bundle.write_wheel(self.folder)
         self.assertEqual([archive.read_bytes(), wheel.read_bytes()], first)
-        run(sys.executable, "-m", "pip", "install", "-qq", "--no-index", "--target", self.folder / "site", wheel)
+        self.assertTrue(wheel.name.startswith("tombolo_cli-1.0.0rc1-py3-none-"), wheel.name)
+        options = ["-qq", "--no-index", "--find-links", self.folder, "--target", self.folder / "site"]
+        run(sys.executable, "-m", "pip", "install", *options, "tombolo-cli==1.0.0rc1")
         self.assertEqual(run(self.folder / "site/bin/tombolo"), "tombolo 1.0.0-rc.1")
 
     def test_a_package_has_the_architecture_of_its_program(self):

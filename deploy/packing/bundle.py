@@ -17,6 +17,9 @@ from .executable import Platform
 LEVEL = 1 if os.environ.get("COMPRESSION") == "none" else 9
 # Zip files have no dates before 1980.
 ZIP_EPOCH = 315532800
+# On PyPI, `tombolo` is another project. The names of files have `_` in place of `-`.
+WHEEL_NAME = "tombolo-cli"
+WHEEL_STEM = WHEEL_NAME.replace("-", "_")
 
 
 @dataclass
@@ -46,12 +49,12 @@ class Bundle:
     def write_wheel(self, folder: Path) -> Path:
         """The programs are the wheel's scripts, so they run without Python."""
         version, tags = python_version(self.version), self.platform.wheel_tags
-        scripts, info = f"tombolo-{version}.data/scripts", f"tombolo-{version}.dist-info"
+        scripts, info = f"{WHEEL_STEM}-{version}.data/scripts", f"{WHEEL_STEM}-{version}.dist-info"
         files = {f"{scripts}/{it.name}": it.read_bytes() for it in self.programs}
         files |= {f"{info}/licenses/{it.name}": it.read_bytes() for it in self.licences}
         files[f"{info}/METADATA"] = lines(
             "Metadata-Version: 2.4",
-            "Name: tombolo",
+            f"Name: {WHEEL_NAME}",
             f"Version: {version}",
             "Summary: Joins machines and clusters into a peer-to-peer pool of compute",
             "License: Apache-2.0",
@@ -65,7 +68,7 @@ class Bundle:
         )
         files[f"{info}/RECORD"] = lines(*(record(*it) for it in files.items()), f"{info}/RECORD,,")
 
-        path = folder / f"tombolo-{version}-py3-none-{'.'.join(tags)}.whl"
+        path = folder / f"{WHEEL_STEM}-{version}-py3-none-{'.'.join(tags)}.whl"
         with zipfile.ZipFile(path, "w") as wheel:
             for name, content in files.items():
                 entry = zipfile.ZipInfo(name, time.gmtime(max(self.epoch, ZIP_EPOCH))[:6])
