@@ -1,4 +1,4 @@
-# A web server on a virtual node, which is capacity of another cluster: docs/guides/second-cluster.md
+# A web server on a virtual node, which is capacity of another cluster: docs/guides/virtual-nodes.md
 apiVersion: apps/v1
 kind: Deployment
 metadata: { name: web }
