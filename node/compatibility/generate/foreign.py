@@ -27,6 +27,7 @@ PRELUDE = {
 
 # The public module for the definitions below a path; the first match counts. Cargo.toml must list each crate.
 MODULES = {
+    "bytes": "tokio_util::bytes",
     "core::sync::atomic": "std::sync::atomic",
     "futures_core::future": "futures::future",
     "futures_core::stream": "futures::stream",

@@ -49,6 +49,9 @@ def implementation(syntax: Syntax, impl: Item) -> Iterator[Implementation]:
     syntax = syntax.with_self(type_)
     types = [f"{it.name} = {syntax.type(it.inner['type'])}" for it in impl.children("items") if it.kind == "assoc_type"]
     trait = syntax.path(impl.inner["trait"], types)
+    if _has_default_parameter(syntax, impl):
+        # The checks otherwise allow types without a size, which a parameter such as `M = Self` doesn't accept.
+        trait = f"Sized + {trait}"
     generics = _generics(syntax, impl, type_ + trait)
     if trait == "serde::de::Deserialize<'de>" and generics == Generics(("'de",)):
         yield Implementation(type_, "serde::de::DeserializeOwned", Generics())
@@ -64,6 +67,14 @@ def checks(path: str, implementations: list[Implementation]) -> Iterator[Check]:
     for (type_, generics), traits in groups.items():
         given = (f"&{type_}",) if generics.lifetimes else ()
         yield Check(path, "groups of trait impls", generics, (satisfies(type_, " + ".join(traits), generics),), given)
+
+
+def _has_default_parameter(syntax: Syntax, impl: Item) -> bool:
+    trait = impl.crate.definitions[impl.inner["trait"]["id"]]
+    if not syntax.api.is_ours(trait):
+        return False
+    parameters = syntax.api.item(trait).inner["generics"]["params"]
+    return any(parameter["kind"].get("type", {}).get("default") for parameter in parameters)
 
 
 def _generics(syntax: Syntax, impl: Item, header: str) -> Generics:

@@ -135,6 +135,7 @@ class Syntax:
         return " + ".join(map(self._bound, bounds))
 
     def generics(self, generics: Json) -> Generics:
+        """Leaves out the defaults of parameters, which functions and impls can't have."""
         strict = self.without_inference()
         lifetimes, types, predicates = [], [], []
         for parameter in generics["params"]:
@@ -142,8 +143,6 @@ class Syntax:
             if kind == "lifetime":
                 lifetimes.append(parameter["name"])
                 predicates.append((parameter["name"], " + ".join(it["outlives"])))
-            elif it["default"]:
-                raise GenerationError(f"the tool can't write the parameter {parameter}")
             elif kind == "const":
                 types.append(f"const {parameter['name']}: {strict.type(it['type'])}")
             elif not it["is_synthetic"]:
