@@ -12,6 +12,9 @@
 #[path = "../../node/compatibility/src/v0_3/planted.rs"]
 #[rustfmt::skip]
 mod v0_3;
+#[path = "../../node/compatibility/src/v0_4/planted.rs"]
+#[rustfmt::skip]
+mod v0_4;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -7,3 +7,5 @@ mod macros;
 mod support;
 #[rustfmt::skip]
 mod v0_3;
+#[rustfmt::skip]
+mod v0_4;
