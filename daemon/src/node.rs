@@ -106,7 +106,7 @@ pub struct RunningNode {
     /// The certificate of its gateway, which starts later.
     pub(crate) gateway: GatewayIdentity,
     /// The results of its jobs.
-    pub(crate) jobs: Jobs,
+    pub jobs: Jobs,
     /// The cluster whose capacity it sells.
     pub(crate) cluster: Option<Provider>,
     /// Its sales to FLUIDOS.

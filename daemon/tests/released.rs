@@ -20,6 +20,7 @@ use daemon::{
     services::WorkloadNetwork,
     stored::Prefix,
 };
+use daemon_volumes::{Backups, Providers};
 use futures::{StreamExt as _, future, future::BoxFuture, stream};
 use ledger::{
     LEDGER,
@@ -39,6 +40,7 @@ const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
 /// When the daemons that wrote the directories were stopped, in milliseconds since 1970.
 const STOPPED: u64 = 1_797_705_701_222;
 const PODS_STOPPED: u64 = 1_797_874_087_553;
+const LOAN_STOPPED: u64 = 1_799_061_507_630;
 /// Cache size for components, of which the directories have none.
 const MODULES: u64 = 1 << 20;
 
@@ -81,6 +83,55 @@ async fn a_consumer_of_the_released_version_starts() {
 #[tokio::test]
 async fn a_node_with_pods_and_bought_capacity_starts() {
     opens_whole("pods", PODS_STOPPED).await;
+}
+
+#[tokio::test]
+async fn both_sides_of_a_loan_start_with_their_usage_and_receipts() {
+    opens_whole("lending", LOAN_STOPPED).await;
+    opens_whole("borrowing", LOAN_STOPPED).await;
+}
+
+#[tokio::test]
+async fn the_results_of_a_job_can_be_read() {
+    let dir = copy_of("borrowing");
+    let (node, _) = start(&DataDir::new(dir.path()), LOAN_STOPPED).await;
+
+    let job = "bcf40f7684cb73756d84d265d124ee7c".parse().unwrap();
+    let page = node.jobs.results(job, 0, None, Duration::ZERO).await.unwrap();
+    assert_eq!(page.entries.len(), 2);
+    for entry in page.entries {
+        assert_eq!(file_in(&entry.inline, "answer"), "done\n");
+    }
+    node.end().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_volume_backup_keeps_its_files_and_its_schedule() {
+    let dir = copy_of("borrowing");
+    let data = DataDir::new(dir.path());
+    let (node, _) = start(&data, LOAN_STOPPED).await;
+    let providers = Providers { agent: node.agent_handle.clone(), tunnels: node.tunnels.clone() };
+    let backups = Backups::open(providers, data.volume_backups(), 0);
+
+    let listed = json!(backups.list());
+    let expected = json!([{ "application": "shop", "every": "1d", "keep": 3, "backups": [{ "number": 1 }] }]);
+    assert!(holds(&listed, &expected), "{listed:#}");
+    let mut archive = Vec::new();
+    let write_archive = backups.archive("shop", 1, "data").unwrap();
+    write_archive(&mut archive).unwrap();
+    assert_eq!(file_in(&archive, "stock"), "apples\n");
+    node.end().await.unwrap();
+}
+
+/// Returns the text of the file with this name in a tar archive.
+fn file_in(archive: &[u8], name: &str) -> String {
+    for entry in tar::Archive::new(archive).entries().unwrap() {
+        let entry = entry.unwrap();
+        if entry.path().unwrap().ends_with(name) {
+            return io::read_to_string(entry).unwrap();
+        }
+    }
+    panic!("the archive has no file {name}");
 }
 
 #[tokio::test]
@@ -165,13 +216,22 @@ async fn run_once(data: &DataDir) -> ledger::row::Tables {
 
 fn copy_of(name: &str) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
-    for file in fs::read_dir(format!("{RELEASED}/{name}")).unwrap() {
-        let file = file.unwrap();
-        let copy = dir.path().join(file.file_name());
-        fs::copy(file.path(), &copy).unwrap();
-        fs::set_permissions(&copy, fs::Permissions::from_mode(0o600)).unwrap();
-    }
+    copy_folder(&Path::new(RELEASED).join(name), dir.path());
     dir
+}
+
+fn copy_folder(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap() {
+        let entry = entry.unwrap();
+        let copy = to.join(entry.file_name());
+        if entry.path().is_dir() {
+            copy_folder(&entry.path(), &copy);
+        } else {
+            fs::copy(entry.path(), &copy).unwrap();
+            fs::set_permissions(&copy, fs::Permissions::from_mode(0o600)).unwrap();
+        }
+    }
 }
 
 /// Starts a node on a copy of its directory, and compares the responses of its API with those of the released version.
@@ -224,7 +284,7 @@ async fn start(data: &DataDir, stopped: u64) -> (RunningNode, SocketAddr) {
         modules: Arc::new(Arc::clone(&cache)),
         bundles: Arc::clone(&bundles),
         folder: data.path().to_owned(),
-        results: std::path::PathBuf::new(),
+        results: data.results(),
         network: WorkloadNetwork::default(),
         port_binder: Arc::new(HostPorts(config.expose)),
         decode_pool: DecodePool::default(),
