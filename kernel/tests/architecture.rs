@@ -1,6 +1,6 @@
 //! Checks which crates may depend on each other, and which files may use certain libraries and functions.
 //!
-//! `docs/architecture.md` has the overview. To change a rule, change it there and here, with a decision record; don't
+//! `docs/architecture.md` has the overview. To change a rule, change it there and here, with the reason in `docs/design/code.md`; don't
 //! work around it.
 
 use std::{
@@ -189,7 +189,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "tombolo",
         ],
     ),
-    ("dev-features", &["transport", "daemon"]),
+    ("dev-features", &["transport", "daemon", "simulations", "tombolo"]),
     ("compatibility", &["kernel", "rear-proto", "runtime", "transport", "agent", "simulations"]),
     (
         "fuzz",
@@ -389,7 +389,7 @@ const LONGEST: usize = 800;
 /// The generated files, which may be longer.
 const GENERATED: &str = "node/compatibility/src/v";
 
-fn metadata() -> Metadata {
+pub(crate) fn metadata() -> Metadata {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
     // Building this test has downloaded the packages, except those for other platforms. So leave these out, and stay
     // offline.

@@ -24,17 +24,17 @@ fn build(arguments: &[&str]) -> Build {
     build
 }
 
-/// Panics if `later` compiles a package of `cargo run` with other features.
-fn assert_shares_the_first_build(later: &Build) {
-    let first = build(&["--edges", "no-dev"]);
+/// Panics if `later` compiles a package of the `first` build with other features.
+fn assert_shares(first: &Build, later: &Build) {
     assert!(first.keys().any(|package| package.starts_with("wasmtime ") && later.contains_key(package)));
-    let differences: Vec<_> = later
-        .iter()
-        .filter_map(|(package, features)| {
-            let before = first.get(package).filter(|before| !features.is_subset(before))?;
-            Some(format!("{package}: {before:?} for `cargo run`, but {features:?} here"))
-        })
-        .collect();
+    let mut differences = Vec::new();
+    for (package, features) in later {
+        if let Some(before) = first.get(package)
+            && !features.is_subset(before)
+        {
+            differences.push(format!("{package}: {before:?} in the first build, but {features:?} here"));
+        }
+    }
     assert!(
         differences.is_empty(),
         "these packages are compiled twice: add the missing features to node/dev-features/Cargo.toml\n{}",
@@ -42,15 +42,39 @@ fn assert_shares_the_first_build(later: &Build) {
     );
 }
 
+/// Returns the build of `cargo run`.
+fn demo() -> Build {
+    build(&["--edges", "no-dev"])
+}
+
 #[test]
 fn the_tests_reuse_the_build_of_the_demo() {
-    assert_shares_the_first_build(&build(&["--workspace"]));
+    assert_shares(&demo(), &build(&["--workspace"]));
+}
+
+/// Selecting another crate only adds features, and never more than the whole workspace does. So it is enough to check
+/// `dev-features` alone, and that it leaves out no package whose features could differ between crates.
+#[test]
+fn the_tests_of_one_crate_reuse_the_build_of_the_workspace() {
+    let workspace = build(&["--workspace"]);
+    let shared = build(&["--package", "dev-features"]);
+    assert_shares(&workspace, &shared);
+
+    for package in crate::architecture::metadata().workspace_packages() {
+        let has_other_dependencies = package.dependencies.iter().any(|dependency| {
+            let prefix = format!("{} ", dependency.name);
+            !shared.keys().any(|known| known.starts_with(&prefix))
+        });
+        if has_other_dependencies {
+            assert_shares(&workspace, &build(&["--package", "dev-features", "--package", &package.name]));
+        }
+    }
 }
 
 #[test]
 #[ignore = "downloads the packages of another workspace: .ci/run build"]
 fn the_real_stack_reuses_the_dependencies_of_the_demo() {
-    assert_shares_the_first_build(&build(&["--manifest-path", "simulations/stack/Cargo.toml"]));
+    assert_shares(&demo(), &build(&["--manifest-path", "simulations/stack/Cargo.toml"]));
 }
 
 #[test]
