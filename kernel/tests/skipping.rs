@@ -17,12 +17,12 @@ const IGNORED: &[(&str, usize)] = &[
     // Measurements: `just simulated-tasks`.
     ("simulations/tests/agents/tasks.rs", 1),
     ("simulations/tests/agents/usage.rs", 1),
-    // A measurement that docs/internals/experiments.md describes.
+    // A measurement that docs/performance.md describes.
     ("simulations/tests/agents/pools.rs", 1),
-    // The stage `simulator` runs them.
-    ("simulations/tests/regressions.rs", 1),
-    ("simulations/tests/scenarios.rs", 1),
 ];
+
+/// Any test in `simulations/tests` may have this mark, because the stage `simulator` runs them all with that feature.
+const HEAVY: &str = r#"#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]"#;
 
 fn has_tests(text: &str) -> bool {
     text.lines().map(str::trim).any(|line| line.starts_with("#[test]") || line.starts_with("#[tokio::test"))
@@ -61,11 +61,17 @@ fn targets_whose_tests_are_turned_off_have_none() {
 
 #[test]
 fn only_the_listed_tests_are_ignored() {
-    let ignores =
-        |line: &&str| line.starts_with("#[ignore") || line.starts_with("#[cfg_attr") && line.contains("ignore");
     let files = sources::all(".rs");
-    let counts = files.iter().map(|(path, text)| (path.as_str(), text.lines().map(str::trim).filter(ignores).count()));
-    let found: BTreeMap<_, _> = counts.filter(|(_, count)| *count > 0).collect();
+    let mut found = BTreeMap::new();
+    for (path, text) in &files {
+        for line in text.lines().map(str::trim) {
+            let ignores = line.starts_with("#[ignore") || line.starts_with("#[cfg_attr") && line.contains("ignore");
+            let runs_in_simulator = line == HEAVY && path.starts_with("simulations/tests/");
+            if ignores && !runs_in_simulator {
+                *found.entry(path.as_str()).or_insert(0) += 1;
+            }
+        }
+    }
     let listed: BTreeMap<_, _> = IGNORED.iter().copied().collect();
     assert_eq!(found, listed, "let a stage in .ci/stages run each ignored test, and list it in {THIS_FILE}");
 }

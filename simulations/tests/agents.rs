@@ -1,7 +1,7 @@
 //! Tests of complete agents with simulated links, disks and clocks: several managers, several nodes, crashes and
 //! losses, each controlled by the test. Runs that depend on a seed alone are scenarios (`tests/scenarios.rs`).
 //!
-//! A failed run prints its seed. `TOMBOLO_SEED=17 cargo test -p simulations --test all NAME` repeats it,
+//! A failed run prints a command with `TOMBOLO_SEED` that repeats it.
 //! `TOMBOLO_TRACE=1` prints all its events, and `TOMBOLO_SEEDS=0..1000` runs each storm with other seeds.
 
 mod absence;

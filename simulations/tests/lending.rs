@@ -79,6 +79,7 @@ fn second_borrower_starts_within_one_task_and_30_seconds() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn three_borrowers_with_long_queues_share_one_place() {
     let jobs = ["0,guest-1,4,40 ", "5,guest-2,4,40 ", "10,guest-3,4,40 "].map(|job| job.repeat(10)).concat();
     let jobs = run("7m", "", &jobs).shared.jobs;

@@ -11,7 +11,7 @@ use simulations::{
     scenario::{Range, Scenario},
 };
 
-const SEEDS: u64 = if cfg!(debug_assertions) { 1 } else { 8 };
+const SEEDS: u64 = if cfg!(feature = "thorough") { 8 } else { 1 };
 
 /// `home` buys at home and from two partners; `home/1` sells, and `home/2` doesn't.
 const WORLD: &str = r#"
@@ -72,6 +72,7 @@ fn a_member_that_never_delivers_is_rated_for_it_and_tried_last() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn a_partner_cannot_hide_honest_offers_behind_its_own() {
     for costs in costs(scenario("other/s1", "oversell", "offers = 100\ncosts = '3s'")) {
         assert!(costs.nodes[0].tried_last_by > 0, "{costs:?}");
@@ -90,6 +91,7 @@ fn a_node_behind_an_honest_supernode_is_tried_last_and_its_neighbour_is_not() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn a_hoarder_is_rated_for_it_and_others_still_get_capacity() {
     for who in ["home/2", "other/s1"] {
         for costs in costs(scenario(who, "hoard", "costs = '20s'")) {
@@ -100,11 +102,12 @@ fn a_hoarder_is_rated_for_it_and_others_still_get_capacity() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn repeated_reordered_late_and_padded_messages_break_nothing() {
     for who in ["home/1", "other/s1"] {
         for (kind, bound) in [("repeat", "1s"), ("reorder", "3s"), ("delay", "25s"), ("pad", "1s")] {
             let mut scenario = scenario(who, kind, &format!("offers = 1\ncosts = '{bound}'"));
-            if cfg!(debug_assertions) {
+            if !cfg!(feature = "thorough") {
                 scenario.length = Span::secs(20);
             }
             assert!(costs(scenario).all(|costs| costs.longest_delay <= costs.bound));

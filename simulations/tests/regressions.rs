@@ -25,7 +25,7 @@ fn run(row: &Regression) -> Option<String> {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "takes minutes without optimisation: add --release")]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn recorded_failures_stay_corrected() {
     let rows = regressions::all().unwrap();
     let each = rows.len().div_ceil(processors()).max(1);

@@ -1,6 +1,6 @@
 //! Runs the shipped scenarios with fixed seeds: all invariants must hold, and the same seed must give the same run.
 //!
-//! In release builds, scenarios have their full size, except for large ones; in debug builds all are small and run
+//! In `.ci/run simulator`, scenarios have their full size, except for large ones. Otherwise all are small and run
 //! once, so that they take seconds. A failure prints the command that repeats it.
 
 use std::ops::ControlFlow;
@@ -13,13 +13,12 @@ use simulations::{
     shipped,
 };
 
-/// Whether this is a slow debug build.
-const SLOW: bool = cfg!(debug_assertions);
+const QUICK: bool = !cfg!(feature = "thorough");
 
 /// Runs a shipped scenario with at most this many nodes and minutes, for this many seeds from 1.
 fn all_holds(name: &str, nodes: u32, minutes: u64, seeds: u64) {
     let (scenario, options) = shipped::with_options(name).expect("the scenario must be shipped");
-    let (nodes, minutes, seeds) = if SLOW { (nodes.min(24), minutes.min(2), 1) } else { (nodes, minutes, seeds) };
+    let (nodes, minutes, seeds) = if QUICK { (nodes.min(24), minutes.min(2), 1) } else { (nodes, minutes, seeds) };
     let length = Span::secs(60 * minutes);
     let trim = Trim {
         nodes: (scenario.nodes() > nodes.into()).then_some(nodes),
@@ -34,7 +33,7 @@ fn all_holds(name: &str, nodes: u32, minutes: u64, seeds: u64) {
         panic!("{violation:#?}\nrepeat: {}", command(name, seed, &trim));
     }
     assert!(found.outcomes[0].events > 1000, "the run must have events");
-    if SLOW {
+    if QUICK {
         return;
     }
     let [first, second, ..] = &found.outcomes[..] else { panic!("this needs two seeds") };
@@ -44,7 +43,7 @@ fn all_holds(name: &str, nodes: u32, minutes: u64, seeds: u64) {
 
 /// One run is as costly as dozens of the small pool.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs a release build")]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn all_holds_in_a_pool_of_32_labs() {
     let (scenario, options) = shipped::with_options("pool").expect("the scenario must be shipped");
     let outcome = run::with_options(&scenario, &options, 1, &Trim::default(), None, &mut |_| ControlFlow::Continue(()));

@@ -31,6 +31,7 @@ fn going(_: &SearchProgress) -> ControlFlow<()> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn search_is_deterministic_on_any_number_of_threads() {
     // With this limit some seeds pass and others fail.
     let scenario = city("60ms");

@@ -97,6 +97,7 @@ fn digests_save_queries_without_losing_offers() {
 
 /// A partner's supernode crashes while it handles an order, and restarts: its domain's offers must be found again.
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn offers_are_found_after_a_supernode_restart() {
     const SP: NodeNo = 2;
     for seed in 1..=6 {

@@ -105,6 +105,7 @@ fn many_crashes_leave_nothing_behind() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn rare_crashes_leave_nothing_behind() {
     storm(500..530, &Storm::mild(Faults { lose: 5, repeat: 5, crash: 1, fail: 5 }));
 }
@@ -115,6 +116,7 @@ fn random_operator_commands_leave_nothing_behind() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn cuts_jumps_and_full_disks_leave_nothing_behind() {
     storm(700..740, &Storm::rough(Faults { lose: 10, repeat: 20, crash: 2, fail: 0 }));
 }

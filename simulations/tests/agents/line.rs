@@ -84,6 +84,7 @@ pub(super) fn run_to_success(world: &mut World, numbers: std::ops::Range<u64>, w
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn two_hundred_intents_start_in_the_order_of_their_submission() {
     let mut world = world("500m");
     let starts = watch_starts(&mut world);

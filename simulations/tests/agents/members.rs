@@ -76,21 +76,25 @@ fn members_share_their_own_machine() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn members_share_a_lent_machine() {
     six_slots_are_shared_equally(loan(vec![supernode().offering(free("3"))], "9"));
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn members_share_the_limit_of_a_loan() {
     six_slots_are_shared_equally(loan(vec![supernode().offering(free("8"))], "3"));
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn members_share_the_limit_behind_the_lenders_supernode() {
     six_slots_are_shared_equally(loan(vec![supernode(), node().offering(free("8"))], "3"));
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn a_second_node_gains_a_user_nothing() {
     let mut world = loan(vec![supernode().offering(free("8"))], "3");
     for (member, user) in [(HEAD, "ana"), (1, "ana"), (2, "ben")] {
@@ -113,6 +117,7 @@ fn a_short_job_gets_a_slot_after_the_lender_has_restarted_and_gives_it_back() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn a_single_place_rotates_between_members() {
     let mut world = world(supernode().offering(free("500m")), None);
     start_batch(&mut world, HEAD, None);
@@ -149,6 +154,7 @@ fn a_member_at_its_limit_can_update_a_server() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn a_user_soon_gets_a_slot_beside_another_borrower_at_a_slow_lender() {
     const RIVAL: NodeNo = LENDER + 1;
     let mut config = fast_with_workers(TERM);

@@ -81,6 +81,7 @@ impl Database {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn a_disturbed_move_ends_with_one_copy_running_on_the_newest_data() {
     use Disturbance::*;
     let mut all = vec![Partition, Storm, FailedCopy, Stop, Delete, Resubmit, Cancel, Resize];

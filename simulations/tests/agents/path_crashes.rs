@@ -136,6 +136,7 @@ fn path_of(world: &World, number: u64) -> Vec<NodeNo> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn intent_runs_again_over_a_second_path() {
     for seed in seeds(30..31) {
         let _tells = PrintsRepeat { seed };

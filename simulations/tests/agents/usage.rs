@@ -55,6 +55,7 @@ fn audited_plan(scenario: &Scenario, plan: Plan) -> World {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn sums_are_exact_on_both_sides_of_midnight() {
     let world = audited(&shipped::by_name("midnight").unwrap());
     let sums = (0..world.count()).flat_map(|node| world.managers(node).unwrap().contract.usage(world.now(), Day::ALL));

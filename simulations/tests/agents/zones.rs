@@ -80,6 +80,7 @@ fn a_workload_runs_in_a_shared_zone_up_to_its_quota() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn concurrent_orders_never_exceed_the_quota() {
     for seed in 0..12 {
         let faults = Faults { lose: if seed % 2 == 0 { 0 } else { 20 }, ..Faults::default() };

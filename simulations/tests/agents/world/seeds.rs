@@ -12,18 +12,18 @@ pub(crate) fn seeds(given: Range<u64>) -> Range<u64> {
             let first = (given.start + 1) * 1_000_000;
             first + number(from)..first + number(to)
         }
-        (Err(_), Err(_)) if SLOW => given.start..given.start + (given.end - given.start).div_ceil(4),
+        (Err(_), Err(_)) if QUICK => given.start..given.start + (given.end - given.start).div_ceil(4),
         (Err(_), Err(_)) => given,
     }
 }
 
 /// Returns whether a test runs all of its seeds, so that together they must have met every case.
 pub(crate) fn are_all() -> bool {
-    !SLOW && std::env::var_os("TOMBOLO_SEED").is_none()
+    !QUICK && std::env::var_os("TOMBOLO_SEED").is_none()
 }
 
-/// Whether this build runs slowly: without optimisation, a test runs a quarter of its seeds. `.ci/run` runs all.
-const SLOW: bool = cfg!(debug_assertions);
+/// Whether a test runs only a quarter of its seeds. `.ci/run simulator` runs all.
+const QUICK: bool = !cfg!(feature = "thorough");
 
 /// Limit for a node's batches, to detect endless tests: no node has so many in any test.
 const MOST_MOMENTS: usize = 1000;
@@ -44,7 +44,8 @@ impl Drop for PrintsRepeat {
         if std::thread::panicking() {
             let name = std::thread::current().name().unwrap_or("NAME").to_owned();
             let seed = self.seed;
-            eprintln!("to repeat: TOMBOLO_SEED={seed} TOMBOLO_TRACE=1 cargo test -p simulations --test all {name}");
+            let command = ".ci/cargo test -p simulations -- --include-ignored --exact";
+            eprintln!("to repeat: TOMBOLO_SEED={seed} TOMBOLO_TRACE=1 {command} {name}");
         }
     }
 }
