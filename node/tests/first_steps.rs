@@ -62,12 +62,31 @@ async fn an_image_runs_without_a_file_and_its_options_can_become_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_demonstration_ends_with_the_next_step_and_shows_the_protocol_only_on_request() {
+async fn the_demonstration_ends_with_the_next_step_and_shows_all_steps_only_on_request() {
     let sandbox = support::sandbox();
     let node = sandbox.create_domain("idle", "test", "").await.unwrap();
     let brief = node.expect(&["demo", "--stories", "1"]).await.unwrap();
     assert!(brief.contains("hello from") && brief.contains("tombolo lend"), "{brief}");
-    assert!(brief.lines().count() < 20 && !brief.contains("REAR"), "{brief}");
+    assert!(brief.lines().count() < 22 && !brief.contains("REAR"), "{brief}");
     let verbose = node.expect(&["demo", "--stories", "1", "-v"]).await.unwrap();
     assert!(verbose.contains("NO: Node Orchestrator") && verbose.contains("intent received"), "{verbose}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_demonstration_shows_the_hops_of_both_messages() {
+    let sandbox = support::sandbox();
+    let node = sandbox.create_domain("idle", "test", "").await.unwrap();
+    let output = node.expect(&["demo"]).await.unwrap();
+    let messages: Vec<_> = output.lines().filter_map(|line| line.strip_prefix("  message")).map(str::trim).collect();
+    let expected = [
+        "LIST_FLAVOURS    borrower → provider",
+        "RESERVE_FLAVOUR  borrower → provider",
+        "LIST_FLAVOURS    borrower → supernode",
+        "RESERVE_FLAVOUR  borrower → provider",
+        "LIST_FLAVOURS    borrower → SC → SP",
+        "RESERVE_FLAVOUR  borrower → SC → SP → provider",
+        "LIST_FLAVOURS    borrower → SC → catalogue",
+        "RESERVE_FLAVOUR  borrower → SC → SP → provider",
+    ];
+    assert_eq!(messages, expected, "{output}");
 }

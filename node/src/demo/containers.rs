@@ -38,18 +38,18 @@ async fn run_shop(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcom
     let offer = offer().replace("architecture =", "runtimes = [\"wasm\", \"oci\"], architecture =");
     let settings = format!("[vfabric]\nruntimes = [\"wasm\", \"oci\"]\n{offer}");
     let mut provider = sandbox.create_domain("provider", "demo", &settings).await?;
-    let mut consumer = sandbox.join("consumer", &provider, "").await?;
+    let mut borrower = sandbox.join("borrower", &provider, "").await?;
     let story = async {
         let before = available(&provider).await?;
-        let names = NodeNames::new(&[(consumer.id(), "consumer"), (provider.id(), "provider")]);
+        let names = NodeNames::new(&[(borrower.id(), "borrower"), (provider.id(), "provider")]);
         let file = sandbox.path().join("shop.yaml");
         fs::write(&file, MANIFEST.replace("IMAGE", IMAGE)).context("cannot write the manifest")?;
-        printer.command("consumer", "submit shop.yaml")?;
+        printer.command("borrower", "submit shop.yaml")?;
         let file = file.to_str().context("the path of the temporary directory is not valid UTF-8")?;
-        let Submitted { id } = Submitted::deserialize(consumer.json(&["submit", file]).await?)?;
+        let Submitted { id } = Submitted::deserialize(borrower.json(&["submit", file]).await?)?;
         let id = id.to_string();
         let has_ended = |intent: &serde_json::Value| matches!(intent["phase"].as_str(), Some("Running" | "Failed"));
-        let intent = Intent::deserialize(consumer.follow(&id, has_ended).await?)?;
+        let intent = Intent::deserialize(borrower.follow(&id, has_ended).await?)?;
         ensure!(intent.phase == "Running", "the intent failed: {}", intent.reason.unwrap_or_default());
         for workload in &intent.workloads {
             let node = workload.node.map(|node| node.to_string()).unwrap_or_default();
@@ -58,8 +58,8 @@ async fn run_shop(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcom
         let fetched = fetch(printer, &intent).await?;
         let phases = phases(&intent);
         printer.phases(phases)?;
-        printer.command("consumer", "delete shop --wait")?;
-        consumer.expect(&["delete", &id, "--wait"]).await?;
+        printer.command("borrower", "delete shop --wait")?;
+        borrower.expect(&["delete", &id, "--wait"]).await?;
         let restored = available(&provider).await? == before;
         let is_whole = ["web", "api", "store"].iter().all(|tier| fetched.contains(tier));
         let reason = match (is_whole, restored) {
@@ -78,7 +78,7 @@ async fn run_shop(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcom
         result = story => result,
         result = interrupted() => result,
     };
-    let (first, second) = tokio::join!(consumer.stop(), provider.stop());
+    let (first, second) = tokio::join!(borrower.stop(), provider.stop());
     // After an error, containers would run on.
     runtime::remove_containers(provider.id()).await?;
     let outcome = result?;

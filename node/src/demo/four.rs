@@ -18,8 +18,8 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox, dashboard: &Dashbo
     let mut catalogue = sandbox.create_domain_as("catalogue", "market", "catalogue", "").await?;
     let address = catalogue.addresses().first().context("the catalogue has no address")?.clone();
     let uses = format!("[federation]\ncatalogues = [\"{address}\"]\n");
-    // The consumer's supernode searches only the catalogue.
-    let consumer_supernode = sandbox
+    // The borrower's supernode searches only the catalogue.
+    let borrower_supernode = sandbox
         .create_domain_as(
             "sc",
             "alpha",
@@ -31,25 +31,25 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox, dashboard: &Dashbo
         sandbox.create_domain_as("sp", "beta", "supernode", &format!("name = \"beta-super\"\n{uses}{EXPOSE}")).await?;
     let provider =
         sandbox.join_as("provider", &provider_supernode, "node", &format!("name = \"provider\"\n{}", offer())).await?;
-    let consumer = sandbox.join_as("consumer", &consumer_supernode, "node", "name = \"consumer\"\n").await?;
-    sandbox.make_partners(&consumer_supernode, &provider_supernode, "beta", "alpha").await?;
-    wait_for_partner(&consumer).await?;
+    let borrower = sandbox.join_as("borrower", &borrower_supernode, "node", "name = \"borrower\"\n").await?;
+    sandbox.make_partners(&borrower_supernode, &provider_supernode, "beta", "alpha").await?;
+    wait_for_partner(&borrower).await?;
     wait_for_partner(&provider).await?;
     wait_for_offer(&provider_supernode, provider.id()).await?;
-    consumer_supernode.wait_for_peer(&catalogue).await?;
+    borrower_supernode.wait_for_peer(&catalogue).await?;
     wait_for_catalogue(&catalogue).await?;
     let story = Story {
         number: 4,
         steps: 41,
         names: NodeNames::new(&[
-            (consumer.id(), "consumer"),
+            (borrower.id(), "borrower"),
             (provider.id(), "provider"),
-            (consumer_supernode.id(), "SC"),
+            (borrower_supernode.id(), "SC"),
             (provider_supernode.id(), "SP"),
             (catalogue.id(), "catalogue"),
         ]),
-        consumer: &consumer,
-        relays: &[&consumer_supernode, &provider_supernode],
+        borrower: &borrower,
+        relays: &[&borrower_supernode, &provider_supernode],
         provider: &provider,
         page_names: "beta",
         hidden: true,
@@ -58,8 +58,8 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox, dashboard: &Dashbo
         .run(printer, sandbox, async || {
             catalogue.stop().await?;
             printer.print_detail("catalogue", "stopped")?;
-            dashboard.show(&consumer, printer).await
+            dashboard.show(&borrower, printer).await
         })
         .await;
-    finish(result, &mut [consumer, provider, consumer_supernode, provider_supernode, catalogue]).await
+    finish(result, &mut [borrower, provider, borrower_supernode, provider_supernode, catalogue]).await
 }

@@ -13,12 +13,12 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<
         "A workload is submitted to a node without capacity; another node runs it.",
     )?;
     let provider = sandbox.create_domain("provider", "demo", &offer()).await?;
-    let consumer = sandbox.join("consumer", &provider, "").await?;
+    let borrower = sandbox.join("borrower", &provider, "").await?;
     let story = Story {
         number: 1,
         steps: 31,
-        names: NodeNames::new(&[(consumer.id(), "consumer"), (provider.id(), "provider")]),
-        consumer: &consumer,
+        names: NodeNames::new(&[(borrower.id(), "borrower"), (provider.id(), "provider")]),
+        borrower: &borrower,
         relays: &[],
         provider: &provider,
         page_names: provider.id(),
@@ -26,5 +26,5 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<
     };
     let result = story.run(printer, sandbox, async || Ok(())).await;
     // Stop both nodes before returning the error of either.
-    finish(result, &mut [consumer, provider]).await
+    finish(result, &mut [borrower, provider]).await
 }

@@ -22,7 +22,7 @@ const STYLES: [Style; 5] = [
 
 /// The short names of the managers in steps.
 const MANAGERS: &str = "SH: Service Handler, NO: Node Orchestrator, REAR: REAR Manager, DM: Discovery Manager, CM: Contract Manager,\n\
-                        NM: Network Manager, VFM: Virtual Fabric Manager; SC, SP: the supernodes of consumer and provider";
+                        NM: Network Manager, VFM: Virtual Fabric Manager; SC, SP: the supernodes of borrower and provider";
 
 /// The commands with which a reader goes on, and their purposes.
 const NEXT_STEPS: [(&str, &str); 5] = [
@@ -44,7 +44,7 @@ pub(super) enum Printer {
     Verbose,
 }
 
-/// The ids and names of the nodes, the consumer first.
+/// The ids and names of the nodes, the borrower first.
 #[derive(Debug, Clone)]
 pub(super) struct NodeNames(Vec<(String, &'static str)>);
 
@@ -120,6 +120,12 @@ impl Printer {
     /// Prints a command as a user would type it.
     pub(super) fn command(self, at: &str, command: &str) -> anyhow::Result<()> {
         self.print(&format!("  {DIM}{:9}{DIM:#}  tombolo {command}", format!("{at}$")))
+    }
+
+    /// Prints a message of the protocol, and the nodes through which it has passed.
+    pub(super) fn message(self, message: &str, names: &NodeNames, hops: &[&str]) -> anyhow::Result<()> {
+        let hops: Vec<_> = hops.iter().map(|node| names.name_of(node)).collect();
+        self.print_detail("message", &format!("{message:15}  {}", hops.join(" → ")))
     }
 
     /// Prints a recorded step.

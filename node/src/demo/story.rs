@@ -8,6 +8,7 @@ use daemon::api::schema::{
     Allocation, Amounts, Candidate, Contract, Flavour, Intent, Partner, Reservation, Router, Status, Submitted,
 };
 use kernel::NodeId;
+use rear_proto::StepManager;
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -47,24 +48,24 @@ pub(super) struct Story<'a> {
     pub(super) number: u8,
     /// The number of different steps.
     pub(super) steps: usize,
-    /// The names of all nodes, the consumer first.
+    /// The names of all nodes, the borrower first.
     pub(super) names: NodeNames,
     /// The node that receives the intent.
-    pub(super) consumer: &'a Node,
-    /// The supernodes that relay the contract, from the consumer's side on.
+    pub(super) borrower: &'a Node,
+    /// The supernodes that relay the contract, from the borrower's side on.
     pub(super) relays: &'a [&'a Node],
     /// The node that must run the workload.
     pub(super) provider: &'a Node,
     /// The text that the page must contain.
     pub(super) page_names: &'a str,
-    /// Whether the consumer must not learn the provider's identity.
+    /// Whether the borrower must not learn the provider's identity.
     pub(super) hidden: bool,
 }
 
 impl Story<'_> {
     /// Returns all nodes that are party to a contract.
     fn parties(&self) -> impl Iterator<Item = &Node> {
-        [self.consumer].into_iter().chain(self.relays.iter().copied()).chain([self.provider])
+        [self.borrower].into_iter().chain(self.relays.iter().copied()).chain([self.provider])
     }
 
     /// Submits the intent, prints each step as it happens, and checks the outcome. Runs `meanwhile` while the workload
@@ -77,14 +78,14 @@ impl Story<'_> {
     ) -> anyhow::Result<Outcome> {
         let before = available(self.provider).await?;
         printer.node(&self.names, self.provider.id(), &format!("offers {}", offered(self.provider).await?))?;
-        printer.node(&self.names, self.consumer.id(), "has no capacity of its own")?;
+        printer.node(&self.names, self.borrower.id(), "has no capacity of its own")?;
 
         let file = sandbox.path().join("hello.yaml");
         fs::write(sandbox.path().join("hello.wasm"), COMPONENT).context("cannot write the component")?;
         fs::write(&file, INTENT).context("cannot write the intent")?;
-        printer.command("consumer", "submit hello.yaml")?;
+        printer.command("borrower", "submit hello.yaml")?;
         let file = file.to_str().context("the path of the temporary directory is not valid UTF-8")?;
-        let Submitted { id } = Submitted::deserialize(self.consumer.json(&["submit", file]).await?)?;
+        let Submitted { id } = Submitted::deserialize(self.borrower.json(&["submit", file]).await?)?;
         let id = id.to_string();
 
         let mut shown = BTreeSet::new();
@@ -104,22 +105,24 @@ impl Story<'_> {
                 true
             })
         };
-        let intent = self.consumer.follow(&id, has_ended).await?;
+        let intent = self.borrower.follow(&id, has_ended).await?;
         if let Some(error) = failure {
             return Err(error);
         }
         let intent = Intent::deserialize(intent)?;
-        ensure!(intent.phase == "Running", "the intent failed: {}", intent.reason.unwrap_or_default());
+        ensure!(intent.phase == "Running", "the workload failed: {}", intent.reason.unwrap_or_default());
         let phases = phases(&intent);
 
+        printer.message("LIST_FLAVOURS", &self.names, &hops(&intent, StepManager::DM))?;
+        printer.message("RESERVE_FLAVOUR", &self.names, &hops(&intent, StepManager::CM))?;
         self.check_contracts(printer).await?;
         meanwhile().await?;
         let fetched = fetch(printer, &intent).await?;
         printer.phases(phases)?;
         let secret = !self.hidden || self.check_hidden(printer)?;
 
-        printer.command("consumer", "delete hello --wait")?;
-        self.consumer.expect(&["delete", &id, "--wait"]).await?;
+        printer.command("borrower", "delete hello --wait")?;
+        self.borrower.expect(&["delete", &id, "--wait"]).await?;
         let restored = self.check_released(printer, &before).await?;
 
         let own_steps = intent.steps.iter().flatten().filter(|step| step.story == intent.story);
@@ -131,7 +134,7 @@ impl Story<'_> {
         } else if !fetched.contains(self.page_names) {
             Some(format!("the page does not name {}: {fetched}", self.page_names))
         } else if !secret {
-            Some("the provider's id or one of its addresses has leaked to the consumer".to_owned())
+            Some("the provider's id or one of its addresses has leaked to the borrower".to_owned())
         } else {
             (!restored).then(|| "some resources were not released".to_owned())
         };
@@ -186,15 +189,15 @@ impl Story<'_> {
         Ok(())
     }
 
-    /// Checks that none of the consumer's files contain the provider's id or addresses.
+    /// Checks that none of the borrower's files contain the provider's id or addresses.
     fn check_hidden(&self, printer: &Printer) -> anyhow::Result<bool> {
         let id: NodeId = self.provider.id().parse().context("invalid node id")?;
         let mut needles = vec![id.0.to_vec(), self.provider.id().as_bytes().to_vec()];
         let plain = |address: &String| address.split("/p2p/").next().unwrap_or(address).as_bytes().to_vec();
         needles.extend(self.provider.addresses().iter().map(plain));
-        let found = contains_any(self.consumer.dir(), &needles)?;
+        let found = contains_any(self.borrower.dir(), &needles)?;
         if !found {
-            printer.print_detail("hidden", "no file of the consumer contains the provider's id or addresses")?;
+            printer.print_detail("hidden", "no file of the borrower contains the provider's id or addresses")?;
         }
         Ok(!found)
     }
@@ -230,6 +233,22 @@ impl Story<'_> {
         printer.print_detail("left over", &what)?;
         Ok(restored && remaining == 0)
     }
+}
+
+/// Returns the nodes through which a manager's request has passed, from the steps that they have recorded.
+fn hops(intent: &Intent, manager: StepManager) -> Vec<&str> {
+    let manager = format!("{manager:?}");
+    let mut steps: Vec<_> = intent.steps.iter().flatten().filter(|step| step.story == intent.story).collect();
+    steps.sort_by_key(|step| step.step);
+
+    let mut nodes = Vec::new();
+    for step in steps {
+        // The response passes through the same nodes again.
+        if *step.manager == manager && !nodes.contains(&step.node.as_str()) {
+            nodes.push(step.node.as_str());
+        }
+    }
+    nodes
 }
 
 /// Waits until a supernode has an offer of a node.
@@ -273,7 +292,7 @@ fn contains_any(directory: &Path, needles: &[Vec<u8>]) -> anyhow::Result<bool> {
     Ok(false)
 }
 
-/// Fetches the workload's page from the address that the consumer returns.
+/// Fetches the workload's page from the address that the borrower returns.
 pub(super) async fn fetch(printer: &Printer, intent: &Intent) -> anyhow::Result<String> {
     let endpoint = intent.workloads.first().and_then(|workload| workload.endpoints.first());
     let url = &endpoint.context("the workload is running, but has no endpoint")?.url;

@@ -14,22 +14,22 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<
     )?;
     let supernode = sandbox.create_domain_as("supernode", "demo", "supernode", "").await?;
     let provider = sandbox.join_as("provider", &supernode, "node", &offer()).await?;
-    let consumer = sandbox.join_as("consumer", &supernode, "node", "").await?;
+    let borrower = sandbox.join_as("borrower", &supernode, "node", "").await?;
     wait_for_offer(&supernode, provider.id()).await?;
     let story = Story {
         number: 2,
         steps: 31,
         names: NodeNames::new(&[
-            (consumer.id(), "consumer"),
+            (borrower.id(), "borrower"),
             (provider.id(), "provider"),
             (supernode.id(), "supernode"),
         ]),
-        consumer: &consumer,
+        borrower: &borrower,
         relays: &[],
         provider: &provider,
         page_names: provider.id(),
         hidden: false,
     };
     let result = story.run(printer, sandbox, async || Ok(())).await;
-    finish(result, &mut [consumer, provider, supernode]).await
+    finish(result, &mut [borrower, provider, supernode]).await
 }
