@@ -12,7 +12,7 @@ use tombolo::sandbox::Sandbox;
 
 use crate::{
     containers::{IMAGE, SETTINGS, container_offer, create_image, leftovers},
-    support::{self, FAST, Pair, refused, rows, running, text},
+    support::{self, FAST, Pair, ask_until, refused, rows, running, text},
 };
 
 const SHOP: &str = include_str!("containers/compose.yaml");
@@ -54,11 +54,8 @@ async fn application_runs_with_its_names_order_files_and_volumes() {
     let shop = running(&pair.consumer, &id).await;
     let web = rows(&shop["workloads"]).iter().find(|it| it["name"] == "web").unwrap();
     // The container runs before its program listens.
-    let page = loop {
-        if let Ok(response) = reqwest::get(text(&web["endpoints"][0], "url")).await {
-            break response.text().await.unwrap();
-        }
-    };
+    let url = text(&web["endpoints"][0], "url");
+    let page = ask_until(|| async { reqwest::get(url).await.ok()?.text().await.ok() }).await;
     assert_eq!(page, "s3$cret page of a container migrated fresh daily\n");
     assert!(!shop.to_string().contains("s3$cret"));
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{
     containers::{self, SETTINGS, container_offer, docker, leftovers},
-    support::{Pair, fetch, running, text},
+    support::{Pair, ask_until, fetch, running, text},
 };
 
 /// An image with the user `app`, a folder of that user, and a health check that passes once `/tmp/well` exists.
@@ -63,12 +63,9 @@ async fn submit(pair: &Pair, workloads: &[Value]) -> String {
 
 /// Returns the output of a script, which is repeated until it succeeds.
 async fn output(pair: &Pair, workload: &str, script: &str) -> String {
-    loop {
-        let args = ["exec", "app", "--workload", workload, "-n", "--", "sh", "-c", script];
-        if let Ok(output) = pair.consumer.expect(&args).await {
-            return output.trim().to_owned();
-        }
-    }
+    let args = ["exec", "app", "--workload", workload, "-n", "--", "sh", "-c", script];
+    let output = ask_until(|| async { pair.consumer.expect(&args).await.ok() }).await;
+    output.trim().to_owned()
 }
 
 async fn delete(pair: Pair, id: &str) {

@@ -14,7 +14,8 @@ use serde_json::Value;
 use tombolo::sandbox::{Node, Sandbox};
 
 use crate::support::{
-    self, FAST, Pair, available, borders::TwoDomains, fetch, intent, offer, restored, rows, running, submit, text,
+    self, FAST, Pair, ask_until, available, borders::TwoDomains, fetch, intent, offer, restored, rows, running, submit,
+    text,
 };
 
 const BUSYBOX: &str = "/bin/busybox";
@@ -97,16 +98,13 @@ async fn shop_works(node: &Node, id: &str) {
 /// Waits until the page of the first tier contains the data of all others.
 async fn shop_sells(node: &Node, id: &str, goods: &str) {
     let is_whole = |page: &str| ["web of web", "key s3cret", goods].iter().all(|part| page.contains(part));
-    loop {
+    ask_until(|| async {
         let shop = running(node, id).await;
         let url = shop.pointer("/workloads/0/endpoints/0/url").and_then(Value::as_str).unwrap();
-        let page = reqwest::get(format!("{url}cgi-bin/page")).await;
-        if let Ok(page) = page
-            && is_whole(&page.text().await.unwrap_or_default())
-        {
-            return;
-        }
-    }
+        let page = reqwest::get(format!("{url}cgi-bin/page")).await.ok()?.text().await.ok()?;
+        is_whole(&page).then_some(())
+    })
+    .await;
 }
 
 fn spec(script: &str, more: &str) -> String {
@@ -370,15 +368,8 @@ async fn an_image_that_was_built_again_under_its_tag_replaces_the_old_one() {
     for page in ["first", "second"] {
         import("tombolo/rebuilt:1", page);
         let id = submit(&pair.consumer, &manifest).await;
-        loop {
-            let url = running(&pair.consumer, &id).await;
-            let url = url.pointer("/workloads/0/endpoints/0/url").and_then(Value::as_str).unwrap().to_owned();
-            if let Ok(found) = reqwest::get(url).await
-                && found.text().await.is_ok_and(|found| found == page)
-            {
-                break;
-            }
-        }
+        ask_until(|| async { fetch(&running(&pair.consumer, &id).await).await.ok().filter(|found| found == page) })
+            .await;
     }
     docker(&["rmi", "--force", "tombolo/rebuilt:1"]);
 }
@@ -389,18 +380,18 @@ async fn changed_manifest_replaces_only_the_changed_workload() {
     let id = submit_shop(&pair.sandbox, &pair.consumer, SHOP).await;
     shop_works(&pair.consumer, &id).await;
     // Four pods have five containers, and each pod has another one for its network.
-    let settled = || loop {
-        let now: BTreeSet<_> = containers_of(pair.provider.id()).lines().map(str::to_owned).collect();
-        if now.len() == 9 {
-            return now;
-        }
+    let settled = || {
+        ask_until(|| async {
+            let now: BTreeSet<_> = containers_of(pair.provider.id()).lines().map(str::to_owned).collect();
+            (now.len() == 9).then_some(now)
+        })
     };
-    let before = settled();
+    let before = settled().await;
 
     let changed = SHOP.replace("42 apples", "43 apples");
     assert_eq!(submit_shop(&pair.sandbox, &pair.consumer, &changed).await, id);
     shop_sells(&pair.consumer, &id, "43 apples").await;
-    assert_eq!(before.intersection(&settled()).count(), 6, "only one pod is replaced");
+    assert_eq!(before.intersection(&settled().await).count(), 6, "only one pod is replaced");
     pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
     pair.audited().await;
 }

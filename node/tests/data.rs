@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::{
     containers::{SETTINGS, container_offer, create_image, leftovers},
-    support::{FAST, Pair, fetch, rows, running, submit},
+    support::{FAST, Pair, ask_until, fetch, rows, running, submit},
 };
 
 const NOTES: &str = include_str!("data/notes.yaml");
@@ -42,13 +42,8 @@ async fn data_outlives_the_absence_of_its_customer_and_restarts_of_its_provider(
     }
     pair.consumer.resume();
     let is_back = |intent: &Value| intent["phase"] == "Running" && intent["workloads"][0]["silent"].is_null();
-    loop {
-        let intent = pair.consumer.follow(&id, is_back).await.unwrap();
-        if let Ok(found) = fetch(&intent).await {
-            assert_eq!(found, page);
-            break;
-        }
-    }
+    let found = ask_until(|| async { fetch(&pair.consumer.follow(&id, is_back).await.unwrap()).await.ok() }).await;
+    assert_eq!(found, page);
     pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
     pair.provider
         .until("/v1/allocations", |all| leftovers(pair.provider.id()).is_empty() && !is_kept(all))
@@ -131,11 +126,7 @@ async fn a_changed_service_keeps_its_volume_also_through_versions_that_end() {
     };
     let id = change("first").await;
     // The container runs before its program listens.
-    let page = async |id: &str| loop {
-        if let Ok(page) = fetch(&running(&pair.consumer, id).await).await {
-            break page;
-        }
-    };
+    let page = async |id: &str| ask_until(|| async { fetch(&running(&pair.consumer, id).await).await.ok() }).await;
     assert_eq!(page(&id).await, "first\n");
     assert_eq!(change("second").await, id);
     assert_eq!(page(&id).await, "first\nsecond\n");

@@ -1,6 +1,6 @@
 //! The limits of pods on the disk, with a real engine. Without one, these tests only say so.
 
-use std::{fs, path::PathBuf, process::Stdio, time::Duration};
+use std::{fs, path::PathBuf, process::Stdio};
 
 use serde_json::Value;
 use tokio::process::{Child, Command};
@@ -8,7 +8,7 @@ use tombolo::sandbox::{Node, PrivateDisk, Sandbox};
 
 use crate::{
     containers::{IMAGE, SETTINGS, container_offer, create_image, docker},
-    support::{self, Pair, flavour, rows, running, submit, text},
+    support::{self, Pair, ask_until, flavour, rows, running, submit, text},
 };
 
 /// The size of the small engine's disk, and its floor, in MiB.
@@ -49,19 +49,6 @@ fn offer_with_storage() -> String {
     container_offer("4", 8)
         .replace("memory = \"1Gi\"", "memory = \"2Gi\", storage = \"1Gi\"")
         .replace("memory = \"16Mi\"", "memory = \"16Mi\", storage = \"1Mi\"")
-}
-
-/// Repeats a question to another program, which sends no events, until it has an answer.
-pub(crate) async fn ask_until<T, F: Future<Output = Option<T>>>(ask: impl Fn() -> F) -> T {
-    let asking = async {
-        loop {
-            match ask().await {
-                Some(answer) => return answer,
-                None => tokio::task::yield_now().await,
-            }
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(180), asking).await.expect("must have an answer in time")
 }
 
 pub(crate) async fn until_it_says(node: &Node, id: &str, words: &str) -> Value {

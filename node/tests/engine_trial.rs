@@ -12,8 +12,7 @@ use tombolo::sandbox::{Node, Sandbox};
 
 use crate::{
     containers::{IMAGE, SETTINGS, container_offer, create_image, leftovers},
-    engine_disk::ask_until,
-    support::{self, flavour, intent, running, submit},
+    support::{self, ask_until, flavour, intent, running, submit},
 };
 
 /// Serves the engine at a socket until the result is dropped. The engine ignores the field `ignored` of all requests.

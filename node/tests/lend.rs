@@ -354,7 +354,7 @@ async fn loans_are_listed_in_both_directions_with_open_invitations() {
     ben.run(&["lend", "--pause", "3h"]).await;
     let left = ben.run(&["loans"]).await;
     assert!(left.contains("to mira is paused until") && !left.contains("carla"), "{left}");
-    crate::engine_disk::ask_until(|| async { mira.run(&["loans"]).await.contains("from ben is paused").then_some(()) })
+    crate::support::ask_until(|| async { mira.run(&["loans"]).await.contains("from ben is paused").then_some(()) })
         .await;
 }
 

@@ -4,8 +4,8 @@ use std::{fs, sync::OnceLock};
 
 use crate::{
     containers::{self, SETTINGS, container_offer, docker, leftovers},
-    engine_disk::{ask_until, until_it_says},
-    support::{Pair, submit},
+    engine_disk::until_it_says,
+    support::{Pair, ask_until, submit},
 };
 
 /// An image with two volumes, one below the other.

@@ -4,8 +4,7 @@ use std::fs;
 
 use crate::{
     containers::{IMAGE, SETTINGS, container_offer, create_image, docker, import, leftovers},
-    engine_disk::ask_until,
-    support::{self, FAST, borders::TwoDomains, refused, rows, text},
+    support::{self, FAST, ask_until, borders::TwoDomains, refused, rows, text},
 };
 
 const NAME: &str = "tombolo-built-web";

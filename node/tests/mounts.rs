@@ -4,8 +4,8 @@ use std::fs;
 
 use crate::{
     containers::{self, IMAGE, SETTINGS, container_offer, leftovers},
-    engine_disk::{ask_until, until_it_says},
-    support::{Pair, submit},
+    engine_disk::until_it_says,
+    support::{Pair, ask_until, submit},
 };
 
 struct App(Pair);

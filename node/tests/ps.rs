@@ -4,8 +4,7 @@ use serde_json::json;
 
 use crate::{
     containers::{self, IMAGE, SETTINGS, container_offer, docker, leftovers},
-    engine_disk::ask_until,
-    support::{Pair, offer, page, rows, running, submit, text},
+    support::{Pair, ask_until, offer, page, rows, running, submit, text},
 };
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,8 +6,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{
     containers::{IMAGE, SETTINGS, container_offer, create_image, docker},
-    engine_disk::ask_until,
-    support::{Pair, running, submit},
+    support::{Pair, ask_until, running, submit},
 };
 
 /// After SIGTERM, `web` waits for the test, and then writes to `db`.

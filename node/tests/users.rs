@@ -6,7 +6,7 @@ use tombolo::sandbox::{Node, Sandbox};
 
 use crate::{
     containers::{SETTINGS, container_offer, create_image, leftovers},
-    support::{self, FAST, Pair, fetch, offer, page, rows, running, text},
+    support::{self, FAST, Pair, ask_until, fetch, offer, page, rows, running, text},
 };
 
 struct User<'a> {
@@ -262,11 +262,7 @@ async fn backup_that_the_owner_restores_belongs_to_its_user_again() {
     let file = pair.sandbox.path().join("notes.yaml").display().to_string();
     std::fs::write(&file, include_str!("data/notes.yaml")).unwrap();
     // The container runs before its program listens.
-    let notes = async |id: &str| loop {
-        if let Ok(page) = fetch(&running(node, id).await).await {
-            break page;
-        }
-    };
+    let notes = async |id: &str| ask_until(|| async { fetch(&running(node, id).await).await.ok() }).await;
     let written = notes(&ana.run(&["submit", &file]).await.unwrap()).await;
     ana.run(&["volume", "backup", "notes"]).await.unwrap();
     ana.run(&["delete", "notes", "--delete-data", "--wait"]).await.unwrap();

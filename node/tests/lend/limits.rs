@@ -5,8 +5,7 @@ use serde_json::json;
 use super::Machine;
 use crate::{
     containers::{create_image, docker, import, leftovers},
-    engine_disk::ask_until,
-    support::{self, refused, text},
+    support::{self, ask_until, refused, text},
 };
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,7 +4,7 @@
 pub mod borders;
 pub mod https;
 
-use std::{fs, io::Write as _, path::PathBuf};
+use std::{fs, io::Write as _, path::PathBuf, time::Duration};
 
 use kernel::Resources;
 use serde_json::Value;
@@ -162,6 +162,19 @@ pub async fn fetch(intent: &Value) -> Result<String, String> {
     let response = reqwest::get(url).await.map_err(|error| error.to_string())?;
     let response = response.error_for_status().map_err(|error| error.to_string())?;
     response.text().await.map_err(|error| error.to_string())
+}
+
+/// Repeats a question to another program, which sends no events, until it has an answer.
+pub async fn ask_until<T, F: Future<Output = Option<T>>>(ask: impl Fn() -> F) -> T {
+    let asking = async {
+        loop {
+            match ask().await {
+                Some(answer) => return answer,
+                None => tokio::task::yield_now().await,
+            }
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(180), asking).await.expect("must have an answer in time")
 }
 
 pub fn text<'a>(value: &'a Value, field: &str) -> &'a str {
