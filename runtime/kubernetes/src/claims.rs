@@ -223,7 +223,7 @@ impl Cluster {
         claims.patch(&claim.name, &PatchParams::default(), &Patch::Merge(patch)).await.map(drop)
     }
 
-    /// Deletes a claim with its data. `docs/internals/data-removal.md` lists all callers.
+    /// Deletes a claim with its data. `docs/design/storage.md` lists all callers.
     pub(super) async fn delete_claim(&self, claim: &Claim) -> Result<(), Error> {
         let claims = self.api::<PersistentVolumeClaim>(&claim.namespace);
         unless_missing(claims.delete(&claim.name, &DeleteParams::background()).await.map(drop)).map(drop)

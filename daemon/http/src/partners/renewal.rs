@@ -1,4 +1,4 @@
-//! Decides whether a new certificate belongs to the holder of a known one (docs/decisions/0047). No revocation list is read.
+//! Decides whether a new certificate belongs to the holder of a known one (docs/design/protocol.md). No revocation list is read.
 
 use federation::interconnect::{CertificateFacts, PresentedCertificate, RenewalProof};
 use kernel::Time;

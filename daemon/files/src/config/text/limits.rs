@@ -1,4 +1,4 @@
-//! Checks the tables of limits in `docs/internals/limits.md`: they have every setting that limits something, with its real default, and
+//! Checks the tables of limits in `docs/reference/limits.md`: they have every setting that limits something, with its real default, and
 //! name only tests that exist.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -54,7 +54,7 @@ struct Line {
 }
 
 fn docs() -> std::path::PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/internals")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference")
 }
 
 fn lines() -> Vec<Line> {
@@ -94,12 +94,12 @@ fn settings() -> BTreeMap<String, (String, &'static str)> {
 fn every_setting_has_one_line_or_is_declared_to_limit_nothing() {
     let mut left = settings();
     for name in lines().iter().flat_map(|line| &line.settings) {
-        assert!(left.remove(name).is_some(), "{name} in docs/internals/limits.md is unknown or listed twice");
+        assert!(left.remove(name).is_some(), "{name} in docs/reference/limits.md is unknown or listed twice");
     }
     for (section, keys) in NO_LIMITS {
         for name in keys.split_whitespace().map(|key| full_name(section, key)) {
             let Some((_, about)) = left.remove(&name) else {
-                panic!("{name} in NO_LIMITS is not a setting, or is also in docs/internals/limits.md")
+                panic!("{name} in NO_LIMITS is not a setting, or is also in docs/reference/limits.md")
             };
             assert!(!SIGNS.iter().any(|sign| about.trim_start().starts_with(sign)), "{name} is a limit: {about}");
         }
@@ -107,7 +107,7 @@ fn every_setting_has_one_line_or_is_declared_to_limit_nothing() {
     let left: Vec<_> = left.keys().collect();
     assert!(
         left.is_empty(),
-        "give these settings a line in docs/internals/limits.md, or add them to NO_LIMITS: {left:?}"
+        "give these settings a line in docs/reference/limits.md, or add them to NO_LIMITS: {left:?}"
     );
 }
 
