@@ -13,6 +13,7 @@ use daemon_http::problem::Problem;
 
 use super::{
     State,
+    boxed_handler::BoxedHandler,
     caller::Caller,
     list::{self, Lister, RowType},
     operation::{Documented, Operation},
@@ -71,7 +72,7 @@ impl Routes {
     }
 
     pub(super) fn get<T: 'static, H: Endpoint<T>>(self, scope: Scope, path: &str, handler: H, text: Purpose) -> Self {
-        self.add(Method::GET, Some(scope), path, on(MethodFilter::GET, handler), text, H::describe)
+        self.add(Method::GET, Some(scope), path, on(MethodFilter::GET, BoxedHandler::new(handler)), text, H::describe)
     }
 
     /// Adds a `GET` call that returns a list.
@@ -81,18 +82,18 @@ impl Routes {
         H: Endpoint<T> + Lister<A>,
     {
         let rows = RowType::of::<H::Row>();
-        let handler = list::with_parts(on(MethodFilter::GET, handler), rows);
+        let handler = list::with_parts(on(MethodFilter::GET, BoxedHandler::new(handler)), rows);
         let mut routes = self.add(Method::GET, Some(scope), path, handler, text, H::describe);
         routes.listed.last_mut().into_iter().for_each(|route| route.rows = Some(rows));
         routes
     }
 
     pub(super) fn post<T: 'static, H: Endpoint<T>>(self, scope: Scope, path: &str, handler: H, text: Purpose) -> Self {
-        self.add(Method::POST, Some(scope), path, on(MethodFilter::POST, handler), text, H::describe)
+        self.add(Method::POST, Some(scope), path, on(MethodFilter::POST, BoxedHandler::new(handler)), text, H::describe)
     }
 
     pub(super) fn put<T: 'static, H: Endpoint<T>>(self, scope: Scope, path: &str, handler: H, text: Purpose) -> Self {
-        self.add(Method::PUT, Some(scope), path, on(MethodFilter::PUT, handler), text, H::describe)
+        self.add(Method::PUT, Some(scope), path, on(MethodFilter::PUT, BoxedHandler::new(handler)), text, H::describe)
     }
 
     pub(super) fn delete<T: 'static, H: Endpoint<T>>(
@@ -102,18 +103,25 @@ impl Routes {
         handler: H,
         text: Purpose,
     ) -> Self {
-        self.add(Method::DELETE, Some(scope), path, on(MethodFilter::DELETE, handler), text, H::describe)
+        self.add(
+            Method::DELETE,
+            Some(scope),
+            path,
+            on(MethodFilter::DELETE, BoxedHandler::new(handler)),
+            text,
+            H::describe,
+        )
     }
 
     /// Adds a `GET` call that needs no token.
     pub(super) fn public<T: 'static, H: Endpoint<T>>(self, path: &str, handler: H, text: Purpose) -> Self {
-        self.add(Method::GET, None, path, on(MethodFilter::GET, handler), text, H::describe)
+        self.add(Method::GET, None, path, on(MethodFilter::GET, BoxedHandler::new(handler)), text, H::describe)
     }
 
     /// Adds a `POST` call that needs no token, and so takes only a small body in JSON.
     pub(super) fn public_post<T: 'static, H: Endpoint<T>>(self, path: &str, handler: H, text: Purpose) -> Self {
         let handler: MethodRouter<State> =
-            on(MethodFilter::POST, handler).layer(DefaultBodyLimit::max(MAX_PUBLIC_BODY));
+            on(MethodFilter::POST, BoxedHandler::new(handler)).layer(DefaultBodyLimit::max(MAX_PUBLIC_BODY));
         self.add(Method::POST, None, path, handler.layer(middleware::from_fn(require_json)), text, H::describe)
     }
 

@@ -19,6 +19,7 @@ use rear_proto::{
     governance::{Change, FederationRules, Policy},
     membership::Role,
 };
+use serde::Deserialize as _;
 
 use super::{
     State,
@@ -67,7 +68,8 @@ async fn of_supernode(state: &State, which: Option<FederationId>) -> Result<Opti
 
 /// Adds the federations to the status of a node that is no supernode, if one tells them at once.
 pub(crate) async fn added_to_status(state: &State, page: Page<[Status; 1]>) -> Page<[Status; 1]> {
-    let Ok([mut status]) = serde_json::from_slice::<[Status; 1]>(&page.clone().into_bytes()) else { return page };
+    let rows: serde_json::Value = serde_json::from_slice(&page.clone().into_bytes()).unwrap_or_default();
+    let Ok(mut status) = Status::deserialize(&rows[0]) else { return page };
     let can_ask =
         status.role.as_deref() != Some(Role::Supernode.name()) && status.supernodes.iter().any(|it| it.connected);
     // The members of a federation are partners.

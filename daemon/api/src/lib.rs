@@ -22,6 +22,7 @@ mod answer;
 mod applications;
 mod archives;
 mod backups;
+mod boxed_handler;
 mod caller;
 mod calls;
 mod doctor;

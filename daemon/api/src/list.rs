@@ -65,7 +65,7 @@ pub(super) struct RowType {
     pub(super) key: &'static str,
     /// Their field with the state.
     pub(super) state: Option<&'static str>,
-    read: fn(&[u8]) -> serde_json::Result<Vec<Label>>,
+    read: fn(&Value) -> serde_json::Result<Label>,
 }
 
 /// The key, the short key and the state of a row.
@@ -73,9 +73,10 @@ struct Label(String, Option<String>, Option<String>);
 
 impl RowType {
     pub(super) fn of<R: Row + DeserializeOwned>() -> Self {
-        let read = |json: &[u8]| {
-            let label = |row: R| Label(row.key(), row.short_key(), row.state().map(str::to_owned));
-            serde_json::from_slice(json).map(|rows: Vec<R>| rows.into_iter().map(label).collect())
+        // The command line also reads rows from a `&Value`, so both share one copy of that large generic code.
+        let read = |value: &Value| {
+            let row = R::deserialize(value)?;
+            Ok(Label(row.key(), row.short_key(), row.state().map(str::to_owned)))
         };
         Self { key: R::KEY, state: R::STATE, read }
     }
@@ -105,8 +106,8 @@ impl Part {
     fn of(self, row_type: RowType, json: &[u8]) -> Result<Vec<Value>, Refusal> {
         let malformed = |text| Refusal::new(Code::Malformed, text);
         let unreadable = |error| Refusal::new(Code::Unavailable, format!("cannot read the list: {error}"));
-        let labels = (row_type.read)(json).map_err(unreadable)?;
         let values: Vec<Value> = serde_json::from_slice(json).map_err(unreadable)?;
+        let labels: Vec<Label> = values.iter().map(row_type.read).collect::<Result<_, _>>().map_err(unreadable)?;
         if self.state.is_some() && row_type.state.is_none() && !labels.is_empty() {
             return Err(malformed("this list can't be filtered by state: leave out 'state'".to_owned()));
         }

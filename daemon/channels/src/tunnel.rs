@@ -84,6 +84,7 @@ use std::{
 };
 
 use daemon_library::Library;
+use futures::future::BoxFuture;
 use kernel::{ContractId, Digest, NodeId, Span};
 use network::messages::{RelayRoute, Route};
 pub use network::networks::Action as NetworkAction;
@@ -290,8 +291,9 @@ impl Tunnels {
 
     /// Runs a task until the tunnel closes.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        // Without the box, the wrapper would hold room for the task twice.
-        self.0.tasks.spawn(self.0.stop.clone().run_until_cancelled_owned(Box::pin(task)));
+        // Without the box, the wrapper would hold room for the task twice, and be compiled once for each task.
+        let task: BoxFuture<'static, ()> = Box::pin(task);
+        self.0.tasks.spawn(self.0.stop.clone().run_until_cancelled_owned(task));
     }
 
     /// Opens a stream to a port of a replica at the remote end of a contract. Waits up to `max_wait` for one of the

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use agent::Managers;
 use blob_store::manifest::{Kind, Manifest};
+use futures::future::BoxFuture;
 use kernel::Digest;
 use library::State;
 use orchestrator::intent::{Image, Intent, Workload};
@@ -32,13 +33,18 @@ impl Library {
     ///
     /// # Errors
     /// If the library has no such revision, or its files are not here.
-    pub async fn pin(&self, intent: &mut Intent, components: &Arc<Cache>) -> Result<(), Refusal> {
-        let scheduled = intent.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
-        for component in intent.workloads.iter_mut().chain(scheduled) {
-            self.pin_workload(&mut component.workload, components).await?;
-            component.workload.image_needs.architectures = self.architectures(&component.workload.image).await;
-        }
-        intent.worker_mut().and_then(|worker| worker.input.as_deref()).map_or(Ok(()), |input| self.check_input(input))
+    pub fn pin<'a>(&'a self, intent: &'a mut Intent, components: &'a Arc<Cache>) -> BoxFuture<'a, Result<(), Refusal>> {
+        Box::pin(async move {
+            let scheduled = intent.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
+            for component in intent.workloads.iter_mut().chain(scheduled) {
+                self.pin_workload(&mut component.workload, components).await?;
+                component.workload.image_needs.architectures = self.architectures(&component.workload.image).await;
+            }
+            intent
+                .worker_mut()
+                .and_then(|worker| worker.input.as_deref())
+                .map_or(Ok(()), |input| self.check_input(input))
+        })
     }
 
     /// Checks that a reference leads to the input of a job.

@@ -132,7 +132,7 @@ async fn ask(global: &Global) -> (Vec<Entry>, Vec<String>) {
     let ids: Vec<Intent> = tables
         .iter()
         .find(|(name, _)| name == "intents.json")
-        .and_then(|(_, intents)| serde_json::from_value(intents.as_ref().ok()?.clone()).ok())
+        .and_then(|(_, intents)| super::response::read(intents.as_ref().ok()?).ok())
         .unwrap_or_default();
     let steps = join_all(ids.iter().take(INTENTS).map(|intent| async move {
         let read = async { client.get(intents::path(&intent.id.to_string())?).await };

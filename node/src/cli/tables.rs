@@ -109,23 +109,36 @@ pub(crate) async fn show<T: DeserializeOwned + 'static>(
 pub(crate) async fn show_some<T: DeserializeOwned + 'static>(
     global: &Global,
     table: &Table<T>,
-    TableArgs { watch, state, limit }: &TableArgs,
+    args: &TableArgs,
     keeps: impl Fn(&Value) -> bool,
 ) -> anyhow::Result<()> {
+    let print_rows = |rows: &Value| print(table, &response::read::<Vec<T>>(rows)?);
+    show_rows(global, table.path, &table.empty, args, &keeps, &print_rows).await
+}
+
+/// The part of `show_some` that doesn't depend on the type of the rows, and so is compiled only once.
+async fn show_rows(
+    global: &Global,
+    path: &'static str,
+    empty: &EmptyTable,
+    TableArgs { watch, state, limit }: &TableArgs,
+    keeps: &dyn Fn(&Value) -> bool,
+    print_rows: &dyn Fn(&Value) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let client = Client::find(global)?;
-    let mut path = ApiPath::from(table.path);
+    let mut path = ApiPath::from(path);
     if let Some(state) = state {
         path = path.with_query("state", state)?;
     }
     if let Some(limit) = limit {
         path = path.with_query("limit", &limit.to_string())?;
     }
-    let print_rows = async |value: &Value| match response::read::<Vec<T>>(value)?.as_slice() {
-        [] if state.is_some() => Ok(terminal::print_line("nothing matches this --state")?),
-        [] => Ok(terminal::print_line(&table.empty.message(global, &client).await?)?),
-        rows => print(table, rows),
+    let print = async |rows: &Value| match rows.as_array().map(Vec::as_slice) {
+        Some([]) if state.is_some() => Ok(terminal::print_line("nothing matches this --state")?),
+        Some([]) => Ok(terminal::print_line(&empty.message(global, &client).await?)?),
+        _ => print_rows(rows),
     };
-    follow_rows(global, path, *watch, keeps, print_rows).await
+    follow_rows(global, path, *watch, keeps, print).await
 }
 
 /// Reads from the API and prints the response, once or repeatedly until interrupted. `print` prints it for people.
@@ -135,21 +148,21 @@ pub(crate) async fn follow(
     watch: bool,
     print: impl AsyncFn(&Value) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    follow_rows(global, path, watch, |_| true, print).await
+    follow_rows(global, path, watch, &|_| true, print).await
 }
 
 async fn follow_rows(
     global: &Global,
     path: ApiPath,
     watch: bool,
-    keeps: impl Fn(&Value) -> bool,
+    keeps: &dyn Fn(&Value) -> bool,
     print: impl AsyncFn(&Value) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let mut closed = pin!(terminal::closed());
     let mut client = PatientClient::find(global)?;
     loop {
         let mut value = client.get(path.clone()).await?;
-        value.as_array_mut().into_iter().for_each(|rows| rows.retain(&keeps));
+        value.as_array_mut().into_iter().for_each(|rows| rows.retain(keeps));
         if !global.json() {
             client.now().learn_names().await;
         }

@@ -121,7 +121,7 @@ where
     match accept(&upgrade.ok_or(CallError::Invalid)?, purpose) {
         Ok((answer, accepted)) => {
             let (near, far) = duplex(BUFFER);
-            tokio::spawn(serve(far, accepted));
+            driver::tasks::spawn(serve(far, accepted));
             Ok((answer, Box::new(near)))
         }
         Err(reason) => Ok(text_answer(400, reason)),
@@ -222,7 +222,7 @@ pub(super) async fn attach_terminal(
 async fn start_terminal(socket: &Path, path: &str, body: &'static str) -> Result<AttachContainerResults, Error> {
     let stream = TokioIo::new(UnixStream::connect(socket).await?);
     let (mut sender, connection) = http1::handshake(stream).await.map_err(io::Error::other)?;
-    tokio::spawn(connection.with_upgrades());
+    driver::tasks::spawn(connection.with_upgrades());
     let request = Request::post(path).header("host", "localhost");
     let request = request.header("content-type", "application/json");
     let request = request.header("connection", "Upgrade").header("upgrade", "tcp");

@@ -97,7 +97,7 @@ impl Workload {
         F: Future<Output = io::Result<()>> + Send + 'static,
     {
         let (near, far) = duplex(PIECE);
-        tokio::spawn(self.lifecycle.gone.clone().run_until_cancelled_owned(serve(Arc::clone(self), far)));
+        driver::tasks::spawn(self.lifecycle.gone.clone().run_until_cancelled_owned(serve(Arc::clone(self), far)));
         (PodAnswer { status, headers: Vec::new() }, Box::new(near))
     }
 

@@ -262,9 +262,9 @@ impl Containers {
 
     fn assemble(config: ContainersConfig, engine: Engine, program: Arc<Program>, events: mpsc::Sender<Event>) -> Self {
         let engine = Arc::new(engine);
-        tokio::spawn(engine_watch::watch_disk(Arc::downgrade(&engine)));
+        driver::tasks::spawn(engine_watch::watch_disk(Arc::downgrade(&engine)));
         let current = Arc::default();
-        let bursting = tokio::spawn(bursting::run(Arc::clone(&engine), Arc::clone(&current)));
+        let bursting = driver::tasks::spawn(bursting::run(Arc::clone(&engine), Arc::clone(&current)));
         Self {
             config,
             engine,
@@ -338,7 +338,7 @@ impl Containers {
                 tracing::warn!("{problem}: {}", problem.remedy());
             }
             let (results, gpus) = watch::channel(survey.devices);
-            tokio::spawn(checks.run(interval, results));
+            driver::tasks::spawn(checks.run(interval, results));
             Self { gpus, ..self }
         })
     }

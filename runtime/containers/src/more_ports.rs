@@ -68,7 +68,7 @@ impl Carriers {
                 carry(stream, &id, &*network, &Target::Workload(name), to.port(), &outgoing).await
             }
         });
-        self.all_ports = Some(AbortOnDropHandle::new(tokio::spawn(accepting)));
+        self.all_ports = Some(AbortOnDropHandle::new(driver::tasks::spawn(accepting)));
         Ok(())
     }
 
@@ -98,7 +98,7 @@ impl Carriers {
                 });
             }
         };
-        self.udp.insert(to, AbortOnDropHandle::new(tokio::spawn(accepting)));
+        self.udp.insert(to, AbortOnDropHandle::new(driver::tasks::spawn(accepting)));
         Ok(())
     }
 }

@@ -92,12 +92,16 @@ impl PodNames {
     }
 
     pub(super) fn carry_on(self) -> Connections {
-        Connections { outgoing: self.outgoing.clone(), _following: AbortOnDropHandle::new(tokio::spawn(self.follow())) }
+        Connections {
+            outgoing: self.outgoing.clone(),
+            _following: AbortOnDropHandle::new(driver::tasks::spawn(self.follow())),
+        }
     }
 
     /// Publishes all later changes; never ends.
     async fn follow(mut self) {
-        let _noting = AbortOnDropHandle::new(tokio::spawn(note_missed(self.folder.clone(), Arc::clone(&self.logs))));
+        let _noting =
+            AbortOnDropHandle::new(driver::tasks::spawn(note_missed(self.folder.clone(), Arc::clone(&self.logs))));
         while self.names.changed().await.is_ok() {
             while let Err(error) = self.publish().await {
                 tracing::warn!(id = self.spec.id, %error, "cannot update the host names that a pod can resolve");
@@ -203,7 +207,7 @@ impl PodNames {
             }
             Err(error) => return Err(error),
         };
-        self.deciding = Some((serving.map(|serving| AbortOnDropHandle::new(tokio::spawn(serving))), own));
+        self.deciding = Some((serving.map(|serving| AbortOnDropHandle::new(driver::tasks::spawn(serving))), own));
         Ok(())
     }
 
@@ -252,7 +256,7 @@ impl PodNames {
             let outgoing = outgoing.clone();
             async move { carry(stream, &id, &*network, &target, port, &outgoing).await }
         });
-        self.accepting.insert((address, port), AbortOnDropHandle::new(tokio::spawn(accepting)));
+        self.accepting.insert((address, port), AbortOnDropHandle::new(driver::tasks::spawn(accepting)));
         Ok(())
     }
 

@@ -92,7 +92,7 @@ impl Driver for Containers {
         self.tasks.spawn(async move {
             workload.until_admitted(task.backoff).await;
             // In a task of its own, so that a defect in one pod doesn't keep the driver waiting for ever.
-            if let Err(error) = tokio::spawn(task.run_until_stopped()).await {
+            if let Err(error) = driver::tasks::spawn(task.run_until_stopped()).await {
                 tracing::error!(id, %error, "the internal task that manages a pod has failed");
                 workload.lifecycle.report(Status::Stopped).await;
             }

@@ -43,7 +43,7 @@ impl Engine {
     async fn exchange(&self, method: Method, path: &str, body: String) -> io::Result<Bytes> {
         let stream = UnixStream::connect(self.socket().ok_or(io::ErrorKind::NotConnected)?).await?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        tokio::spawn(connection);
+        driver::tasks::spawn(connection);
         let request =
             Request::builder().method(method).uri(format!("/v4.3.0/libpod/{path}")).header("host", "localhost");
         let request = request.body(Full::new(Bytes::from(body))).map_err(io::Error::other)?;

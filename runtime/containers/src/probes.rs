@@ -158,8 +158,9 @@ impl Probed<'_> {
                 }
                 Check::Command(command) => {
                     let (engine, name, command) = (Arc::clone(self.engine), self.name.to_owned(), command.clone());
-                    let start =
-                        || AbortOnDropHandle::new(tokio::spawn(async move { engine.run(&name, &command).await }));
+                    let start = || {
+                        AbortOnDropHandle::new(driver::tasks::spawn(async move { engine.run(&name, &command).await }))
+                    };
                     let result = running.get_or_insert_with(start).await;
                     *running = None;
                     match result {

@@ -27,7 +27,7 @@ impl Engine {
         if limit == processors.limit_at_start(limits, runtime) && !self.can_reweigh(runtime) {
             return;
         }
-        tokio::spawn(async move {
+        driver::tasks::spawn(async move {
             for attempt in 1_u64.. {
                 let error = match engine.lower_limit(&name, limit).await {
                     Err(error) if !is_missing(&error) => error,

@@ -13,6 +13,7 @@
 //! | `library.rs` | images and files from the libraries of customers |
 //! | `network.rs`, `links.rs`, `outgoing.rs`, `dns.rs` | the names that workloads can open, and connections to them |
 //! | `fair.rs` | fair shares of costly work |
+//! | `tasks.rs` | tasks that compile quickly |
 //! | `datagrams.rs` | UDP in streams |
 //! | `outside.rs`, `patterns.rs`, `tls.rs` | connections to hosts outside of this node |
 #![warn(missing_docs)]
@@ -36,6 +37,7 @@ pub mod pod_data;
 pub mod program;
 pub mod spec;
 pub mod stops;
+pub mod tasks;
 pub mod tls;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -42,7 +42,7 @@ impl Displacements {
         }
         self.states.send_modify(|all| all.extend([(id.to_owned(), Displacement::Waiting)]));
         let (states, key) = (self.states.clone(), id.to_owned());
-        let timer = tokio::spawn(async move {
+        let timer = driver::tasks::spawn(async move {
             tokio::time::sleep(ROOM_TIMEOUT).await;
             states.send_modify(|all| {
                 if let Some(state @ Displacement::Waiting) = all.get_mut(&key) {

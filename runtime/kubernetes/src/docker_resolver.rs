@@ -101,7 +101,7 @@ async fn forward(socket: Arc<UdpSocket>, server: SocketAddr) {
         let Ok((length, client)) = socket.recv_from(&mut message).await else { continue };
         let Ok(place) = Arc::clone(&waiting).try_acquire_owned() else { continue };
         let socket = Arc::clone(&socket);
-        tokio::spawn(tokio::time::timeout(ANSWER_TIMEOUT, async move {
+        driver::tasks::spawn(tokio::time::timeout(ANSWER_TIMEOUT, async move {
             let _place = place;
             let asking = UdpSocket::bind(if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).await?;
             asking.connect(server).await?;

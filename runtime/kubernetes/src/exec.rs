@@ -59,7 +59,7 @@ impl Cluster {
             started.inspect_err(|error| tracing::debug!(pod = key.1, %error, "cannot run a command")).ok()?;
         let (mut errors, status) = (process.stderr()?, process.take_status()?);
         let (collected, messages) = watch::channel(String::new());
-        let end = tokio::spawn(async move {
+        let end = driver::tasks::spawn(async move {
             let (mut start, mut piece) = ((&mut errors).take(MAX_TEXT), [0; 1024]);
             while let Ok(length @ 1..) = start.read(&mut piece).await {
                 collected.send_modify(|text| text.push_str(&String::from_utf8_lossy(&piece[..length])));

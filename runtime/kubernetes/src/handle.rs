@@ -89,9 +89,10 @@ impl Kubernetes {
             access.client = cluster.client.clone();
             let finding = gpus::dynamic::follow(access, found);
             let measuring = capacity::follow(Arc::clone(&cluster), devices);
-            let mut watching = vec![tokio::spawn(watching), tokio::spawn(finding), tokio::spawn(measuring)];
+            let mut watching =
+                vec![driver::tasks::spawn(watching), driver::tasks::spawn(finding), driver::tasks::spawn(measuring)];
             if let (Some(relay), Some(settings)) = (cluster.relay.clone(), config.relay.clone()) {
-                watching.push(tokio::spawn(relay_pod::run(relay, Arc::clone(&cluster), settings)));
+                watching.push(driver::tasks::spawn(relay_pod::run(relay, Arc::clone(&cluster), settings)));
             }
             let reports = Reports { events, closing: CancellationToken::new() };
             Ok(Self {
@@ -142,11 +143,11 @@ impl Kubernetes {
     pub fn with_images(mut self, port: Option<u16>) -> Self {
         let cluster = Arc::clone(&self.cluster);
         let Some(port) = port else {
-            tokio::spawn(async move { images::remove(&cluster).await });
+            driver::tasks::spawn(async move { images::remove(&cluster).await });
             return self;
         };
         let images = Arc::new(Images::new(port));
-        let serving = tokio::spawn(Arc::clone(&images).run(cluster));
+        let serving = driver::tasks::spawn(Arc::clone(&images).run(cluster));
         self._watching.push(AbortOnDropHandle::new(serving));
         self.images = Some(images);
         self
@@ -211,7 +212,7 @@ impl Kubernetes {
     /// Returns what the cluster doesn't do for volumes, with all later changes.
     pub fn volume_limits(&self) -> watch::Receiver<VolumeLimits> {
         let (sender, limits) = watch::channel(VolumeLimits::default());
-        tokio::spawn(abilities::follow(Arc::clone(&self.cluster), sender));
+        driver::tasks::spawn(abilities::follow(Arc::clone(&self.cluster), sender));
         limits
     }
 
@@ -220,7 +221,7 @@ impl Kubernetes {
     pub fn addresses(&self, service: String) -> watch::Receiver<Vec<String>> {
         let (sender, addresses) = watch::channel(Vec::new());
         // The task ends when the caller drops the receiver, so `shutdown` doesn't wait for it.
-        tokio::spawn(addresses::follow(Arc::clone(&self.cluster), service, sender));
+        driver::tasks::spawn(addresses::follow(Arc::clone(&self.cluster), service, sender));
         addresses
     }
 }

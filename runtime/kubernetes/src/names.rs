@@ -300,7 +300,7 @@ impl PodNames {
             neighbours: Arc::clone(&self.neighbours),
             logs: Arc::clone(&self.logs),
         };
-        let serving = AbortOnDropHandle::new(tokio::spawn(server.run()));
+        let serving = AbortOnDropHandle::new(driver::tasks::spawn(server.run()));
         Ok(OwnPort { number, serving, _open: self.cluster.open_port(Protocol::Udp, number).await })
     }
 }

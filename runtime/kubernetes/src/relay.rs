@@ -90,7 +90,7 @@ impl Relay {
                     let relay = Arc::clone(self);
                     let stream = stream.ok_or("the connection ended")?;
                     // The task outlives the session, so that it can reset the pod's connection.
-                    tokio::spawn(async move {
+                    driver::tasks::spawn(async move {
                         if let Err(error) = relay.carry(stream).await {
                             tracing::debug!(%error, "a connection through Tombolo's relay pod in the cluster failed");
                         }
@@ -111,7 +111,7 @@ impl Relay {
     /// without one after [`RESPONSE_TIMEOUT`].
     pub(super) async fn listen(self: Arc<Self>, protocol: Protocol, port: u16) -> Listening {
         let (first, listens) = oneshot::channel();
-        let task = tokio::spawn(async move {
+        let task = driver::tasks::spawn(async move {
             let (mut session, mut first) = (self.session.subscribe(), Some(first));
             loop {
                 let Ok(opener) = session.wait_for(Option::is_some).await.map(|opener| opener.clone()) else { return };

@@ -191,7 +191,7 @@ impl PodTask {
             Meaning::Lost(_) => data.resumes(spec.restart),
             Meaning::Status(status) => matches!(status, Status::Failed { .. }) && spec.restart != Restart::Never,
         };
-        tokio::spawn(Arc::clone(cluster).remove_old_endpoints(key.0.clone()));
+        driver::tasks::spawn(Arc::clone(cluster).remove_old_endpoints(key.0.clone()));
         if let Some(pod) = found {
             if Cluster::is_same(&pod, spec) && !is_replaced(&pod) {
                 self.adopt_claims(volumes, &pod).await?;

@@ -53,7 +53,7 @@ where
                 }
             }
         };
-        Self { store, _watching: AbortOnDropHandle::new(tokio::spawn(watching)) }
+        Self { store, _watching: AbortOnDropHandle::new(driver::tasks::spawn(watching)) }
     }
 
     /// Waits until the first list is complete.

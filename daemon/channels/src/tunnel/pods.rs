@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use kernel::ContractId;
 use rear_proto::{
     Code, Refusal,
@@ -64,53 +65,57 @@ impl Tunnels {
     ///
     /// # Errors
     /// When the stream has ended; the caller may try again.
-    pub async fn follow_pods(
+    pub fn follow_pods(
         &self,
         contract: ContractId,
         mut names: watch::Receiver<BTreeSet<String>>,
         reports: mpsc::Sender<(String, PodReport)>,
-    ) -> Result<(), Refusal> {
-        let router = self.0.routers.of(&contract).ok_or(Failure::NoRouter)?;
-        let following = async {
-            let stream = dial::accepted(&self.0, &router, Purpose::Pods, None).await?;
-            let (mut reader, mut writer) = split(stream);
-            let asking = async {
-                let mut known = BTreeSet::new();
-                loop {
-                    let new: Vec<_> = names.borrow_and_update().difference(&known).cloned().collect();
-                    for name in new {
-                        messages::write(&mut writer, &name, MAX_MESSAGE).await?;
-                        known.insert(name);
+    ) -> BoxFuture<'_, Result<(), Refusal>> {
+        Box::pin(async move {
+            let router = self.0.routers.of(&contract).ok_or(Failure::NoRouter)?;
+            let following = async {
+                let stream = dial::accepted(&self.0, &router, Purpose::Pods, None).await?;
+                let (mut reader, mut writer) = split(stream);
+                let asking = async {
+                    let mut known = BTreeSet::new();
+                    loop {
+                        let new: Vec<_> = names.borrow_and_update().difference(&known).cloned().collect();
+                        for name in new {
+                            messages::write(&mut writer, &name, MAX_MESSAGE).await?;
+                            known.insert(name);
+                        }
+                        writer.flush().await?;
+                        if names.changed().await.is_err() {
+                            return Ok::<(), Failure>(());
+                        }
                     }
-                    writer.flush().await?;
-                    if names.changed().await.is_err() {
-                        return Ok::<(), Failure>(());
-                    }
-                }
-            };
-            let reading = async {
-                loop {
-                    let PodNews { workload, report } = messages::read(&mut reader, MAX_REPORT).await?;
-                    match serde_json::from_str(&report) {
-                        Ok(report) => {
-                            if reports.send((workload, report)).await.is_err() {
-                                return Ok(());
+                };
+                let reading = async {
+                    loop {
+                        let PodNews { workload, report } = messages::read(&mut reader, MAX_REPORT).await?;
+                        match serde_json::from_str(&report) {
+                            Ok(report) => {
+                                if reports.send((workload, report)).await.is_err() {
+                                    return Ok(());
+                                }
+                            }
+                            Err(error) => {
+                                tracing::debug!(%contract, workload, %error, "cannot read the state of a pod")
                             }
                         }
-                        Err(error) => tracing::debug!(%contract, workload, %error, "cannot read the state of a pod"),
                     }
+                };
+                tokio::select! {
+                    ended = asking => ended,
+                    ended = reading => ended,
                 }
             };
             tokio::select! {
-                ended = asking => ended,
-                ended = reading => ended,
+                biased;
+                () = router.stop.cancelled() => Err(Failure::NoRouter.into()),
+                ended = following => Ok(ended?),
             }
-        };
-        tokio::select! {
-            biased;
-            () = router.stop.cancelled() => Err(Failure::NoRouter.into()),
-            ended = following => Ok(ended?),
-        }
+        })
     }
 
     /// Replaces the contents of files in the volumes of a contract's pod.

@@ -1,8 +1,11 @@
 //! The handle to the agent, through which all other tasks reach it, and its bounded queue.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
+use std::{
+    any::Any,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use agent::{Agent, Batch, Command, CommandResponse, Event, Managers, Watch};
@@ -53,6 +56,7 @@ pub(super) enum HostMessage {
     Read(TableRead),
 }
 
+type AnyQuery = Box<dyn FnOnce(&Managers, Time) -> Box<dyn Any + Send> + Send>;
 type AgentCall = Box<dyn FnOnce(&mut Agent, Time, Ticket) -> Batch + Send>;
 type Durable = oneshot::Receiver<Result<CommandResponse, Refusal>>;
 
@@ -163,6 +167,15 @@ impl AgentHandle {
         &self,
         query: impl FnOnce(&Managers, Time) -> T + Send + 'static,
     ) -> Result<T, NodeStopping> {
+        let result = self.read_any(Box::new(move |managers, now| Box::new(query(managers, now)))).await?;
+        match result.downcast() {
+            Ok(result) => Ok(*result),
+            Err(_) => unreachable!("the query returns this type"),
+        }
+    }
+
+    /// The part of `read` that isn't generic: there are hundreds of queries, and this is compiled only once.
+    async fn read_any(&self, query: AnyQuery) -> Result<Box<dyn Any + Send>, NodeStopping> {
         let (result, receiver) = oneshot::channel();
         let query = Box::new(move |managers: &Managers, now: Time| {
             // The caller may have stopped waiting.

@@ -9,6 +9,7 @@ use daemon::{
 };
 use federation::receipt::exceeds;
 use kernel::{DomainKey, Time};
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::figures::rounded;
@@ -107,7 +108,7 @@ pub(super) fn verify(global: &Global, file: &Path) -> anyhow::Result<()> {
     let mut receipts = Vec::new();
     for (index, value) in all.into_iter().enumerate() {
         let invalid = || format!("receipt {} in {name} is invalid", index + 1);
-        let receipt: Receipt = serde_json::from_value(value).with_context(invalid)?;
+        let receipt = Receipt::deserialize(&value).with_context(invalid)?;
         receipt.verify().with_context(invalid)?;
         receipts.push(receipt);
     }

@@ -43,7 +43,7 @@ impl Network for Neighbour {
 
     async fn open(&self, _id: &str, _name: &str, _port: u16) -> io::Result<Box<dyn Stream>> {
         let (theirs, mut ours) = tokio::io::duplex(GREETING.len());
-        tokio::spawn(async move {
+        driver::tasks::spawn(async move {
             ours.read_u8().await?;
             tokio::time::sleep(GREETING_DELAY).await;
             ours.write_all(GREETING.as_bytes()).await

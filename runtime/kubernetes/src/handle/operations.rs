@@ -127,7 +127,7 @@ impl Driver for Kubernetes {
         changes.send_modify(|count| *count += 1);
         self.tasks.spawn(async move {
             // In a task of its own, so that a defect in one pod doesn't keep the driver waiting for ever.
-            if let Err(error) = tokio::spawn(task.run_until_stopped()).await {
+            if let Err(error) = driver::tasks::spawn(task.run_until_stopped()).await {
                 tracing::error!(id, %error, "the internal task that manages a pod has failed");
                 workload.lifecycle.report(Status::Stopped).await;
             }

@@ -194,7 +194,7 @@ async fn send(url: &Uri, authorisation: Option<&str>) -> Result<Response<Bytes>,
     let stream = tokio::time::timeout(CONNECT_TIMEOUT, connect(url)).await.map_err(Failure::lasting)?;
     let stream = TokioIo::new(stream.map_err(Failure::lasting)?);
     let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await.map_err(Failure::lasting)?;
-    let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
+    let _connection = AbortOnDropHandle::new(driver::tasks::spawn(connection));
     let mut request = Request::get(url.path_and_query().map_or("/", |it| it.as_str()))
         .header(HOST, authority(url))
         .header(ACCEPT, MANIFESTS)

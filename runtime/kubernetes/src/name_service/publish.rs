@@ -98,7 +98,7 @@ impl NameService {
                 });
             }
         };
-        Ok(OwnPort { number, serving: AbortOnDropHandle::new(tokio::spawn(accepting)), _open: None })
+        Ok(OwnPort { number, serving: AbortOnDropHandle::new(driver::tasks::spawn(accepting)), _open: None })
     }
 
     /// Accepts connections to a port of the name.
@@ -129,7 +129,7 @@ impl NameService {
                 carry(stream, &id, &*network, &target, port, &client.outgoing).await
             }
         });
-        let serving = AbortOnDropHandle::new(tokio::spawn(accepting));
+        let serving = AbortOnDropHandle::new(driver::tasks::spawn(accepting));
         Ok(OwnPort { number, serving, _open: cluster.open_port(Protocol::Tcp, number).await })
     }
 }

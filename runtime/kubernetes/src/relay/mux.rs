@@ -52,7 +52,7 @@ where
     let (opener, requests) = mpsc::channel(QUEUE);
     let (sender, arriving) = mpsc::channel(QUEUE);
     let mut driver = Driver { connection, requests, request: None, arriving: sender };
-    let driving = tokio::spawn(async move { poll_fn(|context| driver.poll(context)).await });
+    let driving = driver::tasks::spawn(async move { poll_fn(|context| driver.poll(context)).await });
     Session { opener: Opener(opener), arriving, _driver: AbortOnDropHandle::new(driving) }
 }
 

@@ -47,7 +47,7 @@ pub(super) async fn serve(wire: TcpStream) {
     while let Some(stream) = session.arriving.recv().await {
         let opener = session.opener.clone();
         // The task outlives the session, so that it can reset the pod's connection.
-        tokio::spawn(async move {
+        driver::tasks::spawn(async move {
             if let Err(error) = answer(stream, opener).await {
                 tracing::debug!(%error, "a stream has failed");
             }
@@ -108,7 +108,7 @@ async fn accept(listener: TcpListener, port: u16, opener: Opener) {
             continue;
         };
         let opener = opener.clone();
-        tokio::spawn(async move {
+        driver::tasks::spawn(async move {
             if let Err(error) = pass(near, from.ip(), port, opener).await {
                 tracing::debug!(%error, "a connection has failed");
             }

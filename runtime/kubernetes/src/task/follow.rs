@@ -36,7 +36,7 @@ impl PodTask {
         let outputs = spec.pod.all_containers().map(|container| {
             let (pods, name, pod) = (cluster.api::<Pod>(&key.0), key.1.clone(), pod.clone());
             let copying = output::copy(pods, name, container.name.clone(), pod, Arc::clone(logs));
-            AbortOnDropHandle::new(tokio::spawn(copying))
+            AbortOnDropHandle::new(driver::tasks::spawn(copying))
         });
         let outputs: Vec<_> = outputs.collect();
         let (mut last, mut has_way, mut is_preempted) = (lifecycle.status(), false, false);

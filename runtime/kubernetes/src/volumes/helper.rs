@@ -296,7 +296,7 @@ impl Helper {
 impl Drop for Helper {
     fn drop(&mut self) {
         let (cluster, key, mount) = (Arc::clone(&self.cluster), self.key.clone(), self.mount.clone());
-        tokio::spawn(async move {
+        driver::tasks::spawn(async move {
             let pods = cluster.api::<Pod>(&key.0);
             if let Err(error) = unless_missing(pods.delete(&key.1, &DeleteParams::default()).await) {
                 tracing::warn!(
