@@ -1,6 +1,6 @@
 """Runs each test with a new borrower at a lender with Docker, one with Podman, and a Kubernetes cluster.
 
-    pytest .ci/conformance --program=target/debug/tombolo [-k 'kubernetes and volume']
+    pytest .ci/conformance --program=target/debug/tombolo [-k 'kubernetes and volume'] [--keep-servers]
 
 Needs root, and the tools in .ci/stages/conformance. Only the lenders that the selected tests use are started.
 """
@@ -16,10 +16,10 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from lab import images
 from lab.commands import Failed, eventually, run
-from lab.lenders import CLUSTER, Cluster, Lender, Machine, Site
+from lab.lenders import Cluster, Lender, Machine, Site
 from lab.nodes import Borrower
+from lab.servers import CLUSTER, KEPT_FOLDER, KEPT_NUMBER, Servers
 
 DRIVERS = ["docker", "podman", "kubernetes"]
 # The borrowers and lenders of a test.
@@ -30,6 +30,7 @@ NUMBERS = itertools.count(1)
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--program", type=Path, help="the build of tombolo to test")
     parser.addoption("--number", type=int, default=90, help="the first of three free numbers for `cluster`")
+    parser.addoption("--keep-servers", action="store_true", help="reuse the engines and the cluster, and keep them")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
@@ -61,14 +62,15 @@ def site(pytestconfig: pytest.Config) -> Iterator[Site]:
     with ExitStack() as cleanup:
         # pytest's own folders have paths that are too long for sockets.
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="conformance-")))
-        site = Site(pytestconfig.option.program.resolve(), folder, pytestconfig.option.number, {}, cleanup)
-        name = f"conformance-{site.number}"
-        run(CLUSTER, "registry", folder, name, str(site.number))
-        cleanup.callback(run, CLUSTER, "down", folder, name)
+        if pytestconfig.option.keep_servers:
+            servers = Servers(KEPT_FOLDER, KEPT_NUMBER)
+        else:
+            servers = Servers(folder / "servers", pytestconfig.option.number)
+            cleanup.callback(servers.stop)
         os.environ["SSL_CERT_FILE"] = run(CLUSTER, "authority")
-        site.environment = os.environ | {"REGISTRY": site.registry}
-        images.push(site.registry, folder / "images")
-        yield site
+        servers.start_registry()
+        environment = os.environ | {"REGISTRY": servers.registry}
+        yield Site(pytestconfig.option.program.resolve(), folder, servers, environment, cleanup)
 
 
 @pytest.fixture(scope="session")

@@ -1,5 +1,6 @@
-"""A lender for each driver. Each registers the steps that remove it in an ExitStack."""
+"""A lender for each driver. Its node is new in each run, even if its engine or cluster has been kept."""
 
+import hashlib
 import json
 import subprocess
 from abc import ABC, abstractmethod
@@ -8,10 +9,10 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from .commands import PATIENCE, ROOT, attempt, eventually, run
+from .commands import PATIENCE, ROOT, run
 from .nodes import Node
+from .servers import CLUSTER, Servers
 
-CLUSTER = ROOT / ".ci/kubernetes/cluster"
 TIMEOUT = f"--timeout={PATIENCE}s"
 # The cores that a machine offers, however many it has.
 CORES = "4"
@@ -19,17 +20,17 @@ CORES = "4"
 
 @dataclass
 class Site:
-    """What all lenders and borrowers share. Its hosts use `number` and the next two numbers."""
+    """What all lenders and borrowers share."""
 
     program: Path
     folder: Path
-    number: int
+    servers: Servers
     environment: dict[str, str]
     cleanup: ExitStack
 
     @property
     def registry(self) -> str:
-        return f"198.18.0.{self.number}:5000"
+        return self.servers.registry
 
 
 class Lender(ABC):
@@ -65,47 +66,12 @@ class Machine(Lender):
 
     def __init__(self, site: Site, name: str) -> None:
         self.name, self.site = name, site
-        folder = site.folder / f"{name}.engine"
-        folder.mkdir()
-        socket = f"unix://{folder}/socket"
-        self.environment = site.environment | {"DOCKER_HOST": socket, "CONTAINERS_CONF": f"{folder}/podman.conf"}
-        command = self.podman(folder, socket) if name == "podman" else self.docker(folder, socket)
-        with (folder / "log").open("w") as log:
-            engine = subprocess.Popen(command, cwd=folder, env=self.environment, stdout=log, stderr=log)
-        site.cleanup.callback(self.stop_engine, engine, folder)
-        eventually(lambda: self.engine("version"))
+        self.engine = site.servers.start_engine(name)
+        self.environment = site.environment | self.engine.variables
         self.node = Node(site.program, site.folder / name, self.environment, "--runtime", "wasm,docker")
         self.node.configure("cpu", CORES)
         self.node.configure("registries", [site.registry])
         site.cleanup.callback(self.node.attempt, "node", "stop")
-
-    @staticmethod
-    def docker(folder: Path, socket: str) -> list[str]:
-        paths = [f"--data-root={folder}/data", f"--exec-root={folder}/run", f"--pidfile={folder}/pid"]
-        return ["dockerd", *paths, "--bridge=none", "--iptables=false", f"--host={socket}"]
-
-    @staticmethod
-    def podman(folder: Path, socket: str) -> list[str]:
-        # These settings also work without systemd, and with low resource limits.
-        engine = 'cgroup_manager="cgroupfs"\nevents_logger="file"\nlock_type="file"\nruntime="runc"'
-        (folder / "podman.conf").write_text(f"[engine]\n{engine}\n[containers]\ndefault_ulimits=[]\n")
-        paths = [f"--root={folder}/data", f"--runroot={folder}/run", f"--tmpdir={folder}/tmp"]
-        # A late clean-up of a container would otherwise mount the folder again while it is being deleted.
-        storage = ["--storage-driver=overlay", "--storage-opt=overlay.skip_mount_home=true"]
-        return ["podman", *paths, *storage, "system", "service", "--time=0", socket]
-
-    def stop_engine(self, engine: subprocess.Popen[bytes], folder: Path) -> None:
-        try:
-            attempt("docker", "rm", "--force", *self.engine("ps", "--all", "--quiet").split(), env=self.environment)
-        finally:
-            engine.terminate()
-            engine.wait()
-        for mount in reversed(run("findmnt", "--list", "--noheadings", "--output", "TARGET").splitlines()):
-            if Path(mount).is_relative_to(folder):
-                attempt("umount", "--lazy", mount)
-
-    def engine(self, *arguments: str) -> str:
-        return run("docker", *arguments, env=self.environment)
 
     def __call__(self, *arguments: str) -> str:
         return self.node(*arguments)
@@ -134,24 +100,30 @@ class Cluster(Lender):
     name = "kubernetes"
 
     def __init__(self, site: Site) -> None:
-        self.site, self.folder = site, site.folder / "cluster"
+        self.site = site
+        self.folder = site.servers.cluster_folder
+        self.machines = site.servers.machines
         self.kubeconfig = f"--kubeconfig={self.folder}/kubeconfig"
         self.programs = Path(run(CLUSTER, "programs"))
-        self.machines = [f"conformance-{site.number + it}" for it in (1, 2)]
-        first, second = self.machines
-        site.cleanup.callback(run, CLUSTER, "down", self.folder, first)
-        run(CLUSTER, "up", self.folder, first, str(site.number + 1))
-        site.cleanup.callback(run, CLUSTER, "down", self.folder, second)
-        run(CLUSTER, "join", self.folder, second, str(site.number + 2), first)
+        helm = Path(run(ROOT / ".ci/kubernetes/chart", "programs"), "helm")
+        site.servers.start_cluster()
 
-        image, archive = f"{site.registry}/tombolo:1", self.folder / "image.tar"
+        # A kept cluster still has the installation of an earlier run.
+        run(helm, self.kubeconfig, "uninstall", "tombolo", "--namespace=tombolo", "--ignore-not-found")
+        added = "kubernetes.io/metadata.name notin (default,kube-system,kube-public,kube-node-lease)"
+        self.kubectl("delete", "namespaces", f"--selector={added}", TIMEOUT)
+
+        archive = self.folder / "image.tar"
         with archive.open("wb") as file:
             subprocess.run([ROOT / "deploy/image", site.program, run(CLUSTER, "authority")], stdout=file, check=True)
+        # The machines would keep using an earlier program with the same tag.
+        with archive.open("rb") as written:
+            image = f"{site.registry}/tombolo:{hashlib.file_digest(written, 'sha256').hexdigest()[:12]}"
         run("skopeo", "copy", f"docker-archive:{archive}", f"docker://{image}")
+        first = self.machines[0]
         values = {"image": image, "domain": self.name, "keep": 0, "nodeSelector": {"kubernetes.io/hostname": first}}
         images = [f'registries = ["{site.registry}"]', f'shared-images = ["{site.registry}/loaded:1"]']
         values["config"] = {"runtime": "\n".join([*images, "sudo = true"])}
-        helm = Path(run(ROOT / ".ci/kubernetes/chart", "programs"), "helm")
         release = ["tombolo", str(ROOT / "deploy/kubernetes/chart"), "--namespace=tombolo", "--create-namespace"]
         run(helm, self.kubeconfig, "install", *release, "--values=-", input=json.dumps(values))
         self.kubectl("rollout", "status", "--namespace=tombolo", "statefulset/tombolo", TIMEOUT)
