@@ -1,24 +1,28 @@
 # Common commands; `just` alone lists them. Each line works without `just`, too.
 
+# The program that `.ci/cargo build` makes.
+program := env("XDG_CACHE_HOME", home_directory() / ".cache") / "tombolo/target/debug/tombolo"
+
 [private]
 default:
     @just --list
 
-# Formatting, lints and unit tests of the crates that have changed
-check since="origin/main":
-    .ci/check {{ since }}
+# Everything that your change affects; `just check --help` has the options
+check *args:
+    .ci/check {{ args }}
 
 # All tests, as `cargo test --workspace` runs them, but beside each other
 test *args:
-    cargo nextest run --workspace {{ args }}
+    .ci/cargo nextest run --workspace {{ args }}
 
 # The four stories, with real daemons
 demo *args:
-    cargo run -- demo {{ args }}
+    .ci/cargo build
+    {{ program }} demo {{ args }}
 
 # The references of commands, API, settings, metrics and steps in `docs`, from the program
 reference:
-    TOMBOLO_WRITE_DOCS=1 cargo test --workspace --tests -- reference openapi::manual
+    TOMBOLO_WRITE_DOCS=1 .ci/cargo test --workspace --tests -- reference openapi::manual
 
 # The manual as a website with a search, in target/manual-site (wants mdbook)
 manual:
@@ -26,7 +30,6 @@ manual:
     git ls-files --cached '*.md' '*.png' 'docs/*.svg' examples | xargs cp --parents --target-directory target/manual
     printf '[Tombolo](README.md)\n[Contents](docs/README.md)\n\n' >target/manual/SUMMARY.md
     sed -n 's/^## /# /p; s/^- \(\[[^]]*\]\)(\([^)]*\)).*/- \1(docs\/\2)/p' docs/README.md | sed 's,docs/\.\./,,' >>target/manual/SUMMARY.md
-    for page in docs/decisions/0*.md; do echo "- [$(head -n 1 $page | cut -c3-)]($page)"; done >>target/manual/SUMMARY.md
     mdbook build
 
 # Archives, wheels, Debian packages, the image and the install script, in dist (CONTRIBUTING.md lists the tools)
@@ -39,8 +42,8 @@ package file:
 
 # Members of a domain behind routers and firewalls (wants root, iproute2 and nftables)
 networks *cases:
-    cargo build
-    .ci/networks target/debug/tombolo {{ cases }}
+    .ci/cargo build
+    .ci/networks {{ program }} {{ cases }}
 
 # Generated requests to the API, whose responses must be as `/openapi.json` says (wants schemathesis)
 schemathesis *args:
@@ -49,10 +52,10 @@ schemathesis *args:
 
 # The dashboard in a real browser, as `.ci/run` tests it, and how fast it draws 1,000 nodes (wants Node.js and Chromium)
 dashboard:
-    cargo build
+    .ci/cargo build
     npm ci --prefix .ci/dashboard
-    node .ci/dashboard/test.mjs target/debug/tombolo
-    node .ci/dashboard/measure.mjs target/debug/tombolo
+    node .ci/dashboard/test.mjs {{ program }}
+    node .ci/dashboard/measure.mjs {{ program }}
 
 # Formats the scripts and the style sheet of the dashboard (wants Node.js)
 ui-format:
@@ -96,37 +99,37 @@ advisories:
     cargo deny check advisories
 
 # Two Kubernetes clusters, one of which grows by virtual nodes in the other (wants Debian and root)
-lab *program:
-    .ci/kubernetes/lab {{ program }}
+lab *path:
+    .ci/kubernetes/lab {{ path }}
 
 # Two clusters that trade through a stand-in for Liqo's controllers (wants Debian, root and Go)
-liqo *program:
-    .ci/kubernetes/liqo {{ program }}
+liqo *path:
+    .ci/kubernetes/liqo {{ path }}
 
 # The example for the operators' Federation Manager, with a real API server and real daemons (wants Docker and root)
 federation-manager:
-    cargo build
-    .ci/federation-manager target/debug/tombolo
+    .ci/cargo build
+    .ci/federation-manager {{ program }}
 
 # Kills and pauses daemons whose containers have volumes, such as `just chaos 1000 --seed 2` (wants Docker and root)
 chaos faults="100" *args:
-    cargo build
-    .ci/chaos target/debug/tombolo {{ faults }} {{ args }}
+    .ci/cargo build
+    .ci/chaos {{ program }} {{ faults }} {{ args }}
 
 # Three domains under a random mix of users' work and faults, such as `just soak 2` (wants root, Docker and faketime)
 soak hours *args:
-    cargo build
-    python3 -B .ci/soak target/debug/tombolo {{ hours }} {{ args }}
+    .ci/cargo build
+    python3 -B .ci/soak {{ program }} {{ hours }} {{ args }}
 
 # Runs jobs at three providers with Docker: faults, overhead (wants root, parallel and sshd) or many
 jobs part="faults":
-    cargo build
-    .ci/jobs target/debug/tombolo {{ part }}
+    .ci/cargo build
+    .ci/jobs {{ program }} {{ part }}
 
 # Takes a real model from a partner's library with hf and transformers (wants micromamba and huggingface.co)
 hub:
-    cargo build
-    .ci/hub target/debug/tombolo
+    .ci/cargo build
+    .ci/hub {{ program }}
 
 # Simulates 100,000 tasks and 100,000 contracts, and prints the results
 simulated-tasks:
@@ -134,8 +137,8 @@ simulated-tasks:
 
 # Sells made-up GPUs with the Podman in a folder of conda-forge (wants root)
 gpus prefix:
-    cargo build
-    .ci/gpus target/debug/tombolo {{ prefix }}
+    .ci/cargo build
+    .ci/gpus {{ program }} {{ prefix }}
 
 # The manifests of both kinds of nodes, from their chart (wants micromamba, to install Helm)
 manifest:
@@ -143,4 +146,4 @@ manifest:
 
 # Starts a node after random damage to its files; each pass damages every file once
 damage passes="30" seed="2":
-    TOMBOLO_DAMAGE_PASSES={{passes}} TOMBOLO_DAMAGE_SEED={{seed}} cargo test -p tombolo --test all start::a_node_starts -- --nocapture
+    TOMBOLO_DAMAGE_PASSES={{passes}} TOMBOLO_DAMAGE_SEED={{seed}} .ci/cargo test -p tombolo --test all start::a_node_starts -- --nocapture

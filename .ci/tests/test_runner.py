@@ -19,7 +19,7 @@ run_stages "$@"
 
 def table(output):
     return dict(
-        re.findall(r"^(\S+)(?: \(background\))? +(passed|FAILED|excluded|UNFINISHED) +[\d-]+$", output, re.MULTILINE)
+        re.findall(r"^(\S+)(?: \([a-z ]+\))* +(passed|FAILED|excluded|UNFINISHED) +[\d-]+$", output, re.MULTILINE)
     )
 
 
@@ -28,15 +28,19 @@ class Runner(unittest.TestCase):
         self.root = Path(tempfile.mkdtemp(prefix="a project "))
         self.addCleanup(shutil.rmtree, self.root)
         shutil.copytree(CI / "lib", self.root / ".ci/lib")
+        for name in ("cargo", "mirror.py"):
+            shutil.copy(CI / name, self.root / ".ci")
+        subprocess.run(["git", "init", "--quiet", self.root], check=True)
+        (self.root / ".gitignore").write_text("cache\n")
         (self.root / ".ci/stages").mkdir()
         (self.root / ".ci/run").write_text(RUN)
         os.mkfifo(self.root / "fifo")
         for name in ("first", "beside", "last"):
             self.stage(name, f"echo output of {name}")
 
-    def stage(self, name, script):
+    def stage(self, name, script, header=""):
         file = self.root / ".ci/stages" / name
-        file.write_text(f"#!/usr/bin/env bash\n# A stage\n. .ci/lib/stage\n{script}\n")
+        file.write_text(f"#!/usr/bin/env bash\n# A stage\n{header}. .ci/lib/stage\n{script}\n")
         file.chmod(0o755)
 
     def start(self, *arguments):
@@ -82,6 +86,16 @@ class Runner(unittest.TestCase):
     def test_mistaken_arguments_run_nothing(self):
         for arguments in (["frist"], [""], ["--without"], ["--without=frist"], ["-x"], ["last", "--without=last"]):
             self.assertEqual(self.ci(*arguments), (2, {}), arguments)
+
+    def test_selectors_reach_their_stage_unless_it_runs_completely(self):
+        self.stage("first", """printf 'got <%s>\\n' "$@" """, header="# Selectors: any\n")
+        self.assertEqual(self.ci("first:a and b", "first:c"), (0, {"first": "passed"}))
+        self.assertEqual(re.findall(r"got <(.*)>", self.output), ["a and b", "c"])
+        self.assertIn("first (in part)", self.output)
+        self.ci("first:c", "first")
+        self.assertEqual(re.findall(r"got <(.*)>", self.output), [""])
+        for refused in ("first:", "last:c"):
+            self.assertEqual(self.ci(refused), (2, {}), refused)
 
     def test_an_interrupted_run_cleans_up_and_fails(self):
         self.stage("first", "tidy() { touch tidied; }\non_exit tidy\nsh -c 'echo >fifo; exec tail -f /dev/null'")
