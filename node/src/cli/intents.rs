@@ -176,7 +176,7 @@ pub(super) fn notes_of_kept(intent: &Intent) -> Vec<String> {
     let (mut notes, id) = (places_of_kept(intent), intent.id);
     // These commands are for the whole intent.
     if !notes.is_empty() && (is_deleted(intent) || !is_live(intent)) {
-        notes.push(format!("start it again with the data: tombolo workloads restore {id}"));
+        notes.push(format!("start it again with the data: tombolo intents restore {id}"));
         notes.push(format!("delete the data: tombolo delete {id} --delete-data"));
     }
     notes

@@ -80,7 +80,7 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         "intents",
         &[
             ("List the workloads that you have submitted", "intents"),
-            ("Show where one runs, and its latest events", "workloads show shop"),
+            ("Show where one runs, and its latest events", "intents show shop"),
         ],
     ),
     (
