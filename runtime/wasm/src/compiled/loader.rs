@@ -16,7 +16,7 @@ use wasmtime::{CacheConfig, Engine};
 /// The folder in which wasmtime keeps its entries.
 const ENTRIES: &str = "modules";
 /// While this file is younger than its cleanup interval, wasmtime assumes that the cache has been cleaned up.
-const CLEANUP_MARK: &str = ".cleanup.wip-0";
+pub(super) const CLEANUP_MARK: &str = ".cleanup.wip-0";
 /// Longer than any node runs, but short enough for wasmtime to add it to the current time.
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(100 * 365 * 86_400);
 
@@ -48,9 +48,8 @@ impl Loader {
         let mut cache = CacheConfig::new();
         // Otherwise wasmtime would replace the link of a much used entry by a copy.
         cache.with_directory(&directory).with_optimized_compression_usage_counter_threshold(u64::MAX);
-        // A cleanup runs on another thread, and could delete the link of a load. The code would then seem to be damaged.
         cache.with_cleanup_interval(CLEANUP_INTERVAL).with_allowed_clock_drift_for_files_from_future(CLEANUP_INTERVAL);
-        let _ = fs::File::create(directory.join(CLEANUP_MARK));
+        prevent_cleanup(&directory);
         config.cache(Some(wasmtime::Cache::new(cache)?));
         Ok(Self { directory, stand_ins: Mutex::default() })
     }
@@ -59,6 +58,10 @@ impl Loader {
     ///
     /// The engine runs the file's machine code, so the caller must have checked its origin.
     pub(super) fn load(&self, engine: &Engine, file: &Path) -> io::Result<Component> {
+        // The operator may have removed the folder to gain space.
+        if !self.directory.join(CLEANUP_MARK).exists() {
+            prevent_cleanup(&self.directory);
+        }
         let stand_in = self.stand_in(engine)?;
         let StandIn { component, entry } = &stand_in;
         let _ = fs::remove_file(entry);
@@ -88,6 +91,13 @@ impl Loader {
         stand_ins.entries.insert(entry.clone());
         Ok(StandIn { component, entry })
     }
+}
+
+/// Wasmtime's cleanup runs on another thread, and could delete the link of a load, or the folder for it.
+fn prevent_cleanup(directory: &Path) {
+    // On a full disk, loading may still work without the mark.
+    let _ = fs::create_dir_all(directory);
+    let _ = fs::File::create(directory.join(CLEANUP_MARK));
 }
 
 /// Returns the files and links below a directory.

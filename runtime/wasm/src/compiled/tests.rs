@@ -165,10 +165,25 @@ async fn damaged_code_is_compiled_again() {
         program(&bench.start(|_| {}), "ada", digest).await.unwrap();
         assert_eq!(fs::read(&file).unwrap(), whole);
     }
+}
+
+/// The operator may remove the folder to gain space. This test has only one engine, like a node: the threads of earlier
+/// ones would still be working in the folder.
+#[tokio::test]
+async fn missing_code_is_compiled_again_and_starts_no_cleanup() {
+    let bench = Bench::new();
+    let [digest, other] = [0, 1].map(|code| bench.cache.put(&command(code)).unwrap());
     let compiler = bench.start(|_| {});
-    // Removing the folder would race with the thread that maintains the cache.
-    fs::rename(bench.directory.path().join("compiled"), bench.directory.path().join("gone")).unwrap();
-    program(&compiler, "ada", digest).await.unwrap();
+    let outside = compiler.outside.as_ref().unwrap();
+    let draft = outside.store.draft().unwrap();
+    fs::write(&draft.0, zstd::bulk::compress(b"code of an earlier run", 1).unwrap()).unwrap();
+    outside.store.add_code(digest, &draft).unwrap();
+
+    fs::remove_dir_all(bench.directory.path().join("compiled")).unwrap();
+    for digest in [digest, other] {
+        program(&compiler, "ada", digest).await.unwrap();
+    }
+    assert!(outside.store.loading().join(loader::CLEANUP_MARK).exists());
 }
 
 #[test]
