@@ -69,7 +69,7 @@ type Stranger = Swarm<Strange>;
 async fn stranger(protocol: &'static str) -> (Stranger, Multiaddr) {
     let requests = request_response::Behaviour::new(
         [(StreamProtocol::new(protocol), ProtocolSupport::Full)],
-        request_response::Config::default(),
+        request_response::Config::default().with_request_timeout(LONG.to_std()),
     );
     let mut swarm = SwarmBuilder::with_new_identity()
         .with_tokio()
@@ -179,7 +179,8 @@ async fn libp2ps_request_response_speaks_the_same_on_the_wire() {
 async fn invalid_frame_ends_only_its_stream() {
     for protocol in ["/tombolo/rear/1", "/tombolo/federation/1", "/tombolo/tunnel/1"] {
         let (mut raw, _) = stranger(protocol).await;
-        let node = Node::listening(1, TCP).await;
+        // No other test uses these identities. Their nodes redial ports that have been closed, and which this one may get.
+        let node = Node::listening(101, TCP).await;
         let (handle, mut events) = (node.handle.clone(), node.events);
         let asked = tokio::spawn(async move {
             let mut asked = Vec::new();
@@ -210,7 +211,7 @@ async fn invalid_frame_ends_only_its_stream() {
         if protocol != "/tombolo/tunnel/1" {
             assert_eq!(huge.unwrap(), b"HUGE\x00\x04\x00\x00");
         }
-        let honest = Node::silent(2).await;
+        let honest = Node::silent(102).await;
         honest.knows(&node).await;
         assert_eq!(honest.request(&node, b"an honest ask").await.unwrap(), b"an honest ask");
         assert_eq!(send(&mut raw, &node, &frame(b"another")).await.unwrap_or_default(), expected, "{protocol}");
