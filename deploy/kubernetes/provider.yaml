@@ -1,6 +1,6 @@
 # Tombolo as a provider in a cluster, with the default settings. Build the image first (`just release`), and write its name in
 # two places below. Then: kubectl apply -f deploy/kubernetes/provider.yaml
-# `just manifest` renders this file from the chart with the digest 3ac30d8db934ff38.
+# `just manifest` renders this file from the chart with the digest ecd8215f0428a91b.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -371,7 +371,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: tombolo
         # The node reads its configuration when it starts.
-        tombolo.io/config: 90f807027ad351fbc37a383fa5fc41bb7ee2d0fe6873102729751ebb7c3fc096
+        tombolo.io/config: 33b8146d972e0cdd544227bc768379fabd62758b6fe824a51838e35d3fd1789a
     spec:
       serviceAccountName: tombolo
       securityContext:

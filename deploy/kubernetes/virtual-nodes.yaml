@@ -1,6 +1,6 @@
 # Tombolo in a cluster that also gets virtual nodes from partners, with the default settings. Build the image first
 # (`just release`), and write its name in two places below. Then: kubectl apply -f deploy/kubernetes/virtual-nodes.yaml
-# `just manifest` renders this file from the chart with the digest 3ac30d8db934ff38.
+# `just manifest` renders this file from the chart with the digest ecd8215f0428a91b.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -629,7 +629,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: tombolo
         # The node reads its configuration when it starts.
-        tombolo.io/config: 3fedf67ad374c1452780f6116c46509720a15aa4fbc9f159729a5df4425e81d1
+        tombolo.io/config: 4e8ad44437554fd03eb0cf2848baf6bf3be693964c8c70a3bd184a2399d8baa1
     spec:
       serviceAccountName: tombolo
       securityContext:
