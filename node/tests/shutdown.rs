@@ -60,13 +60,14 @@ async fn a_stopped_daemon_carries_the_last_writes_of_workloads_that_are_shutting
         kill_process(process, Signal::TERM).unwrap();
         ask_until(|| async { pair.provider.log().contains("waiting for workloads").then_some(()) }).await;
     }
-    for (name, mut stop) in applications.into_iter().zip(stops) {
-        inside(name, "web", "echo >/go");
-        stop.wait().await.unwrap();
-    }
+    inside("early", "web", "echo >/go");
+    stops[0].wait().await.unwrap();
+    inside("late", "web", "echo >/go");
     assert!(pair.provider.wait_for_exit().await.unwrap().success());
 
+    // The daemon may exit before it has reported the last stop, and that command then waits for its return.
     pair.provider.start().await.unwrap();
+    stops[1].wait().await.unwrap();
     for name in applications {
         pair.consumer.expect(&["start", name]).await.unwrap();
         let read = ["exec", name, "db", "-n", "--", "sh", "-c", "cat /data/state; true"];
