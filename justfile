@@ -7,7 +7,7 @@ program := env("XDG_CACHE_HOME", home_directory() / ".cache") / "tombolo/target/
 default:
     @just --list
 
-# Everything that your change affects; `just check --help` has the options
+# The changed crates and their slow checks; `just check --help` has the options
 check *args:
     .ci/check {{ args }}
 

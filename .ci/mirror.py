@@ -16,20 +16,33 @@ class File:
     is_executable: bool
 
 
-# Files by their paths from the root of a checkout.
-Files = dict[Path, File]
+@dataclass(frozen=True)
+class Link:
+    target: Path
 
 
-def read(path: Path) -> File | None:
+# Files and symbolic links by their paths from the root of a checkout.
+Files = dict[Path, File | Link]
+
+
+def read(path: Path) -> File | Link | None:
+    if path.is_symlink():
+        return Link(path.readlink())
     if not path.is_file():
         return None
     return File(path.read_bytes(), is_executable=bool(path.stat().st_mode & 0o100))
 
 
-def write(path: Path, file: File) -> None:
+def write(path: Path, file: File | Link) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
+    if isinstance(file, Link) or path.is_symlink():
+        path.unlink(missing_ok=True)
+    if isinstance(file, Link):
+        path.symlink_to(file.target)
+        return
     path.write_bytes(file.content)
-    path.chmod(0o755 if file.is_executable else 0o644)
+    mode = path.stat().st_mode
+    path.chmod(mode | 0o100 if file.is_executable else mode & ~0o111)
 
 
 def checkout_files(checkout: Path) -> Files:
@@ -42,6 +55,13 @@ def checkout_files(checkout: Path) -> Files:
     return files
 
 
+def ignored(checkout: Path, files: Files) -> set[Path]:
+    names = b"".join(bytes(name) + b"\0" for name in files)
+    command = ["git", "check-ignore", "-z", "--stdin"]
+    result = subprocess.run(command, cwd=checkout, input=names, stdout=subprocess.PIPE, check=False)
+    return {Path(name) for name in os.fsdecode(result.stdout).split("\0")}
+
+
 def update(copy: Path, files: Files) -> None:
     """Makes the copy contain exactly these files."""
     # In reverse order, a folder comes after its contents.
@@ -49,7 +69,7 @@ def update(copy: Path, files: Files) -> None:
         if path.is_dir() and not path.is_symlink():
             if not any(path.iterdir()):
                 path.rmdir()
-        elif path.is_symlink() or path.relative_to(copy) not in files:
+        elif path.relative_to(copy) not in files:
             path.unlink()
     for name, file in files.items():
         if read(copy / name) != file:
@@ -61,14 +81,18 @@ def copy_back(copy: Path, checkout: Path, before: Files) -> list[Path]:
 
     Returns those that it has left out, because somebody has edited them in the checkout meanwhile.
     """
-    conflicts = []
+    written = {}
     for path in copy.rglob("*"):
         name = path.relative_to(copy)
         file = read(path)
-        if file is None or file == before.get(name):
-            continue
+        # `cargo new` creates a repository, because the copy isn't in one.
+        if file is not None and file != before.get(name) and ".git" not in name.parts:
+            written[name] = file
+
+    conflicts = []
+    for name in written.keys() - ignored(checkout, written):
         if read(checkout / name) == before.get(name):
-            write(checkout / name, file)
+            write(checkout / name, written[name])
         else:
             conflicts.append(name)
     return conflicts

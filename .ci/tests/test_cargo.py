@@ -77,6 +77,16 @@ class SharedBuild(unittest.TestCase):
         for clone in (self.first, self.second, self.first):
             self.assertEqual(self.cargo(clone, "mirror").returncode, 0)
 
+    def test_a_linked_folder_is_found_and_can_become_a_real_one(self):
+        for clone, folder in ((self.first, "elsewhere"), (self.second, "src/word")):
+            (clone / "src/word.rs").unlink()
+            (clone / folder).mkdir()
+            (clone / folder / "mod.rs").write_text(f'pub const WORD: &str = "{folder}";\n')
+        (self.first / "src/word").symlink_to("../elsewhere")
+        self.assertEqual(self.cargo(self.first, "run").stdout, "elsewhere\n")
+        self.assertEqual(self.cargo(self.second, "run").stdout, "src/word\n")
+        self.assertEqual(self.cargo(self.first, "run").stdout, "elsewhere\n")
+
     def test_a_warning_fails_lint_every_time_but_not_the_tests(self):
         (self.first / "src/word.rs").write_text('pub const WORD: &\'static str = "first";\n')
         self.assertEqual(self.cargo(self.first, "test").returncode, 0)
@@ -91,7 +101,8 @@ class SharedBuild(unittest.TestCase):
         (self.first / "src/main.rs").write_text(
             "fn main() { for path in std::env::args().skip(1) { std::fs::write(&path, &path).unwrap(); } }"
         )
-        self.assertEqual(self.cargo(self.first, "run", "--", "new-page").returncode, 0)
+        self.assertEqual(self.cargo(self.first, "run", "--", "new-page", "ignored.rs").returncode, 0)
+        self.assertFalse((self.first / "ignored.rs").exists())
         self.assertEqual((self.first / "new-page").read_text(), "new-page")
 
         # With the absolute path, the program stands in for somebody who edits the checkout meanwhile.

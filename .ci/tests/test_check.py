@@ -45,6 +45,10 @@ class Choice(unittest.TestCase):
             self.last_command("--quick"), [".ci/cargo", "test", "--package=kernel", "--package=the-driver"]
         )
 
+    def test_a_new_dependency_concerns_every_crate(self):
+        self.write("Cargo.lock")
+        self.assertEqual(self.last_command(), [".ci/cargo", "test", "--workspace"])
+
     def test_other_files_need_no_slow_check(self):
         self.write("README.md")
         self.assertEqual(self.last_command(), [".ci/cargo", "test", "--package=kernel"])
