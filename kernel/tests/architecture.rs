@@ -82,7 +82,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("pod-files", &["kernel", "rear-proto", "archive"]),
     ("pod-streams", &["rear-proto"]),
     ("gpus", TYPES),
-    ("worker", TYPES),
+    ("worker", &["kernel", "rear-proto", "archive"]),
     (
         "containers",
         &[

@@ -13,6 +13,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
+use ::archive::LocalFile;
 use kernel::Digest;
 use sha2::{Digest as _, Sha256};
 use tar::{Builder, EntryType, Header};
@@ -121,10 +122,9 @@ pub fn write<P: AsRef<Path>, N: AsRef<Path>>(
     files: impl IntoIterator<Item = (P, N)>,
     to: impl Write,
 ) -> io::Result<()> {
-    let written = pack_with(files, to, Fidelity::Input, Layout::Aligned, |_, mut contents, hashing| {
-        hashing.size += io::copy(&mut contents, &mut hashing.to)?;
-        let problem = "the file became shorter while it was being sent: try again when no program is writing to it";
-        if contents.limit() == 0 { Ok(()) } else { Err(io::Error::other(problem)) }
+    let written = pack_with(files, to, Fidelity::Input, Layout::Aligned, |_, contents, hashing| {
+        hashing.size += ::archive::copy_contents(contents, &mut hashing.to)?;
+        Ok(())
     });
     written.map(drop)
 }
@@ -143,56 +143,57 @@ pub(crate) fn pack_with<P: AsRef<Path>, N: AsRef<Path>, W: Write>(
     layout: Layout,
     mut write: impl FnMut(&Path, Take<File>, &mut Hashing<BufWriter<W>>) -> io::Result<()>,
 ) -> io::Result<Packed> {
-    let mut builder = Builder::new(Hashing::new(BufWriter::with_capacity(256 << 10, to)));
+    let mut output = Hashing::new(BufWriter::with_capacity(256 << 10, to));
     let mut append = |path: &Path, name: &Path| {
-        let metadata = fs::symlink_metadata(path)?;
-        let (mut header, size) = (header_of(&metadata, fidelity), metadata.len());
-        if metadata.is_symlink() {
-            header.set_entry_type(EntryType::Symlink);
-            builder.append_link(&mut header, name, fs::read_link(path)?)
-        } else if metadata.is_dir() {
-            header.set_entry_type(EntryType::Directory);
-            builder.append_data(&mut header, name, io::empty())
-        } else if metadata.is_file() {
-            header.set_size(size);
-            if layout == Layout::Aligned && size >= LARGE_FILE {
-                align(&mut builder, name)?;
-            }
-            builder.append_data(&mut header, name, io::empty())?;
-            write(path, File::open(path)?.take(size), builder.get_mut())?;
-            io::copy(&mut io::repeat(0).take(size.next_multiple_of(BLOCK) - size), builder.get_mut()).map(drop)
-        } else {
-            Ok(())
+        let mut file = LocalFile::open(path)?;
+        let Some(header) = header_of(&file.metadata, fidelity) else { return Ok(()) };
+        file.header = header;
+        if layout == Layout::Aligned && file.metadata.is_file() && file.metadata.len() >= LARGE_FILE {
+            align(&mut output, name)?;
         }
+        file.write_with(name, &mut output, |contents, output| write(path, contents, output))
     };
     for (path, name) in files {
         let path = path.as_ref();
         let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
         append(path, name.as_ref()).map_err(named)?;
     }
-    builder.into_inner()?.finish()
+    ::archive::write_end(&mut output)?;
+    output.finish()
 }
 
 /// Pads an archive with a comment, which all readers ignore, so that the contents of the next file start at a disk block.
-fn align<W: Write>(builder: &mut Builder<Hashing<W>>, name: &Path) -> io::Result<()> {
+fn align<W: Write>(output: &mut Hashing<W>, name: &Path) -> io::Result<()> {
     let mut headers = Builder::new(Vec::new());
     headers.append_data(&mut file_header(0), name, io::empty())?;
-    let start = builder.get_ref().size() + headers.get_ref().len() as u64;
+    let start = output.size() + headers.get_ref().len() as u64;
     if start.is_multiple_of(DISK_BLOCK) {
         return Ok(());
     }
     // Even an empty comment takes one block for its header, and one for its keyword.
     let start = start + 2 * BLOCK;
     let text = Vec::from_iter((start..start.next_multiple_of(DISK_BLOCK)).map(|_| b' '));
-    builder.append_pax_extensions([("comment", text.as_slice())])
+    let mut comment = Builder::new(Vec::new());
+    comment.append_pax_extensions([("comment", text.as_slice())])?;
+    output.write_all(comment.get_ref())
 }
 
-fn header_of(metadata: &Metadata, fidelity: Fidelity) -> Header {
+/// Returns `None` for a socket, a pipe or a device.
+fn header_of(metadata: &Metadata, fidelity: Fidelity) -> Option<Header> {
     let mut header = file_header(0);
+    if metadata.is_symlink() {
+        header.set_entry_type(EntryType::Symlink);
+    } else if metadata.is_dir() {
+        header.set_entry_type(EntryType::Directory);
+    } else if metadata.is_file() {
+        header.set_size(metadata.len());
+    } else {
+        return None;
+    }
     let is_exact = fidelity == Fidelity::Exact || metadata.is_file();
     header.set_mode((metadata.mode() & 0o777) | if is_exact { 0 } else { 0o700 });
     header.set_mtime(if is_exact { metadata.mtime().try_into().unwrap_or(0) } else { 0 });
-    header
+    Some(header)
 }
 
 fn file_header(size: u64) -> Header {

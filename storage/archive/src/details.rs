@@ -1,8 +1,11 @@
 //! What only an exact copy of an entry needs, such as its owner.
 
-use std::io::{self, Read};
+use std::io::{self, BufRead, Read};
 
 use tar::EntryType;
+
+/// The type that `tar --listed-incremental` gives to folders. Their content is a list of their files.
+pub(crate) const LISTED_FOLDER: u8 = b'D';
 
 #[derive(Debug, Default)]
 pub struct Details {
@@ -17,12 +20,15 @@ pub struct Details {
     /// Whether some attributes can't be read. `tar` fails on values that contain a line break.
     pub is_partial: bool,
     pub special: Option<Special>,
+    /// Whether it is a folder of an incremental archive that leaves out some of its files.
+    pub lacks_files: bool,
 }
 
 /// An entry whose content can't be read as a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Special {
     DeviceOrPipe,
+    /// A sparse file, unless [`read_exactly`](crate::read_exactly) knows its format.
     Sparse,
     /// A global header, as `git archive` writes.
     Comment,
@@ -41,6 +47,7 @@ impl Details {
                 EntryType::Char | EntryType::Block | EntryType::Fifo => Some(Special::DeviceOrPipe),
                 EntryType::GNUSparse => Some(Special::Sparse),
                 EntryType::XGlobalHeader => Some(Special::Comment),
+                other if other.as_byte() == LISTED_FOLDER => None,
                 _ => Some(Special::Unknown),
             },
             ..Self::default()
@@ -58,12 +65,27 @@ impl Details {
                 details.extended.push((name.to_vec(), record.value_bytes().to_vec()));
             } else if key.starts_with(b"GNU.sparse.") {
                 details.special = Some(Special::Sparse);
+            } else if key == b"GNU.dumpdir" {
+                details.lacks_files = lacks_files(record.value_bytes())?;
             } else if key == b"mtime" {
                 details.modified = record.value().ok().and_then(time);
             }
         }
         Ok(details)
     }
+}
+
+/// Reads the list of a [`LISTED_FOLDER`]. Each name ends with a zero byte, and starts with `N` if the archive doesn't have that file.
+pub(crate) fn lacks_files(list: impl BufRead) -> io::Result<bool> {
+    let mut previous = 0;
+    for byte in list.bytes() {
+        let byte = byte?;
+        if previous == 0 && byte == b'N' {
+            return Ok(true);
+        }
+        previous = byte;
+    }
+    Ok(false)
 }
 
 fn time(text: &str) -> Option<(i64, u32)> {

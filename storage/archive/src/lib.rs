@@ -1,15 +1,21 @@
 //! Reads tar archives from untrusted sources, in a single pass and with bounded memory. Callers decide what to write, and where.
+//! Also packs local files.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `reader.rs` | checked entries, and the limit on their headers |
 //! | `details.rs` | owners, exact times and extended attributes |
+//! | `sparse.rs` | where a sparse file has its data |
+//! | `writer.rs` | packs files that other programs may be changing |
 //! | `paths.rs` | which names and links stay inside a folder |
 
 mod details;
 mod paths;
 mod reader;
+mod sparse;
+mod writer;
 
 pub use details::{Details, Special};
 pub use paths::{inside, link_target};
-pub use reader::{Entry, Kind, MAX_HEADERS, Unreadable, read};
+pub use reader::{Entry, Kind, MAX_HEADERS, Unreadable, read, read_exactly};
+pub use writer::{LocalFile, copy_contents, write_end};

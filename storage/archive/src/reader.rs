@@ -2,13 +2,18 @@
 
 use std::{
     cell::Cell,
-    io::{self, Read},
+    io::{self, BufReader, Read},
+    ops::Range,
     path::PathBuf,
 };
 
 use tar::EntryType;
 
-use crate::{details::Details, paths::inside};
+use crate::{
+    details::{Details, LISTED_FOLDER, lacks_files},
+    paths::inside,
+    sparse::SparseFile,
+};
 
 /// The most bytes between the contents of two entries, which `tar` keeps in memory. Two paths and the largest extended attribute fit.
 pub const MAX_HEADERS: u64 = 128 << 10;
@@ -24,6 +29,8 @@ pub struct Entry<'a> {
     pub details: Details,
     /// The length of the content, which only files have.
     pub size: u64,
+    /// The parts of the file that `content` has, in order. Only [`read_exactly`] leaves gaps between them, which are holes.
+    pub extents: Vec<Range<u64>>,
     /// Fails instead of ending early.
     pub content: &'a mut dyn Read,
 }
@@ -66,20 +73,67 @@ pub fn read<E: From<Unreadable>>(
     mut input: impl Read,
     mut take: impl FnMut(Entry<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
+    read_entries(&mut input, false, &mut take)
+}
+
+/// Like [`read`], but also reads sparse files and the folders of incremental archives. A small archive may then describe huge files.
+///
+/// # Errors
+/// The first error of `take`, or the reason why the archive can't be read.
+pub fn read_exactly<E: From<Unreadable>>(
+    mut input: impl Read,
+    mut take: impl FnMut(Entry<'_>) -> Result<(), E>,
+) -> Result<(), E> {
+    read_entries(&mut input, true, &mut take)
+}
+
+fn read_entries<E: From<Unreadable>>(
+    input: &mut dyn Read,
+    is_exact: bool,
+    take: &mut dyn FnMut(Entry<'_>) -> Result<(), E>,
+) -> Result<(), E> {
     let header_bytes = Cell::new(Some(MAX_HEADERS));
-    let mut archive = tar::Archive::new(Limited { input: &mut input, header_bytes: &header_bytes });
+    let mut archive = tar::Archive::new(Limited { input, header_bytes: &header_bytes });
     for entry in archive.entries().map_err(cause)? {
         let mut entry = entry.map_err(cause)?;
-        let details = Details::read(&mut entry).map_err(cause)?;
-        let (path, kind) = classify(&entry).map_err(cause)?;
+        let mut details = Details::read(&mut entry).map_err(cause)?;
+        let (mut path, mut kind) = classify(&entry).map_err(cause)?;
         let mode = entry.header().mode().ok().map(|mode| mode & 0o777);
         let modified = entry.header().mtime().ok().map(u64::cast_signed);
+        let entry_type = entry.header().entry_type();
         // A sparse entry can claim exabytes of holes. So only regular files are read, and all other bytes count as headers.
-        let stored = if entry.header().entry_type().is_file() { entry.size() } else { 0 };
-        let size = if kind == Kind::File { stored } else { 0 };
-        let mut rest = entry.take(stored);
+        let mut stored = if entry_type.is_file() { entry.size() } else { 0 };
+        let mut sparse = None;
         header_bytes.set(None);
-        take(Entry { path, kind, mode, modified, details, size, content: &mut (&mut rest).take(size) })?;
+        if is_exact && kind != Kind::Outside {
+            if entry_type.as_byte() == LISTED_FOLDER {
+                kind = Kind::Folder;
+                details.lacks_files = lacks_files(BufReader::new(&mut entry)).map_err(cause)?;
+            } else if entry_type.is_gnu_sparse() {
+                // `tar` fills the holes of this format with zeros.
+                kind = Kind::File;
+                details.special = None;
+                stored = entry.size();
+            } else if kind == Kind::File {
+                sparse = SparseFile::read(&mut entry).map_err(cause)?;
+            }
+        }
+        let mut size = if kind == Kind::File { stored } else { 0 };
+        let mut extents = Vec::from_iter((size > 0).then_some(0..size));
+        let mut rest = entry.take(stored);
+        let mut content = (&mut rest).take(size);
+        if let Some(sparse) = sparse {
+            details.special = None;
+            size = sparse.size;
+            extents = sparse.extents;
+            if let Some(name) = sparse.name {
+                match inside(&name) {
+                    Some(relative) => path = relative,
+                    None => (path, kind) = (name, Kind::Outside),
+                }
+            }
+        }
+        take(Entry { path, kind, mode, modified, details, size, extents, content: &mut content })?;
         io::copy(&mut rest, &mut io::sink()).map_err(cause)?;
         header_bytes.set(Some(MAX_HEADERS));
     }

@@ -1,13 +1,13 @@
 //! Packs a local file or folder for a container.
 
 use std::{
-    fs::{self, File},
-    io::{self, BufWriter, Read as _, Write},
+    fs,
+    io::{self, BufWriter, Write},
     path::{Path, PathBuf},
 };
 
 use anyhow::Context as _;
-use tar::{Builder, Header};
+use archive::LocalFile;
 use tokio::sync::mpsc;
 
 use crate::cli::stamps::{Links, Stamps};
@@ -15,13 +15,13 @@ use crate::cli::stamps::{Links, Stamps};
 /// Bytes that are sent at once.
 const PIECE: usize = 256 << 10;
 
-/// Sends the written bytes, until its channel is taken.
-struct Pieces(Option<mpsc::Sender<Vec<u8>>>);
+/// Sends the written bytes.
+struct Pieces(mpsc::Sender<Vec<u8>>);
 
 impl Write for Pieces {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let sent = self.0.as_ref().and_then(|channel| channel.blocking_send(bytes.to_vec()).ok());
-        sent.map(|()| bytes.len()).ok_or_else(|| io::ErrorKind::BrokenPipe.into())
+        self.0.blocking_send(bytes.to_vec()).or(Err(io::ErrorKind::BrokenPipe))?;
+        Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -61,24 +61,17 @@ pub(super) fn list(source: &Path, name: &Path, leave_out: impl Fn(&Path, &str)) 
 
 /// Sends the archive. Returns the files that have been changed or removed since they were listed.
 pub(super) fn pack(Listing { entries, stamps }: Listing, to: mpsc::Sender<Vec<u8>>) -> anyhow::Result<Vec<PathBuf>> {
-    let mut archive = Builder::new(BufWriter::with_capacity(PIECE, Pieces(Some(to))));
-    archive.follow_symlinks(false);
+    let mut output = BufWriter::with_capacity(PIECE, Pieces(to));
     for (path, name) in entries {
-        let mut append = || {
-            if fs::symlink_metadata(&path)?.is_file() {
-                append_file(&mut archive, &path, &name)
-            } else {
-                archive.append_path_with_name(&path, &name)
-            }
+        let written = match LocalFile::open(&path) {
+            Ok(file) => file.write(&name, &mut output),
+            Err(error) => unless_removed(Err(error)),
         };
-        if let Err(error) = unless_removed(append()) {
-            // Without the mark at its end, the provider discards the archive.
-            archive.get_mut().get_mut().0 = None;
-            return Err(error).with_context(|| format!("cannot read {}", path.display()));
-        }
+        // Without the marker at its end, the provider discards the archive.
+        written.with_context(|| format!("cannot read {}", path.display()))?;
     }
     let changed = stamps.changed();
-    archive.into_inner()?.flush()?;
+    archive::write_end(&mut output)?;
     Ok(changed)
 }
 
@@ -87,34 +80,10 @@ fn unless_removed(result: io::Result<()>) -> io::Result<()> {
     result.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
-/// Writes exactly as many bytes as the header announces. Any other number would shift all later entries.
-fn append_file(archive: &mut Builder<impl Write>, path: &Path, name: &Path) -> io::Result<()> {
-    let mut file = &File::open(path)?;
-    let (metadata, mut header) = (file.metadata()?, Header::new_gnu());
-    header.set_metadata(&metadata);
-    let mut contents = file.take(metadata.len());
-    // From here on, an error leaves a partial entry, so it must never pass for a removed file.
-    archive.append_data(&mut header, name, &mut contents).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => io::Error::other(error),
-        _ => error,
-    })?;
-    let (is_short, is_long) = (contents.limit() > 0, file.read(&mut [0]).is_ok_and(|bytes| bytes > 0));
-    let is_resized = || file.metadata().is_ok_and(|now| now.len() != metadata.len());
-    if (is_short || is_long) && !is_resized() {
-        Err(io::Error::other(
-            "the file's contents don't match its size, as is usual in /proc and /sys: save them in a regular file first",
-        ))
-    } else if is_short {
-        Err(io::Error::other(
-            "the file became shorter while it was being sent: try again when no program is writing to it",
-        ))
-    } else {
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs::File;
+
     use super::*;
 
     /// More than the packer can read ahead.

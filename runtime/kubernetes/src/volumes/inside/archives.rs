@@ -1,13 +1,13 @@
 //! Stands in for `tar` in a customer's container, with the rights of that container's user.
 
+use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
 use std::io::{self, BufReader, BufWriter, Read, Seek as _, Write};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use archive::{Kind, Unreadable};
-use tar::{Builder, EntryType, Header};
+use archive::{Kind, LocalFile, Unreadable};
 use tempfile::{NamedTempFile, PersistError};
 
 /// Bytes that are read and written at once.
@@ -17,36 +17,31 @@ const STAGED: &str = ".tombolo-";
 
 /// Writes an archive with the entry `name` of a folder, and everything below it.
 pub(crate) fn pack(folder: &Path, name: &Path, to: impl Write) -> io::Result<()> {
-    let mut archive = Builder::new(BufWriter::with_capacity(BUFFER, to));
+    let mut output = BufWriter::with_capacity(BUFFER, to);
     let mut rest = vec![name.to_owned()];
     while let Some(next) = rest.pop() {
-        let mut append = || {
-            let path = folder.join(&next);
-            let (found, mut header) = (fs::symlink_metadata(&path)?, Header::new_gnu());
-            header.set_metadata(&found);
-            if found.is_symlink() {
-                archive.append_link(&mut header, &next, fs::read_link(path)?)
-            } else if found.is_file() {
-                // The file may grow or shrink meanwhile.
-                archive.append_data(&mut header, &next, File::open(path)?.chain(io::repeat(0)).take(found.len()))
-            } else if found.is_dir() {
-                for entry in fs::read_dir(path)? {
-                    rest.push(next.join(entry?.file_name()));
-                }
-                archive.append_data(&mut header, &next, io::empty())
-            } else if header.entry_type() == EntryType::new(b' ') {
-                // Archives have no type for sockets.
-                Ok(())
-            } else {
-                archive.append_data(&mut header, &next, io::empty())
-            }
+        let (file, children) = match open(&folder.join(&next)) {
+            Ok(opened) => opened,
+            // Temporary files come and go.
+            Err(error) if error.kind() == io::ErrorKind::NotFound && next != name => continue,
+            Err(error) => return Err(at(&next, &error)),
         };
-        match append() {
-            Err(error) if error.kind() == io::ErrorKind::NotFound && next != name => {}
-            result => result.map_err(|error| at(&next, &error))?,
+        file.write(&next, &mut output).map_err(|error| at(&next, &error))?;
+        rest.extend(children.iter().map(|child| next.join(child)));
+    }
+    archive::write_end(&mut output)
+}
+
+/// Opens a path, and lists the names in it if it is a folder.
+fn open(path: &Path) -> io::Result<(LocalFile, Vec<OsString>)> {
+    let file = LocalFile::open(path)?;
+    let mut children = Vec::new();
+    if file.metadata.is_dir() {
+        for entry in fs::read_dir(path)? {
+            children.push(entry?.file_name());
         }
     }
-    archive.into_inner()?.flush()
+    Ok((file, children))
 }
 
 /// Unpacks an archive that the node has checked.
@@ -129,6 +124,29 @@ mod tests {
         fs::write(&file, "old").unwrap();
         assert!(unpack(&archive[..4096], folder.path()).is_err());
         assert_eq!((fs::read(file).unwrap(), fs::read_dir(&folder).unwrap().count()), (b"old".to_vec(), 1));
+    }
+
+    /// Empties a file when the first bytes of its archive are written.
+    struct Truncating<'a>(&'a Path);
+
+    impl Write for Truncating<'_> {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            File::create(self.0)?;
+            Ok(bytes.len())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn shrinking_file_fails_the_copy() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("db");
+        fs::write(&file, vec![1; 4 * BUFFER]).unwrap();
+        let error = pack(folder.path(), "db".as_ref(), Truncating(&file)).unwrap_err();
+        assert!(error.to_string().contains("became shorter"), "{error}");
     }
 
     #[test]
