@@ -5,6 +5,7 @@
 //! gets its final name last: a directory without `node.key` holds no complete copy.
 
 use std::{
+    collections::BTreeMap,
     fs::{self, File, OpenOptions, Permissions},
     io,
     os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
@@ -17,7 +18,7 @@ use daemon_files::{
     data_dir::{DataDir, exists},
     inventory::ENTRIES,
 };
-use kernel::NodeId;
+use kernel::{NodeId, Span};
 use ledger::{LEDGER, Report, store::TABLES, verify};
 use serde::Serialize;
 
@@ -66,6 +67,10 @@ pub struct CopyReport {
     /// Archives that the ledger names, but that are not in its data directory, and so not in the copy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub absent_archives: Vec<ArchiveFile>,
+    /// The interval of each application's volume backups. The copy has these schedules, but not the backups.
+    pub schedules: BTreeMap<String, Span>,
+    /// The names of the API tokens that are valid in the copy, except for logins of browsers.
+    pub tokens: Vec<String>,
 }
 
 /// Copies a node into another directory. The node's daemon may be running.
@@ -184,6 +189,8 @@ impl CopyReport {
             left_out: Extras::default(),
             bytes: 0,
             absent_archives: Vec::new(),
+            schedules: BTreeMap::new(),
+            tokens: Vec::new(),
         }
     }
 
@@ -197,6 +204,9 @@ impl CopyReport {
                 self.file(&from, &to)?;
             }
         }
+        self.schedules = daemon_volumes::copy_schedules(&from.volume_backups(), &to.volume_backups())
+            .context("cannot copy the schedules of volume backups")?;
+        self.tokens = daemon_api::Tokens::valid_names(&to.api_tokens(), daemon_host::clock::wall());
         Ok(())
     }
 

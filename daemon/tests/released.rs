@@ -117,7 +117,7 @@ async fn a_volume_backup_keeps_its_files_and_its_schedule() {
     let expected = json!([{ "application": "shop", "every": "1d", "keep": 3, "backups": [{ "number": 1 }] }]);
     assert!(holds(&listed, &expected), "{listed:#}");
     let mut archive = Vec::new();
-    let write_archive = backups.archive("shop", 1, "data").unwrap();
+    let write_archive = backups.archive("shop", 1, "data", daemon_volumes::Holes::Zeros).unwrap();
     write_archive(&mut archive).unwrap();
     assert_eq!(file_in(&archive, "stock"), "apples\n");
     node.end().await.unwrap();

@@ -33,6 +33,8 @@ pub struct VolumeView {
     /// Its name for users, which is unique within the intent.
     pub name: String,
     pub place: PlaceId,
+    /// Tells it apart from an earlier volume with the same key and place, which was lost or deleted.
+    pub created: Time,
     /// The provider's name for it.
     pub key: String,
     /// The provider's name for its replica.

@@ -4,7 +4,7 @@ import random
 import tarfile
 
 import pytest
-from lab.commands import eventually, run
+from lab.commands import Failed, eventually, run
 from lab.nodes import WAIT
 
 NOTES = """
@@ -195,21 +195,27 @@ def test_an_export_of_a_running_database_can_be_imported(mira):
     assert sql(mira, "SELECT count(*) FROM orders") == "1000"
 
 
-def import_file(mira, mebibytes):
+def import_file(mira, mebibytes, *options):
     """Replaces the files of a stopped service's volume with one of this size, and checks what the service then sees."""
     mira.write("files/new", "")
     (mira.folder / "files/new").write_bytes(random.Random(1).randbytes(mebibytes << 20))
-    mira("volume", "import", "app/data", "files", "--replace")
+    mira("volume", "import", "app/data", "files", "--replace", *options)
     eventually(lambda: mira.json("volume", "list")[0]["usedBytes"] >> 20 == mebibytes)
     mira("start", "app", *WAIT)
     assert mira.sh("main", "cd /data; md5sum *") == run("md5sum", "new", cwd=mira.folder / "files")
 
 
-def test_an_import_replaces_the_files_of_a_volume_that_is_more_than_half_full(mira):
+def test_an_import_replaces_the_files_of_a_volume_that_is_more_than_half_full(mira, lender):
     mira.submit(NOTES)
     mira.sh("main", "dd if=/dev/urandom of=/data/old bs=1M count=36")
     mira("stop", "app")
-    import_file(mira, 35)
+    if lender.name != "kubernetes":
+        import_file(mira, 35)
+        return
+    # A claim has no room beyond its size.
+    with pytest.raises(Failed, match="unchanged. Add --in-place"):
+        import_file(mira, 35)
+    import_file(mira, 35, "--in-place")
 
 
 def test_a_stopped_volume_can_be_resized_for_an_import(mira):

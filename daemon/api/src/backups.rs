@@ -11,7 +11,7 @@ use daemon_http::{
     body::{Json, Path, UrlQuery},
     problem::Problem,
 };
-use daemon_volumes::Backups;
+use daemon_volumes::{Backups, Holes};
 use futures::stream;
 use kernel::IntentId;
 use orchestrator::{intent::split_name, messages::Control};
@@ -88,14 +88,18 @@ pub(crate) async fn submit(
 pub(crate) struct ArchiveQuery {
     /// The volume's name, without that of its application.
     volume: String,
+    /// Whether to leave out the holes of sparse files, as `tar --sparse --format=posix` does. By default, they become zeros.
+    #[serde(default)]
+    sparse: bool,
 }
 
 pub(crate) async fn archive(
     state: State,
     Path((name, number)): Path<(String, u64)>,
-    UrlQuery(ArchiveQuery { volume }): UrlQuery<ArchiveQuery>,
+    UrlQuery(ArchiveQuery { volume, sparse }): UrlQuery<ArchiveQuery>,
 ) -> Result<Body, Problem> {
-    let write = backups(&state)?.archive(&state.full_name(&name), number, &volume)?;
+    let holes = if sparse { Holes::LeftOut } else { Holes::Zeros };
+    let write = backups(&state)?.archive(&state.full_name(&name), number, &volume, holes)?;
     let (sender, mut pieces) = mpsc::channel(1);
     tokio::task::spawn_blocking(move || {
         if let Err(error) = write(BufWriter::with_capacity(PIECE, Pieces(sender.clone()))) {

@@ -88,6 +88,13 @@ impl Tokens {
         Ok(Self { admin, file, clock, stored: RwLock::new(stored), codes: Mutex::default() })
     }
 
+    /// Returns the names of the tokens in a file that haven't expired, except for browser logins.
+    pub fn valid_names(file: &FilePath, now: Time) -> Vec<String> {
+        let mut stored: Vec<StoredToken> = durable::SmallFile::new(file).json_or_default();
+        stored.retain(|token| token.code.is_none() && token.expires > now);
+        stored.into_iter().map(|token| token.name).collect()
+    }
+
     /// Returns the rights of a token; `None` for one that is unknown or has expired.
     pub(super) fn caller(&self, sent: &str) -> Option<Caller> {
         let (hash, now) = (Digest::of(sent.as_bytes()), (self.clock)());

@@ -107,7 +107,7 @@ pub struct ApplicationBackups {
     pub application: String,
     /// The time between scheduled backups; `null` if there is no schedule.
     pub every: Option<Span>,
-    /// How many backups are kept.
+    /// How many scheduled backups are kept, and how many of those made by hand.
     pub keep: u16,
     /// The complete backups, oldest first.
     pub backups: Vec<Backup>,
@@ -128,6 +128,9 @@ pub struct Backup {
     pub volumes: Vec<String>,
     /// The size of its files, before compression and deduplication.
     pub bytes: u64,
+    /// Whether it belongs to the schedule, or was made by hand.
+    #[serde(default)]
+    pub scheduled: bool,
 }
 
 /// The progress of copying volumes. A running workload's volumes are copied in several passes, and these numbers only

@@ -5,8 +5,14 @@
 
 mod history;
 mod reading;
+pub(crate) mod schedules;
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use daemon_host::clock::{self, Stopwatch};
 use daemon_schema::{self as schema, ApplicationBackups, BackupBody};
@@ -21,7 +27,7 @@ use tokio::task::spawn_blocking;
 use volume_sync::{Progress, Store, Transfer, VolumeId, Volumes};
 
 use crate::access::{Providers, failed, progress, refusal};
-use history::{Backup, History};
+use history::{Backup, History, Trigger};
 
 /// The shortest schedule, since every backup pauses the application for a moment.
 const MIN_INTERVAL: Span = Span::secs(60);
@@ -53,8 +59,8 @@ enum Attempt {
 
 impl Backups {
     pub fn open(providers: Providers, folder: PathBuf, floor: u64) -> Arc<Self> {
-        let files = ["index.json", "index.copy"].map(|name| SmallFile::new(folder.join(name)));
-        let index = Mutex::new(files.iter().find_map(SmallFile::json_or_default::<Option<Index>>).unwrap_or_default());
+        let files = index_files(&folder);
+        let index = Mutex::new(read_index(&files));
         Arc::new(Self { providers, folder, floor, files: Mutex::new(files), index, attempts: Mutex::default() })
     }
 
@@ -71,6 +77,7 @@ impl Backups {
                 at: it.at,
                 volumes: it.volumes.keys().cloned().collect(),
                 bytes: it.bytes,
+                scheduled: history.trigger_of(it) == Trigger::Schedule,
             });
             let History { every, keep, .. } = *history;
             ApplicationBackups {
@@ -115,7 +122,7 @@ impl Backups {
                                 .lock()
                                 .retain(|name, it| *name != application || matches!(it, Attempt::Running(_)));
                         }
-                        _ if is_ready => self.spawn(application),
+                        _ if is_ready => self.spawn(application, Trigger::Schedule),
                         _ => {}
                     }
                 }
@@ -134,7 +141,9 @@ impl Backups {
             history.keep = settings.keep.map_or(history.keep, u16::from);
         })
         .await?;
-        self.spawn(application.to_owned());
+        // The backup that comes with a new schedule is its first one.
+        let trigger = if settings.every.is_some() { Trigger::Schedule } else { Trigger::User };
+        self.spawn(application.to_owned(), trigger);
         Ok(())
     }
 
@@ -150,7 +159,7 @@ impl Backups {
         self.prune(application, store).await
     }
 
-    fn spawn(self: &Arc<Self>, application: String) {
+    fn spawn(self: &Arc<Self>, application: String, trigger: Trigger) {
         let mut attempts = self.attempts.lock();
         if matches!(attempts.get(&application), Some(Attempt::Running(_))) {
             return;
@@ -159,11 +168,11 @@ impl Backups {
         attempts.insert(application.clone(), Attempt::Running(Arc::clone(&counters)));
         let this = Arc::clone(self);
         tokio::spawn(async move {
-            let mut result = this.back_up(&application, &counters).await;
+            let mut result = this.back_up(&application, trigger, &counters).await;
             for pause in QUICK_RETRY_PAUSES {
                 if result.as_ref().is_err_and(|refusal| refusal.code() == Code::Unavailable) {
                     tokio::time::sleep(pause).await;
-                    result = this.back_up(&application, &counters).await;
+                    result = this.back_up(&application, trigger, &counters).await;
                 }
             }
             match result {
@@ -176,13 +185,20 @@ impl Backups {
         });
     }
 
-    async fn back_up(self: &Arc<Self>, application: &str, progress: &Progress) -> Result<(), Refusal> {
+    async fn back_up(
+        self: &Arc<Self>,
+        application: &str,
+        trigger: Trigger,
+        progress: &Progress,
+    ) -> Result<(), Refusal> {
         let mut all = self.volumes_of(application).await?;
         all.sort_by_key(|volume| volume.place.0);
         let store = self.store(application)?;
         let mut backup = Backup {
             number: self.history(application)?.last_number + 1,
             at: clock::wall(),
+            trigger: Some(trigger),
+            created: all.iter().map(|volume| (volume.name.clone(), volume.created)).collect(),
             volumes: all.iter().map(|volume| (volume.name.clone(), volume.place.0)).collect(),
             origins: all.iter().map(|volume| (volume.name.clone(), volume.origin.clone())).collect(),
             bytes: 0,
@@ -272,6 +288,14 @@ impl Backups {
         });
         writing.await.map_err(failed)?.map_err(|error| failed(format!("cannot save the list of backups: {error}")))
     }
+}
+
+fn index_files(folder: &Path) -> [SmallFile; 2] {
+    ["index.json", "index.copy"].map(|name| SmallFile::new(folder.join(name)))
+}
+
+fn read_index(files: &[SmallFile; 2]) -> Index {
+    files.iter().find_map(SmallFile::json_or_default::<Option<Index>>).unwrap_or_default()
 }
 
 fn about(volume: &VolumeView, refusal: &Refusal) -> Refusal {

@@ -6,6 +6,7 @@
 //! | `backups.rs` | copies volumes to this node, on demand or on a schedule |
 //! | `backups/history.rs` | decides when a backup is due, and which ones to keep |
 //! | `backups/reading.rs` | writes a backup to an archive or a provider |
+//! | `backups/schedules.rs` | copies the schedules into a backup of the node, and back |
 //! | `moves.rs` | copies volumes to a new provider, from the old one or from a backup |
 //!
 //! Exports and imports run in the command line, to which the API relays a stream.
@@ -15,5 +16,6 @@ mod backups;
 mod moves;
 
 pub use access::{Access, Providers, id_in, progress};
-pub use backups::Backups;
+pub use backups::{Backups, schedules::copy_schedules};
 pub use moves::follow_moves;
+pub use volume_sync::Holes;

@@ -16,7 +16,7 @@ use ledger::{LEDGER, Ledger, store};
 use serde_json::json;
 
 use super::{Global, exit::AlreadyReported, paths, system, terminal};
-use crate::cells::count;
+use crate::cells::{Cell as _, count};
 
 #[derive(Debug, Args)]
 pub(crate) struct AuditArgs {
@@ -103,6 +103,13 @@ pub(crate) fn restore(global: &Global, from: &Path, to_system: bool) -> anyhow::
             "volumes aren't backed up, so none were restored. Any volumes already on this machine are kept; `tombolo \
              status` lists those that the restored node doesn't recognise",
         )?;
+        if !copied.tokens.is_empty() {
+            terminal::print_line(&format!(
+                "tokens  {}\nthese tokens are valid, even if you have revoked them since the backup was made. Start the \
+                 node, and end those that you no longer want with `tombolo token revoke NAME`",
+                copied.tokens.cell()
+            ))?;
+        }
     }
     if to_system {
         return system::take_over();
@@ -120,7 +127,8 @@ fn print_copied(global: &Global, copied: &CopyReport) -> anyhow::Result<()> {
     if global.json() {
         return terminal::print_json(copied);
     }
-    let CopyReport { node, dir, last_batch, components, library, results, left_out, bytes, absent_archives } = copied;
+    let CopyReport { node, dir, last_batch, components, library, results, left_out, bytes, absent_archives, .. } =
+        copied;
     terminal::print_line(&format!("node    {node}"))?;
     let library = if *library > 0 { format!("{library} library files, ") } else { String::new() };
     let results = if *results > 0 { format!("the results of {}, ", count(*results, "job")) } else { String::new() };
@@ -134,6 +142,12 @@ fn print_copied(global: &Global, copied: &CopyReport) -> anyhow::Result<()> {
     }
     if left_out.results {
         terminal::print_line("skipped job results and checkpoints; pass --results to include them")?;
+    }
+    for (application, every) in &copied.schedules {
+        terminal::print_line(&format!(
+            "copied  the schedule that backs up the volumes of {} every {every}, but none of those backups",
+            application.cell()
+        ))?;
     }
     for archive in absent_archives {
         terminal::print_line(&format!(

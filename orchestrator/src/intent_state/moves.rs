@@ -118,11 +118,16 @@ impl IntentState {
         let Relocation { parts, stopped_before, .. } = *relocation;
         cx.cancel_timer(TimerKind::Move);
         cx.mark_changed();
+        let has_found_no_room = parts.iter().any(|part| part.target.is_none() && part.obstacle.is_some());
         parts.into_iter().for_each(|part| part.discard(cx, &mut self.set));
         if let Some(number) = backup {
             return self.placer.fail(cx, &mut self.set, format!("cannot restore backup {number}: {why}"));
         }
-        self.move_failure = Some(format!("its volumes could not be moved, so they stay where they were: {why}"));
+        let mut failure = format!("its volumes could not be moved, so they stay where they were: {why}");
+        if has_found_no_room && let Some(advice) = advice_on_old_copies(&self.set) {
+            failure = format!("{failure}. {advice}");
+        }
+        self.move_failure = Some(failure);
         let back = Revision { stopped: stopped_before, ..Revision::of(&self.set, UpdateKind::Adjustment) };
         if self.set.is_live()
             && back.changes(&self.set)
@@ -196,6 +201,23 @@ impl IntentState {
             "stopped until the last changes to its volumes have been copied"
         }))
     }
+}
+
+/// Names the copies that earlier moves have left behind, since they take room on the way back.
+fn advice_on_old_copies(set: &ReplicaSet) -> Option<String> {
+    let mut commands = Vec::new();
+    for volume in set.volume_views() {
+        if set.holding(volume.place).is_ok_and(|holding| !holding.is_latest) {
+            commands.push(format!("`tombolo volume delete {}/{}`", volume.application, volume.name));
+        }
+    }
+    if commands.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "An old copy of the data still counts towards the storage limit of its provider. To make room there, run {}",
+        commands.join(" or ")
+    ))
 }
 
 /// Returns the stop of the services that still use the volumes, if any do.

@@ -50,7 +50,7 @@ impl IntentState {
             let text = format!("another change to '{}' is in progress: try again in a few seconds", self.intent().name);
             return Err(Refusal::new(Code::Unavailable, text));
         }
-        self.set.update_inventory();
+        self.set.update_inventory(cx.now);
         Rollout::plan(&self.set, &proposal.revision)?.probe(cx, &mut proposal);
         self.proposal = Some(Box::new(proposal));
         Ok(())

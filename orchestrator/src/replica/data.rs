@@ -491,6 +491,9 @@ impl Placer {
             return Err(Refusal::new(Code::NotFound, text));
         }
         for index in cut_off {
+            if let Some(data) = set[index].data {
+                set.custody.inventory.mark_emptied(data.place, cx.now);
+            }
             let replica = &mut set.replicas[index];
             replica.losses = 0;
             replica.course.trouble = None;

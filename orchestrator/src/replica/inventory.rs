@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::Digest;
+use kernel::{Digest, Time};
 use manager_messages::DataPlace;
 use rear_proto::pod::MAX_VOLUMES;
 use serde::{Deserialize, Serialize};
@@ -41,6 +41,13 @@ pub(crate) struct Volume {
     /// Whether its provider has reported missing data, and hasn't listed it since.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_missing: bool,
+    /// When it last became empty, by being created or deleted. Zero in rows of version 0.4 and earlier.
+    #[serde(skip_serializing_if = "is_unknown")]
+    pub(crate) created: Time,
+}
+
+fn is_unknown(time: &Time) -> bool {
+    *time == Time::default()
 }
 
 impl Inventory {
@@ -57,6 +64,15 @@ impl Inventory {
         })
     }
 
+    /// Notes that all volumes in a place start empty again.
+    pub(super) fn mark_emptied(&mut self, place: DataPlace, now: Time) {
+        for (_, contents) in self.0.iter_mut().filter(|(at, _)| *at == place) {
+            for volume in contents.volumes.values_mut() {
+                volume.created = now;
+            }
+        }
+    }
+
     pub(crate) fn put(&mut self, place: DataPlace, contents: Contents) {
         self.0.retain(|(at, _)| *at != place);
         self.0.push((place, contents));
@@ -68,9 +84,14 @@ impl Contents {
         self.volumes.iter().filter(|(_, volume)| !volume.is_deleted)
     }
 
-    pub(super) fn declare(&mut self, component: &Component) {
+    /// Returns the volume with this key, which is added if it is new.
+    fn entry(&mut self, key: String, now: Time) -> &mut Volume {
+        self.volumes.entry(key).or_insert_with(|| Volume { created: now, ..Volume::default() })
+    }
+
+    pub(super) fn declare(&mut self, component: &Component, now: Time) {
         for (key, declared) in component.declared_volumes() {
-            let volume = self.volumes.entry(key).or_default();
+            let volume = self.entry(key, now);
             volume.name = component.volume_names.get(declared.name).cloned();
             // A cluster grows a volume before its next use, but never shrinks it.
             if volume.size.replace(declared.size).is_some_and(|old| old != declared.size) {
@@ -88,17 +109,17 @@ impl Contents {
     }
 
     /// Adds the volumes of single files in the provider's list, and returns whether any is new.
-    pub(super) fn add_files(&mut self, used: &BTreeMap<String, u64>) -> bool {
+    pub(super) fn add_files(&mut self, used: &BTreeMap<String, u64>, now: Time) -> bool {
         let known = self.existing().count();
         for key in used.keys().filter(|key| key.ends_with(".file")) {
             self.is_reported = true;
-            self.volumes.entry(key.clone()).or_default().is_deleted = false;
+            self.entry(key.clone(), now).is_deleted = false;
         }
         self.existing().count() > known
     }
 
     /// Takes the provider's list. Only declared volumes and a few missing ones outlast it, so a provider can't make the row grow.
-    pub(super) fn report(&mut self, mut used: BTreeMap<String, u64>) {
+    pub(super) fn report(&mut self, mut used: BTreeMap<String, u64>, now: Time) {
         for key in self.volumes.keys() {
             // Until a copied volume is mounted, its provider only knows its `VolumeId`.
             let id = format!("{:.12}", Digest::of(key.as_bytes()).to_string());
@@ -110,7 +131,7 @@ impl Contents {
         self.volumes.retain(|key, it| it.size.is_some() || it.is_missing && has_room || used.contains_key(key));
         self.volumes.values_mut().filter(|it| !it.is_missing).for_each(|volume| volume.used = None);
         for (key, bytes) in used {
-            let volume = self.volumes.entry(key).or_default();
+            let volume = self.entry(key, now);
             volume.used = Some(bytes);
             volume.is_deleted = false;
             volume.is_missing = false;

@@ -39,7 +39,7 @@ impl ReplicaSet {
     pub(crate) fn note_resumption(&mut self, cx: &mut Context<'_>) {
         self.events.add(cx.now, None, Change::Resumed);
         self.note_earlier_data(cx);
-        self.update_inventory();
+        self.update_inventory(cx.now);
     }
 }
 

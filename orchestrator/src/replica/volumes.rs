@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::RequestId;
+use kernel::{RequestId, Time};
 use rear_proto::{Code, Refusal, data::VolumeState, pod::Mount};
 
 use super::{
@@ -98,13 +98,13 @@ impl ReplicaSet {
     }
 
     /// Adds the volumes that the workloads declare to the inventory, and drops the places that are gone.
-    pub(crate) fn update_inventory(&mut self) {
+    pub(crate) fn update_inventory(&mut self, now: Time) {
         let mut inventory = Inventory::default();
         let mut unmounted = Vec::new();
         for holding in self.holdings() {
             let mut contents = holding.contents.clone();
             if let Some(component) = self.user_of(&holding) {
-                contents.declare(component);
+                contents.declare(component, now);
                 if component.replicas > 0 {
                     contents.constraints = Some(self.intent.place.clone());
                 }
@@ -131,7 +131,7 @@ impl ReplicaSet {
     pub(crate) fn note_use(&mut self, cx: &mut Context<'_>, place: PlaceId, used: BTreeMap<String, u64>) {
         let Ok(Holding { data: &data, contents: old, .. }) = self.holding(place) else { return };
         let mut new = old.clone();
-        new.report(used.clone());
+        new.report(used.clone(), cx.now);
         // New amounts alone are not worth a write.
         let [before, after] = [old, &new].map(|it| it.existing().map(|(key, volume)| (key, volume.is_missing)));
         cx.is_dirty |= before.ne(after) || !old.is_reported;
@@ -175,7 +175,10 @@ impl ReplicaSet {
         let may_return = self.is_live() && self.user_of(&holding).is_some();
         let Holding { data: &data, replica, .. } = holding;
         let mut contents = holding.contents.clone();
-        contents.volumes.get_mut(key).into_iter().for_each(|volume| volume.is_deleted = true);
+        if let Some(volume) = contents.volumes.get_mut(key) {
+            volume.is_deleted = true;
+            volume.created = cx.now;
+        }
         let is_empty = (contents.is_reported || data.is_gone) && contents.existing().next().is_none();
         self.custody.inventory.put(data.place, contents);
         cx.mark_changed();
@@ -218,6 +221,7 @@ impl ReplicaSet {
                     is_deleted: self.is_deleting(),
                     name: if holding.is_latest { name } else { format!("{name}.old") },
                     place: data.place.into(),
+                    created: volume.created,
                     key: key.clone(),
                     workload: holding.name.to_owned(),
                     component: holding.component.to_owned(),

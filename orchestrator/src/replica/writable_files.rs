@@ -23,7 +23,7 @@ impl ReplicaSet {
     /// Turns the files that a provider lists into volumes.
     pub(super) fn note_saved_files(&mut self, cx: &mut Context<'_>, place: DataPlace, used: &BTreeMap<String, u64>) {
         let mut contents = self.custody.inventory.at(place).clone();
-        if !contents.add_files(used) {
+        if !contents.add_files(used, cx.now) {
             return;
         }
         self.custody.inventory.put(place, contents);

@@ -305,6 +305,10 @@ impl PodTask {
                 the copy or delete the volume";
             return Err(Ended::Failure(Reason::new(Cause::NotStarted, text)));
         }
+        if !with_note(Note::Staged).is_empty() {
+            let discarding = Box::pin(engine.discard_staged(&spec.id, &workload.program, &self.serve_args));
+            discarding.await.map_err(|error| lost(error.into()))?;
+        }
         let deleted = with_note(Note::Deleted);
         if workload.planned().iter().any(|volume| workload.is_persistent(volume)) {
             let declared = workload.volume_names(|it| it.place == Storage::Kept);

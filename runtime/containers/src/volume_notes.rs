@@ -13,6 +13,8 @@ use super::engine::Engine;
 pub(super) enum Note {
     /// A copy into the volume has not been committed, so no container may mount it.
     Incomplete,
+    /// It may have the staging folder of an unfinished copy, which must go before a container mounts it.
+    Staged,
     /// Its owner has deleted it, so it may start empty.
     Deleted,
     /// Its key and its size in the last pod that has mounted it.
@@ -65,6 +67,7 @@ impl Engine {
     fn note_path(&self, id: &str, volume: &str, note: Note) -> PathBuf {
         self.notes_folder(id).join(volume).with_extension(match note {
             Note::Incomplete => "incomplete",
+            Note::Staged => "staged",
             Note::Deleted => "deleted",
             Note::Description => "json",
         })

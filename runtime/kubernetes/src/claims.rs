@@ -73,6 +73,9 @@ pub(super) struct StoredVolume {
     pub(super) bytes: u64,
     /// Whether a copy into it has not been committed, so that no container may mount it.
     pub(super) is_incomplete: bool,
+    /// Whether it may have the staging folder of an unfinished copy, which must go before a container mounts it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_staged: bool,
     /// Whether it is a single file that no container is known to have changed. Until then, it isn't data.
     pub(super) is_unwritten: bool,
 }

@@ -28,7 +28,7 @@ pub(crate) fn imports(bytes: &[u8]) {
     let store = Store::open(folder.path(), 0).unwrap();
     let Some(first) = store.read_tar("first", bytes, 0).ok().filter(|summary| summary.files > 0) else { return };
     let mut archive = Vec::new();
-    store.write_tar("first", VolumeId::ONLY, &mut archive).unwrap();
+    store.write_tar("first", VolumeId::ONLY, volume_sync::Holes::LeftOut, &mut archive).unwrap();
     assert_eq!(store.read_tar("second", archive.as_slice(), 0).unwrap().files, first.files);
 }
 

@@ -68,6 +68,10 @@ impl Mask {
         other.0 & !self.0 == 0
     }
 
+    pub(crate) const fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+
     /// Returns the positions of the blocks in their chunk, in bytes.
     pub(crate) fn offsets(self) -> impl Iterator<Item = usize> {
         (0..u32::BITS as usize).filter(move |number| self.0 >> number & 1 == 1).map(|number| number * BLOCK)

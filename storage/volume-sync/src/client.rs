@@ -16,6 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::{
     Error, Folders, Listing, VolumeId, frames,
+    piece::RelativePath,
     protocol::{Reply, Request, Response},
     server::Server,
 };
@@ -37,6 +38,8 @@ pub struct Volumes {
     pub(crate) sizes: Vec<(String, u64)>,
     /// Whether programs that nobody can pause may be writing here.
     is_live: bool,
+    /// Whether a copy to here keeps the old files until it is complete.
+    pub(crate) is_staged: bool,
 }
 
 impl Volumes {
@@ -80,8 +83,15 @@ impl Volumes {
     }
 
     fn new(calls: mpsc::Sender<Call>, backend: impl Send + Sync + 'static) -> Self {
-        let (below, sizes) = (PathBuf::new(), Vec::new());
-        Self { calls, _backend: Box::new(backend), below, owner: None, sizes, is_live: false }
+        Self {
+            calls,
+            _backend: Box::new(backend),
+            below: PathBuf::new(),
+            owner: None,
+            sizes: Vec::new(),
+            is_live: false,
+            is_staged: false,
+        }
     }
 
     /// Limits a provider or a folder to one relative path, with its contents and the folders above it.
@@ -102,6 +112,25 @@ impl Volumes {
         Self { sizes: sizes.into_iter().take(frames::MAX_ITEMS).collect(), ..self }
     }
 
+    /// Makes copies to a provider keep the old files until they are complete. Returns `false` if it runs a version that can't.
+    pub async fn keep_old_files(&mut self) -> Result<bool, Error> {
+        self.is_staged = matches!(self.call(Request::Declare(self.sizes.clone())).await?, Reply::CanStage);
+        Ok(self.is_staged)
+    }
+
+    /// Frees the space that an unfinished copy takes beside the old files of a volume.
+    pub async fn discard_new_files(&self, volume: VolumeId) -> Result<(), Error> {
+        self.call(Request::Discard(volume)).await.map(drop)
+    }
+
+    /// Returns the user and the group that a volume belongs to: the first in it that isn't root, judging by its first few files.
+    pub async fn owner_of(&self, volume: VolumeId) -> Result<(u32, u32), Error> {
+        self.call(Request::StartScan(volume, RelativePath::default())).await?;
+        let Reply::Pieces(pieces) = self.call(Request::Scan).await? else { return Err(Error::Protocol) };
+        let typical = pieces.iter().find(|piece| piece.attributes.user != 0).or(pieces.first());
+        Ok(typical.map_or((0, 0), |piece| (piece.attributes.user, piece.attributes.group)))
+    }
+
     pub async fn list(&self) -> Result<Listing, Error> {
         self.survey().await.map(|(listing, _)| listing)
     }
@@ -111,7 +140,9 @@ impl Volumes {
         match self.call(Request::List).await? {
             Reply::Listing(listing) => Ok((listing, !self.is_live)),
             Reply::Unpausable(listing) => Ok((listing, false)),
-            Reply::Done | Reply::Pieces(_) | Reply::Missing(_) | Reply::Blocks(_) => Err(Error::Protocol),
+            Reply::Done | Reply::Pieces(_) | Reply::Missing(_) | Reply::Blocks(_) | Reply::CanStage => {
+                Err(Error::Protocol)
+            }
         }
     }
 

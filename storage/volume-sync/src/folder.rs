@@ -7,6 +7,7 @@
 //! | `attributes.rs`, `contents.rs` | the owner, mode and time of a file; its data |
 //! | `cache.rs` | the digests of files that have not changed |
 //! | `renames.rs` | the files that only have a new name |
+//! | `staging.rs` | where new files wait until they replace the old ones |
 
 mod attributes;
 mod cache;
@@ -15,6 +16,7 @@ mod renames;
 mod root;
 mod sink;
 mod source;
+mod staging;
 mod walk;
 
 use std::{
@@ -25,6 +27,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
+pub use self::staging::STAGING_FOLDER;
 use self::{sink::FolderSink, source::FolderSource};
 use crate::{
     VolumeId, frames,

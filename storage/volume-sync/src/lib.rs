@@ -29,8 +29,8 @@ mod transfer;
 
 pub use client::Volumes;
 pub use error::Error;
-pub use folder::Folders;
+pub use folder::{Folders, STAGING_FOLDER};
 pub use outline::{Skipped, Summary};
 pub use protocol::{Listing, VolumeId, VolumeInfo};
-pub use store::Store;
+pub use store::{Holes, Store};
 pub use transfer::{Progress, Transfer};

@@ -64,8 +64,15 @@ pub enum Request {
     EndPass,
     /// Declares all prepared volumes complete.
     Commit,
-    /// Gives the keys of the volumes, each with the size to create it with, or 0. Only sent after [`Error::Undeclared`].
+    /// Gives the keys of the volumes, each with the size to create it with, or 0. If the provider hasn't asked for them with
+    /// [`Error::Undeclared`], it responds with [`Reply::CanStage`], unless it runs version 0.4.
     Declare(#[serde(deserialize_with = "bounded")] Vec<(String, u64)>),
+    /// Like `Prepare`, but for complete volumes, which keep their old files until the commit.
+    Stage(#[serde(deserialize_with = "bounded")] Vec<(VolumeId, u64)>),
+    /// From a driver to its helper, after `Commit`: replaces the old files with the staged ones.
+    Swap,
+    /// Removes the staged files of a volume, or its old files after a swap.
+    Discard(VolumeId),
 }
 
 pub type Response = Result<Reply, Error>;
@@ -80,6 +87,8 @@ pub enum Reply {
     Blocks(#[serde(deserialize_with = "bounded")] Vec<Option<Blocks>>),
     /// The listing of a workload that is running, and that its provider can't pause.
     Unpausable(Listing),
+    /// The provider knows [`Request::Stage`] and [`Request::Discard`].
+    CanStage,
 }
 
 impl VolumeId {
@@ -134,12 +143,33 @@ impl Listing {
             Ok(())
         }
     }
+
+    /// Checks that volumes of these sizes fit beside the listed ones, and can then take their place.
+    pub fn check_room_to_stage(&self, incoming: &[(VolumeId, u64)], limit: u64, spare: u64) -> Result<(), Error> {
+        let mut needed: u64 = 0;
+        for (id, bytes) in incoming {
+            self.readable(*id)?;
+            needed = needed.saturating_add(*bytes);
+        }
+        self.check_room(incoming, limit, u64::MAX)?;
+        if spare <= needed { Err(Error::DiskFull) } else { Ok(()) }
+    }
 }
 
 impl Request {
     /// Returns how long its response may take. Some requests visit every file, or wait for the disk.
     pub const fn timeout(&self) -> Duration {
-        let is_slow = matches!(self, Self::List | Self::Delete(_) | Self::Prepare(_) | Self::EndPass);
+        let is_slow = matches!(
+            self,
+            Self::List
+                | Self::Delete(_)
+                | Self::Prepare(_)
+                | Self::EndPass
+                | Self::Commit
+                | Self::Stage(_)
+                | Self::Swap
+                | Self::Discard(_)
+        );
         Duration::from_mins(if is_slow { 15 } else { 2 })
     }
 }

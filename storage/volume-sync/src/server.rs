@@ -23,6 +23,20 @@ pub(crate) trait Sink: Send {
     fn write(&mut self, piece: &Piece, span: &Span, blocks: Blocks) -> Result<(), Error>;
     fn end_pass(&mut self) -> Result<(), Error>;
     fn commit(&mut self) -> Result<(), Error>;
+
+    // Only a folder needs the remaining methods, because a store never overwrites a snapshot before the commit.
+
+    fn stage(&mut self, _volumes: Vec<(VolumeId, u64)>) -> Result<(), Error> {
+        Err(Error::Protocol)
+    }
+
+    fn swap(&mut self) -> Result<(), Error> {
+        Err(Error::Protocol)
+    }
+
+    fn discard(&mut self, _volume: VolumeId) -> Result<(), Error> {
+        Err(Error::Protocol)
+    }
 }
 
 pub(crate) struct Server {
@@ -71,6 +85,9 @@ impl Server {
             }
             Request::EndPass => sink?.end_pass()?,
             Request::Commit => sink?.commit()?,
+            Request::Stage(volumes) => sink?.stage(volumes)?,
+            Request::Swap => sink?.swap()?,
+            Request::Discard(volume) => sink?.discard(volume)?,
         }
         Ok(Reply::Done)
     }

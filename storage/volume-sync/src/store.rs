@@ -5,8 +5,10 @@
 //! | `chunks.rs`, `snapshot.rs` | the two kinds of files in a store |
 //! | `source.rs`, `sink.rs` | reads a snapshot; writes one |
 //! | `import.rs`, `export.rs` | turns a tar archive into a snapshot; the reverse |
+//! | `compression.rs` | recognises an archive's format, and decompresses it |
 
 mod chunks;
+mod compression;
 mod export;
 mod import;
 mod sink;
@@ -22,6 +24,7 @@ use std::{
     sync::Arc,
 };
 
+pub use self::export::Holes;
 use self::{chunks::Chunks, sink::StoreSink, snapshot::Snapshot, source::StoreSource};
 use crate::{Error, Summary, VolumeId, Volumes, server::Server};
 
@@ -91,15 +94,15 @@ impl Store {
         self.chunks.sweep(&needed)
     }
 
-    /// Stores a tar archive, which may be compressed with gzip, as a snapshot of [`VolumeId::ONLY`].
+    /// Stores a tar archive, which may be compressed with gzip or zstd, as a snapshot of [`VolumeId::ONLY`].
     /// The first `strip` parts of each path are removed.
     pub fn read_tar(&self, name: &str, mut input: impl Read, strip: usize) -> Result<Summary, Error> {
-        import::read(StoreSink::new(self.chunks.clone(), self.snapshots.join(name)), &mut input, strip)
+        import::read(self.chunks.clone(), self.snapshots.join(name), &mut input, strip)
     }
 
     /// Writes one volume of a snapshot as a tar archive. After a failure, the archive has no end marker.
-    pub fn write_tar(&self, name: &str, volume: VolumeId, mut output: impl Write) -> Result<(), Error> {
-        export::write(self.reader(name), volume, &mut output)
+    pub fn write_tar(&self, name: &str, volume: VolumeId, holes: Holes, mut output: impl Write) -> Result<(), Error> {
+        export::write(self.reader(name), volume, holes, &mut output)
     }
 
     fn reader(&self, name: &str) -> StoreSource {

@@ -1,9 +1,11 @@
 //! Copies between real folders and stores.
 
+mod archives;
 mod bad_input;
 mod copies;
 mod encoding;
 mod random;
+mod staging;
 
 use std::{
     collections::BTreeMap,

@@ -109,6 +109,9 @@ impl Transfer<'_> {
             sizes.push((*to, listing.readable(*from)?.bytes));
         }
         self.progress.total.store(sizes.iter().map(|(_, bytes)| *bytes).fold(0, u64::saturating_add), Relaxed);
+        if self.sink.is_staged {
+            return self.sink.call(Request::Stage(sizes)).await.map(drop);
+        }
         match self.sink.call(Request::Prepare(sizes.clone())).await {
             Err(Error::Undeclared) => {
                 self.sink.call(Request::Declare(self.sink.sizes.clone())).await?;

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, io::Write};
 
 use orchestrator::volumes::BackupContents;
 use rear_proto::Refusal;
-use volume_sync::{Error, Progress, Store, Transfer, VolumeId, Volumes};
+use volume_sync::{Error, Holes, Progress, Store, Transfer, VolumeId, Volumes};
 
 use super::{Backup, Backups, not_found};
 use crate::access::refusal;
@@ -26,12 +26,13 @@ impl Backups {
         application: &str,
         number: u64,
         volume: &str,
+        holes: Holes,
     ) -> Result<impl FnOnce(W) -> Result<(), Error> + use<W>, Refusal> {
         let (backup, store) = self.read(application, number)?;
         let missing = || not_found(format!("backup {number} of {application} has no volume '{volume}'"));
         let snapshot = backup.snapshot(*backup.volumes.get(volume).ok_or_else(missing)?);
         let id = VolumeId::of(volume);
-        Ok(move |output| store.write_tar(&snapshot, id, output))
+        Ok(move |output| store.write_tar(&snapshot, id, holes, output))
     }
 
     /// Copies the named volumes of a backup to their keys at a provider.

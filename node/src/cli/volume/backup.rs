@@ -13,7 +13,7 @@ use daemon::api::schema::{ApplicationBackups, Backup, BackupBody};
 use jiff::{Timestamp, tz::TimeZone};
 use kernel::Span;
 use serde_json::{Value, json};
-use volume_sync::Progress;
+use volume_sync::{Holes, Progress};
 
 use super::{meter, remote::Patience};
 use crate::{
@@ -39,7 +39,7 @@ pub(super) struct BackupArgs {
     /// Repeat the backup at this interval, such as 1d
     #[arg(long, value_name = "SPAN")]
     every: Option<Span>,
-    /// How many backups to keep; the default is the number that you last set, or 7
+    /// How many scheduled backups to keep, and how many of those made by hand; the default is the number that you last set, or 7
     #[arg(long, value_name = "NUMBER")]
     keep: Option<NonZeroU16>,
     /// Turn off scheduled backups instead of making a backup
@@ -81,19 +81,24 @@ pub(super) async fn back_up(global: &Global, args: &BackupArgs) -> anyhow::Resul
         };
         // A backup that is already running may lack the latest writes.
         let all: Vec<ApplicationBackups> = client.read("/v1/backups").await?;
-        let previous = match all.into_iter().find(|it| it.application == *name) {
-            Some(state) => finish(state).await?.backups.pop().map(|it| it.number),
-            None => None,
+        let earlier: Vec<_> = match all.into_iter().find(|state| state.application == *name) {
+            Some(state) => finish(state).await?.backups.iter().map(|backup| backup.number).collect(),
+            None => Vec::new(),
         };
-        let mut state = finish(response::read(&client.post(path(name)?, &body).await?)?).await?;
-        Ok((state.backups.pop().filter(|last| Some(last.number) > previous), state))
+        let state = finish(response::read(&client.post(path(name)?, &body).await?)?).await?;
+        Ok((earlier, state))
     };
-    let (backup, state) = PATIENCE.retry(global, &format!("backing up {name}"), attempt).await?;
+    let (earlier, state) = PATIENCE.retry(global, &format!("backing up {name}"), attempt).await?;
     schedule(&state).iter().for_each(|text| terminal::eprint_line(&format!("note: {text}")));
-    let Some(backup) = backup else {
+    let Some(backup) = state.backups.last().filter(|last| !earlier.contains(&last.number)) else {
         let reason = state.failure.as_deref().unwrap_or("it was interrupted");
         bail!("the backup of {name} has failed: {reason}");
     };
+    for number in earlier {
+        if !state.backups.iter().any(|kept| kept.number == number) {
+            terminal::eprint_line(&format!("note: deleted backup {number}, since --keep is {}", state.keep));
+        }
+    }
     let volumes = count(backup.volumes.len(), "volume");
     let text = format!("saved backup {} of {name} ({volumes}, {})", backup.number, size(backup.bytes));
     meter::report(global, &json!(backup), &text)
@@ -106,7 +111,7 @@ pub(super) async fn list(global: &Global) -> anyhow::Result<()> {
         if rows.is_empty() {
             terminal::print_line("there are no backups: make one with `tombolo volume backup APP`")?;
         } else {
-            let headings = ["APPLICATION", "BACKUP", "TIME", "SIZE", "VOLUMES"];
+            let headings = ["APPLICATION", "BACKUP", "TIME", "SIZE", "VOLUMES", "KIND"];
             terminal::table(&headings, &rows, &[Narrowing::Cut("VOLUMES", 12)], terminal::width())?;
         }
         for state in &all {
@@ -142,8 +147,18 @@ pub(super) async fn find(client: &Client, application: &str, number: u64) -> any
 }
 
 /// Returns a volume of a backup as a tar archive.
-pub(super) async fn archive(client: &Client, application: &str, number: u64, volume: &str) -> anyhow::Result<Archive> {
-    client.reader(path_of(application, number)?.with_query("volume", volume)?).await.map(Archive)
+pub(super) async fn archive(
+    client: &Client,
+    application: &str,
+    number: u64,
+    volume: &str,
+    holes: Holes,
+) -> anyhow::Result<Archive> {
+    let mut path = path_of(application, number)?.with_query("volume", volume)?;
+    if holes == Holes::LeftOut {
+        path = path.with_query("sparse", "true")?;
+    }
+    client.reader(path).await.map(Archive)
 }
 
 /// The daemon can only report a failure by cutting the archive off.
@@ -168,7 +183,8 @@ pub(crate) fn path_of(application: &str, number: u64) -> anyhow::Result<ApiPath>
 fn row(application: &str, backup: &Backup) -> Vec<String> {
     let time = Timestamp::from_millisecond(backup.at.0.cast_signed()).unwrap_or_default().to_zoned(TimeZone::system());
     let time = time.strftime("%Y-%m-%d %H:%M").to_string();
-    vec![application.cell(), backup.number.cell(), time, size(backup.bytes), backup.volumes.cell()]
+    let kind = if backup.scheduled { "scheduled" } else { "manual" };
+    vec![application.cell(), backup.number.cell(), time, size(backup.bytes), backup.volumes.cell(), kind.to_owned()]
 }
 
 fn schedule(ApplicationBackups { application, every, keep, .. }: &ApplicationBackups) -> Option<String> {

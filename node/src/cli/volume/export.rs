@@ -10,7 +10,7 @@ use clap::Args;
 use daemon::api::schema::Volume;
 use serde_json::json;
 use tempfile::TempDir;
-use volume_sync::{Error, Progress, Store, Transfer, VolumeId};
+use volume_sync::{Error, Holes, Progress, Store, Transfer, VolumeId};
 
 use super::{
     backup, meter,
@@ -44,7 +44,7 @@ pub(super) async fn export(global: &Global, args: ExportArgs) -> anyhow::Result<
     if let Some(number) = args.backup {
         let (application, volume) = select::split(&args.volume);
         let volume = volume.ok_or_else(|| WrongUsage("give the volume's full name, as APP/VOLUME".into()))?;
-        let mut archive = backup::archive(&client, application, number, volume).await?;
+        let mut archive = backup::archive(&client, application, number, volume, Holes::Zeros).await?;
         let content = move |to: &mut dyn Write| Ok(io::copy(&mut archive, to).map(drop)?);
         return save(global, &args.volume, &args.file, Output::open(&args.file)?, content).await;
     }
@@ -64,7 +64,10 @@ pub(super) async fn export(global: &Global, args: ExportArgs) -> anyhow::Result<
         let _ = std::fs::remove_dir_all(folder);
     }
     let store = store.with_context(|| format!("cannot export {}", volume.name))?;
-    save(global, &volume.name, &args.file, output, move |to| Ok(store.write_tar(SNAPSHOT, VolumeId::ONLY, to)?)).await
+    save(global, &volume.name, &args.file, output, move |to| {
+        Ok(store.write_tar(SNAPSHOT, VolumeId::ONLY, Holes::Zeros, to)?)
+    })
+    .await
 }
 
 /// Returns a file or folder of a volume as an archive, which can be read for as long as the temporary folder exists. After an
@@ -78,7 +81,7 @@ pub(crate) async fn part(
     let folder = staging::temporary()?;
     let store = download(global, patience, volume, inner, folder.path()).await?;
     let (reader, writer) = io::pipe()?;
-    tokio::task::spawn_blocking(move || store.write_tar(SNAPSHOT, VolumeId::ONLY, writer));
+    tokio::task::spawn_blocking(move || store.write_tar(SNAPSHOT, VolumeId::ONLY, Holes::Zeros, writer));
     Ok((reader, folder))
 }
 

@@ -11,7 +11,7 @@ use clap::Args;
 use daemon::api::schema::Volume;
 use serde_json::json;
 use tempfile::TempDir;
-use volume_sync::{Error, Progress, Store, Transfer, VolumeId, Volumes};
+use volume_sync::{Error, Holes, Progress, Store, Transfer, VolumeId, Volumes};
 
 use super::{
     backup, meter,
@@ -29,12 +29,15 @@ pub(super) struct ImportArgs {
     /// The volume, as APP/VOLUME
     #[arg(add = complete::volumes())]
     volume: String,
-    /// A tar archive (plain or gzip), a folder, or - for an archive on standard input
+    /// A tar archive (plain, gzip or zstd), a folder, or - for an archive on standard input
     #[arg(value_parser = paths())]
     source: PathBuf,
     /// Remove this many leading folders from the paths in the archive
     #[arg(long, value_name = "NUMBER", default_value_t = 0)]
     strip_components: usize,
+    /// Overwrite the old files directly, if the provider has no room for both them and the new ones; a failure then loses them
+    #[arg(long, requires = "replace")]
+    in_place: bool,
     #[command(flatten)]
     writer: Writer,
 }
@@ -63,7 +66,7 @@ struct Writer {
 }
 
 pub(super) async fn import(global: &Global, args: ImportArgs) -> anyhow::Result<()> {
-    let ImportArgs { volume, source, strip_components, writer } = args;
+    let ImportArgs { volume, source, strip_components, in_place, writer } = args;
     let all = select::all(&Client::find(global)?).await?;
     let volume = select::one(&all, &volume)?;
     let archive: Option<Box<dyn Read + Send>> = if source == *"-" {
@@ -80,8 +83,34 @@ pub(super) async fn import(global: &Global, args: ImportArgs) -> anyhow::Result<
         Some(archive) => Source::unpack(&volume, archive, strip_components).await?,
         None => Source::Folder(source),
     };
-    source.check_size(&volume).await?;
-    writer.write(global, &volume, &source).await?;
+    let is_empty = source.check_size(&volume).await? == 0;
+    if is_empty && let Source::Folder(path) = &source {
+        bail!(
+            "{} is empty, so {} is unchanged. If the folder is on another disk, check that it is mounted",
+            path.display(),
+            volume.name
+        );
+    }
+    let old = writer.inspect(global, &volume).await?;
+    ensure!(
+        !is_empty || !old.has_files,
+        "the archive has no files, so {name} is unchanged. To empty the volume, run `tombolo volume delete {name}`",
+        name = volume.name
+    );
+    let mut old_files = if old.has_files && !in_place { OldFiles::Kept } else { OldFiles::Overwritten };
+    if old_files == OldFiles::Kept && !old.can_be_kept {
+        terminal::eprint_line(
+            "warning: the provider runs an earlier version of Tombolo, so the old files are lost if this import fails",
+        );
+        old_files = OldFiles::Overwritten;
+    }
+    writer.write(global, &volume, &source, old_files).await?;
+    if writer.owner.is_none()
+        && let Some(before) = old.owner
+        && let Ok(after) = source.open().owner_of(VolumeId::ONLY).await
+    {
+        note_new_owner(before, after);
+    }
     note_next_step(&volume);
     Ok(())
 }
@@ -105,17 +134,19 @@ pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Resul
             })?,
         };
         writer.check(global, &all, &volume).await?;
-        let archive = backup::archive(&Client::find(global)?, application, number, &name).await?;
+        let archive = backup::archive(&Client::find(global)?, application, number, &name, Holes::LeftOut).await?;
         let source = Source::unpack(&volume, Box::new(archive), 0).await?;
         source.check_size(&volume).await?;
         volumes.push((volume, source));
     }
     // The other volumes are incomplete before the first is finished, so that no service starts on a mixture of old and new.
     for (volume, source) in volumes.iter().skip(1) {
-        writer.copy(global, volume, source, async |transfer| transfer.precopy().await).await?;
+        let begun =
+            writer.copy(global, volume, source, OldFiles::Overwritten, async |transfer| transfer.precopy().await).await;
+        begun.map_err(|error| explain(error, volume, source, OldFiles::Overwritten))?;
     }
     for (volume, source) in &volumes {
-        writer.write(global, volume, source).await?;
+        writer.write(global, volume, source, OldFiles::Overwritten).await?;
     }
     let is_restored = |volume: &Volume| volumes.iter().any(|(it, _)| it == volume);
     for other in all
@@ -126,6 +157,22 @@ pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Resul
     }
     volumes.first().into_iter().for_each(|(volume, _)| note_next_step(volume));
     Ok(())
+}
+
+/// What a volume is like before an import.
+struct OldState {
+    has_files: bool,
+    /// Whether the provider can keep those files during the copy.
+    can_be_kept: bool,
+    /// `None` if the volume doesn't exist, or is incomplete.
+    owner: Option<(u32, u32)>,
+}
+
+/// What happens to the files of a volume while new ones arrive.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OldFiles {
+    Kept,
+    Overwritten,
 }
 
 /// The files to write.
@@ -144,8 +191,7 @@ impl Source {
             Ok(filled.read_tar(SNAPSHOT, counter.wrap_read(archive), strip))
         });
         let summary = reading.await?.map_err(|error| staging::explain(error, folder.path()));
-        let summary =
-            summary.with_context(|| format!("cannot read the tar archive, so {} is unchanged", volume.name))?;
+        let summary = summary.with_context(|| format!("cannot read the archive, so {} is unchanged", volume.name))?;
         if let Some(top) = summary.top_folder {
             terminal::eprint_line(&format!(
                 "warning: all files are in the folder '{}'. If they belong at the top of the volume, repeat the import with --replace --strip-components {}",
@@ -163,7 +209,8 @@ impl Source {
         }
     }
 
-    async fn check_size(&self, Volume { name, size_bytes, .. }: &Volume) -> anyhow::Result<()> {
+    /// Returns the space that the files need, if the volume has that much.
+    async fn check_size(&self, Volume { name, size_bytes, .. }: &Volume) -> anyhow::Result<u64> {
         let listing = meter::waiting("measuring the files", self.open().list()).await?;
         let needed: u64 = listing.volumes.iter().map(|it| it.bytes).sum();
         ensure!(
@@ -172,7 +219,7 @@ impl Source {
             size(needed),
             (needed + needed / 2).div_ceil(1 << 30)
         );
-        Ok(())
+        Ok(needed)
     }
 }
 
@@ -189,11 +236,21 @@ impl Writer {
         self.patience.retry(global, &format!("checking {}", volume.name), attempt).await
     }
 
-    /// The rest of an interrupted import counts as empty.
+    async fn inspect(&self, global: &Global, volume: &Volume) -> anyhow::Result<OldState> {
+        let attempt = async |client: &Client, _: &_| {
+            let mut provider = remote::connect(client, volume, false).await?;
+            Ok(OldState {
+                has_files: has_files(&provider, volume).await?,
+                can_be_kept: provider.keep_old_files().await?,
+                owner: provider.owner_of(VolumeId::of(&volume.key)).await.ok(),
+            })
+        };
+        self.patience.retry(global, &format!("checking {}", volume.name), attempt).await
+    }
+
     async fn check_empty(provider: &Volumes, volume: &Volume) -> anyhow::Result<()> {
-        let found = provider.list().await?.volumes.into_iter().find(|it| it.id == VolumeId::of(&volume.key));
         ensure!(
-            found.is_none_or(|it| it.bytes == 0 || it.is_incomplete),
+            !has_files(provider, volume).await?,
             "{} already has files: add --replace to delete them. If you still need them, save them first with `tombolo volume export`",
             volume.name
         );
@@ -206,39 +263,82 @@ impl Writer {
         global: &Global,
         volume: &Volume,
         source: &Source,
+        old_files: OldFiles,
         step: impl AsyncFn(Transfer<'_>) -> Result<T, Error>,
     ) -> anyhow::Result<T> {
-        let volumes = &[(VolumeId::ONLY, VolumeId::of(&volume.key))];
+        let id = VolumeId::of(&volume.key);
         let attempt = async |client: &Client, progress: &Progress| {
             let size = (volume.key.clone(), volume.size_bytes.unwrap_or_default());
-            let sink = &remote::connect(client, volume, true).await?.with_sizes([size]);
+            let mut sink = remote::connect(client, volume, true).await?.with_sizes([size]);
             // The service may have run since the first check.
             if !self.replace {
-                Self::check_empty(sink, volume).await?;
+                Self::check_empty(&sink, volume).await?;
             }
+            // A provider that crashed while it exchanged the files has nothing left to keep.
+            let is_staged =
+                old_files == OldFiles::Kept && has_files(&sink, volume).await? && sink.keep_old_files().await?;
             let source = &match self.owner {
                 Some((user, group)) => source.open().with_owner(user, group),
                 None => source.open(),
             };
-            Ok(step(Transfer { source, sink, volumes, progress }).await?)
+            let result = step(Transfer { source, sink: &sink, volumes: &[(VolumeId::ONLY, id)], progress }).await;
+            if is_staged && result.as_ref().is_err_and(|error| !error.is_transient()) {
+                // If this fails too, the provider frees the space before the service starts.
+                let _ = sink.discard_new_files(id).await;
+            }
+            Ok(result?)
         };
-        let result = self.patience.retry(global, &format!("writing {}", volume.name), attempt).await;
-        result.with_context(|| format!("cannot write {}", volume.name))
+        self.patience.retry(global, &format!("writing {}", volume.name), attempt).await
     }
 
-    async fn write(&self, global: &Global, volume: &Volume, source: &Source) -> anyhow::Result<()> {
+    async fn write(
+        &self,
+        global: &Global,
+        volume: &Volume,
+        source: &Source,
+        old_files: OldFiles,
+    ) -> anyhow::Result<()> {
         let name = &volume.name;
-        let summary = match (self.copy(global, volume, source, async |transfer| transfer.run().await).await, source) {
-            (Err(error), Source::Folder(path)) if error.downcast_ref() == Some(&Error::CannotPause) => bail!(
-                "{} kept changing during the import, so {name} is incomplete: stop whatever writes to the \
-                 folder, and repeat the command",
-                path.display()
-            ),
-            (copied, _) => copied?,
-        };
+        let copied = self.copy(global, volume, source, old_files, async |transfer| transfer.run().await).await;
+        let summary = copied.map_err(|error| explain(error, volume, source, old_files))?;
         staging::note_skipped(&summary);
         let text = format!("wrote {} ({}) to {name}", count(summary.files as usize, "file"), size(summary.bytes));
         meter::report(global, &json!({ "volume": name, "files": summary.files, "bytes": summary.bytes }), &text)
+    }
+}
+
+/// The rest of an interrupted copy counts as empty.
+async fn has_files(provider: &Volumes, volume: &Volume) -> Result<bool, Error> {
+    let listing = provider.list().await?;
+    Ok(listing.readable(VolumeId::of(&volume.key)).is_ok_and(|found| found.bytes > 0))
+}
+
+/// Says why a copy has failed, and what is left in the volume.
+fn explain(error: anyhow::Error, volume: &Volume, source: &Source, old_files: OldFiles) -> anyhow::Error {
+    let name = &volume.name;
+    match (error.downcast_ref(), source, old_files) {
+        (Some(Error::CannotPause), Source::Folder(path), _) => anyhow!(
+            "{} kept changing during the import, so {name} is {}: stop whatever writes to the folder, and repeat the command",
+            path.display(),
+            if old_files == OldFiles::Kept { "unchanged" } else { "incomplete" }
+        ),
+        (Some(Error::DiskFull), _, OldFiles::Kept) => anyhow!(
+            "the provider has no room for the old and the new files together, so {name} is unchanged. Add --in-place to \
+             overwrite the old files. They are then lost if the import fails, so save them first with `tombolo volume export`"
+        ),
+        (Some(Error::DiskFull), _, OldFiles::Overwritten) => {
+            anyhow!("cannot write {name}: the provider's disk has too little free space")
+        }
+        _ => error.context(format!("cannot write {name}")),
+    }
+}
+
+fn note_new_owner((user, group): (u32, u32), (new_user, new_group): (u32, u32)) {
+    if user != new_user {
+        terminal::eprint_line(&format!(
+            "warning: the volume belonged to {user}:{group}, but the owner of the imported files is {new_user}:{new_group}. \
+             If the service can't use them, repeat the import with --replace --owner {user}:{group}"
+        ));
     }
 }
 

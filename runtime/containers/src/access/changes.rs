@@ -43,6 +43,7 @@ impl Engine {
         self.store_note(id, name, Note::Deleted, Some("")).await?;
         unless_missing(self.docker.remove_volume(name, None::<RemoveVolumeOptions>).await)?;
         self.store_note(id, name, Note::Description, None).await?;
+        self.store_note(id, name, Note::Staged, None).await?;
         Ok(self.store_note(id, name, Note::Incomplete, None).await?)
     }
 

@@ -16,6 +16,7 @@ use crate::namespace::folder_of;
 use crate::parts::HELPER;
 use crate::program::Program;
 use crate::sockets::{self, Command};
+use crate::volume_notes::Note;
 use crate::{pod_folder, settings, setup};
 
 /// Far longer than the granularity of timestamps, and than a single write.
@@ -28,6 +29,8 @@ pub(super) struct Helper {
     pub(super) mounted: BTreeSet<VolumeId>,
     /// The volumes that its next commit completes.
     pub(super) prepared: Vec<VolumeId>,
+    /// Whether those volumes keep their old files until then.
+    pub(super) is_staged: bool,
     stream: UnixStream,
 }
 
@@ -81,7 +84,26 @@ impl Engine {
         if stream.is_err() {
             let _ = self.remove_helper(&name).await;
         }
-        Ok(Helper { name, mounted: plan.volumes, prepared: Vec::new(), stream: stream? })
+        Ok(Helper { name, mounted: plan.volumes, prepared: Vec::new(), is_staged: false, stream: stream? })
+    }
+
+    /// Removes what unfinished copies have left beside the files of a pod's volumes. The caller holds the lock on the volumes.
+    pub(crate) async fn discard_staged(&self, id: &str, program: &Program, args: &[String]) -> io::Result<()> {
+        let parts = self.parts(id).await.map_err(io::Error::other)?;
+        // A copy that is still running would write new files.
+        for name in &parts.helpers {
+            self.remove_helper(name).await.map_err(io::Error::other)?;
+        }
+        for name in parts.persistent.iter().filter(|name| self.has_note(id, name, Note::Staged)) {
+            let Some(volume) = self.volume_id(id, name) else { continue };
+            let plan = HelperPlan { id, program, args, clock: None, volumes: [volume].into(), write_limit: Some(0) };
+            let mut helper = Box::pin(self.start_helper(plan)).await?;
+            let discarded = helper.call(&Request::Discard(volume)).await;
+            self.remove_helper(&helper.name).await.map_err(io::Error::other)?;
+            discarded.map_err(io::Error::other)?;
+            self.store_note(id, name, Note::Staged, None).await?;
+        }
+        Ok(())
     }
 
     pub(crate) async fn remove_helper(&self, name: &str) -> Result<(), bollard::errors::Error> {

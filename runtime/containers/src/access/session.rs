@@ -112,12 +112,16 @@ impl Session {
             self.resume().await?;
         }
         match &request {
-            Request::KeepAlive | Request::Declare(_) => {}
+            Request::KeepAlive => {}
+            Request::Declare(_) => return Ok(Reply::CanStage),
             Request::List => return self.list().await.map(Reply::Listing),
             Request::Delete(volume) => self.delete(*volume).await?,
             Request::Pause => self.pause().await?,
             Request::Resume => self.end_pause().await?,
             Request::Prepare(volumes) => self.prepare(volumes).await?,
+            Request::Stage(volumes) => self.stage(volumes).await?,
+            Request::Discard(volume) => self.discard(*volume).await?,
+            Request::Swap => return Err(Error::Protocol),
             Request::Commit => self.commit().await?,
             Request::StartScan(volume, _) if self.is_incomplete(*volume) => return Err(Error::Incomplete),
             Request::Offer(_) | Request::Write(_) if self.engine.disk.spare() == 0 => return Err(Error::DiskFull),
@@ -150,6 +154,19 @@ impl Session {
     async fn prepare(&mut self, volumes: &[(VolumeId, u64)]) -> Result<(), Error> {
         let limit = self.write_limit.ok_or(Error::NoStorage)?;
         self.list().await?.check_room(volumes, limit, self.engine.disk.spare())?;
+        self.begin_copy(volumes, false).await
+    }
+
+    async fn stage(&mut self, volumes: &[(VolumeId, u64)]) -> Result<(), Error> {
+        let limit = self.write_limit.ok_or(Error::NoStorage)?;
+        // A copy that resumes has taken some of its space already. Each write checks that more is left.
+        let resumes = volumes.iter().any(|(id, _)| self.engine.has_note(&self.id, &self.name(*id), Note::Staged));
+        let spare = if resumes { u64::MAX } else { self.engine.disk.spare() };
+        self.list().await?.check_room_to_stage(volumes, limit, spare)?;
+        self.begin_copy(volumes, true).await
+    }
+
+    async fn begin_copy(&mut self, volumes: &[(VolumeId, u64)], is_staged: bool) -> Result<(), Error> {
         let ids: Vec<_> = volumes.iter().map(|(id, _)| *id).collect();
         let locks = Arc::clone(&self.locks);
         let turn = locks.volumes.lock().await;
@@ -160,27 +177,61 @@ impl Session {
         self.helper.take_if(|helper| !ids.iter().all(|id| helper.mounted.contains(id)));
         self.end_other_streams(&parts).await?;
         for volume in &ids {
-            self.engine.begin_writing(&self.id, &self.name(*volume), &parts).await.map_err(failed)?;
+            if is_staged {
+                self.set_note(*volume, Note::Staged, true).await?;
+            } else {
+                self.engine.begin_writing(&self.id, &self.name(*volume), &parts).await.map_err(failed)?;
+            }
         }
         let helper = self.locked_helper().await?;
         drop(turn);
         helper.prepared.clear();
-        helper.call(&Request::Prepare(volumes.to_vec())).await?;
+        let request = if is_staged { Request::Stage(volumes.to_vec()) } else { Request::Prepare(volumes.to_vec()) };
+        helper.call(&request).await?;
         helper.prepared = ids;
+        helper.is_staged = is_staged;
         Ok(())
     }
 
     async fn commit(&mut self) -> Result<(), Error> {
-        let _turn = self.locks.volumes.lock().await;
+        let locks = Arc::clone(&self.locks);
+        let turn = locks.volumes.lock().await;
         let helper = self.helper.as_mut().ok_or(Error::Protocol)?;
         helper.call(&Request::Commit).await?;
-        for volume in std::mem::take(&mut helper.prepared) {
-            self.engine.store_note(&self.id, &self.name(volume), Note::Incomplete, None).await.map_err(failed)?;
+        let volumes = std::mem::take(&mut helper.prepared);
+        let is_staged = helper.is_staged;
+        if is_staged {
+            // A crash during the swap would leave a mixture of old and new files.
+            for volume in &volumes {
+                self.set_note(*volume, Note::Incomplete, true).await?;
+            }
+            self.locked_helper().await?.call(&Request::Swap).await?;
+        }
+        for volume in &volumes {
+            self.set_note(*volume, Note::Incomplete, false).await?;
+        }
+        drop(turn);
+        if is_staged {
+            for volume in volumes {
+                // The copy has succeeded in any case. If the old files stay, the next start removes them.
+                let _ = self.discard(volume).await;
+            }
         }
         if let Some(workload) = self.workloads.get(&self.id) {
             workload.kept_bytes.send_replace(None);
         }
         Ok(())
+    }
+
+    async fn discard(&mut self, volume: VolumeId) -> Result<(), Error> {
+        let locks = Arc::clone(&self.locks);
+        let _turn = locks.volumes.lock().await;
+        self.locked_helper().await?.call(&Request::Discard(volume)).await?;
+        self.set_note(volume, Note::Staged, false).await
+    }
+
+    async fn set_note(&self, volume: VolumeId, note: Note, is_set: bool) -> Result<(), Error> {
+        self.engine.store_note(&self.id, &self.name(volume), note, is_set.then_some("")).await.map_err(failed)
     }
 
     async fn delete(&mut self, volume: VolumeId) -> Result<(), Error> {

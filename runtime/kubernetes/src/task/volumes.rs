@@ -265,6 +265,11 @@ impl PodTask {
                  copy or delete the volume",
             ));
         }
+        for claim in &mut stored.current {
+            if let Err(error) = cluster.discard_staged(&spec.id, key, claim).await {
+                return Err(not_started(&format!("cannot remove the files of an unfinished import: {error}")));
+            }
+        }
         let uid_of = |name: &str| stored.current.iter().find(|it| it.name == name).map_or("", |it| &it.uid);
         if layout.claims.iter().any(|claim| claim.uid != uid_of(&claim.name)) {
             return Err(not_started("while the workload was starting, one of its volumes was created or deleted"));

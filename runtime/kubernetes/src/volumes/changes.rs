@@ -7,7 +7,7 @@ use std::sync::Arc;
 use driver::pod::LEAST_DISK;
 use k8s_openapi::api::core::v1::Pod;
 use rear_proto::limits::MAX_LABEL;
-use volume_sync::{Error, VolumeId};
+use volume_sync::{Error, STAGING_FOLDER, VolumeId};
 
 use super::first_files::is_preparer;
 use super::helper::{failed, path_in};
@@ -126,6 +126,20 @@ impl Cluster {
             self.forget_deletions(key, &ids).await
         };
         writing.await.map_err(failed)
+    }
+
+    /// Removes what unfinished copies have left beside the files of a claim's volumes.
+    pub(crate) async fn discard_staged(self: &Arc<Self>, id: &str, key: &Key, claim: &mut Claim) -> Result<(), Error> {
+        let staged: Vec<_> = claim.volumes().filter(|(_, stored)| stored.is_staged).map(|(volume, _)| volume).collect();
+        for volume in staged {
+            // A copy that is still running would write new files.
+            self.end_helpers(key, None).await.map_err(failed)?;
+            let folder = format!("{}/{STAGING_FOLDER}", path_in(claim, &claim.folder(volume)));
+            self.create_helper((id, key), &[claim], &[REMOVE, &folder]).await?.finish().await?;
+            claim.entry(volume).is_staged = false;
+            self.store_claim(id, claim).await.map_err(failed)?;
+        }
+        Ok(())
     }
 
     /// Deletes a volume that no pod mounts. If its claim is lost, this lets it start empty.

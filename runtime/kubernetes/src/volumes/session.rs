@@ -20,7 +20,7 @@ use super::changes::{Declared, claims_for, is_mounted};
 use super::helper::{Helper, failed, path_in};
 use super::inside::SERVE;
 use super::locks::Locks;
-use crate::claims::{Claim, Claims};
+use crate::claims::{Claim, Claims, StoredVolume};
 use crate::cluster::Cluster;
 use crate::watching::Key;
 
@@ -35,6 +35,8 @@ pub(crate) struct Session {
     locks: Arc<Locks>,
     server: Option<Server>,
     declared: Option<Declared>,
+    /// Whether this stream has responded with [`Error::Undeclared`].
+    has_asked_for_sizes: bool,
     /// The count of writers when the stream asked for a pause.
     standstill: Option<u64>,
 }
@@ -46,6 +48,8 @@ struct Server {
     mounted: BTreeSet<VolumeId>,
     /// The volumes that its next commit completes, and the count of writers that shows that nobody has taken them over.
     prepared: (Vec<VolumeId>, u64),
+    /// Whether those volumes keep their old files until then.
+    is_staged: bool,
 }
 
 impl Server {
@@ -78,6 +82,7 @@ impl Session {
             locks,
             server: None,
             declared: None,
+            has_asked_for_sizes: false,
             standstill: None,
         };
         let (near, far) = tokio::io::duplex(BUFFER);
@@ -106,12 +111,18 @@ impl Session {
             }
             Request::Declare(volumes) => {
                 self.declared = Some(volumes.iter().map(|volume| (VolumeId::of(&volume.0), volume.clone())).collect());
+                if !self.has_asked_for_sizes {
+                    return Ok(Reply::CanStage);
+                }
             }
             Request::Delete(volume) => self.delete(*volume).await?,
             Request::Pause => self.pause().await?,
             Request::Resume if self.standstill.take().ok_or(Error::CannotPause)? == self.writers() => {}
             Request::Resume => return Err(Error::Changed),
             Request::Prepare(volumes) => self.prepare(volumes).await?,
+            Request::Stage(volumes) => self.stage(volumes).await?,
+            Request::Discard(volume) => self.discard(*volume).await?,
+            Request::Swap => return Err(Error::Protocol),
             Request::Commit => self.commit().await?,
             Request::StartScan(volume, _) => {
                 let stored = self.claims().await?.current;
@@ -152,7 +163,7 @@ impl Session {
 
     async fn prepare(&mut self, volumes: &[(VolumeId, u64)]) -> Result<(), Error> {
         let limit = self.write_limit.ok_or(Error::NoStorage)?;
-        let declared = self.declared.clone().ok_or(Error::Undeclared)?;
+        let declared = self.declared()?;
         self.list().await?.check_room(volumes, limit, u64::MAX)?;
         let ids: Vec<_> = volumes.iter().map(|(id, _)| *id).collect();
         if ids.is_empty() {
@@ -173,7 +184,34 @@ impl Session {
         server.prepared.0.clear();
         server.call(&Request::Prepare(volumes.to_vec())).await?;
         server.prepared = (ids, writers);
+        server.is_staged = false;
         Ok(())
+    }
+
+    async fn stage(&mut self, volumes: &[(VolumeId, u64)]) -> Result<(), Error> {
+        let limit = self.write_limit.ok_or(Error::NoStorage)?;
+        let declared = self.declared()?;
+        // The helper checks the free space, since each claim has its own.
+        self.list().await?.check_room_to_stage(volumes, limit, u64::MAX)?;
+        let ids: Vec<_> = volumes.iter().map(|(id, _)| *id).collect();
+        Box::pin(self.apply_sizes(&ids, &declared, limit)).await?;
+        let locks = Arc::clone(&self.locks);
+        let turn = locks.claims.lock().await;
+        self.check_unused(&self.claims().await?.current, &ids).await?;
+        let writers = self.end_other_streams().await?;
+        self.mark(&ids, |volume| volume.is_staged = true).await?;
+        drop(turn);
+        let server = self.server().await?;
+        server.prepared.0.clear();
+        server.call(&Request::Stage(volumes.to_vec())).await?;
+        server.prepared = (ids, writers);
+        server.is_staged = true;
+        Ok(())
+    }
+
+    fn declared(&mut self) -> Result<Declared, Error> {
+        self.has_asked_for_sizes |= self.declared.is_none();
+        self.declared.clone().ok_or(Error::Undeclared)
     }
 
     /// Grows the claims of volumes that their owner has resized since the workload last ran.
@@ -211,14 +249,46 @@ impl Session {
         let Some(server) = &mut self.server else { return Ok(()) };
         server.call(&Request::Commit).await?;
         let (prepared, writers) = std::mem::take(&mut server.prepared);
-        let _turn = self.locks.claims.lock().await;
+        let is_staged = server.is_staged;
+        let locks = Arc::clone(&self.locks);
+        let turn = locks.claims.lock().await;
         // Another stream has begun to write them since the helper's answer.
         if writers != self.locks.streams_that_write.load(Ordering::Relaxed) {
             return Err(Error::Busy);
         }
+        if is_staged {
+            // A crash during the swap would leave a mixture of old and new files.
+            self.mark(&prepared, |volume| volume.is_incomplete = true).await?;
+            self.server.as_mut().ok_or(Error::Protocol)?.call(&Request::Swap).await?;
+        }
+        let complete = |volume: &mut StoredVolume| {
+            volume.is_incomplete = false;
+            volume.is_unwritten = false;
+        };
+        self.mark(&prepared, complete).await?;
+        drop(turn);
+        if is_staged {
+            for volume in prepared {
+                // The copy has succeeded in any case. If the old files stay, the next start removes them.
+                let _ = self.discard(volume).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn discard(&mut self, volume: VolumeId) -> Result<(), Error> {
+        self.server().await?.call(&Request::Discard(volume)).await?;
+        let _turn = self.locks.claims.lock().await;
+        self.mark(&[volume], |volume| volume.is_staged = false).await
+    }
+
+    /// Changes what the claims say about some of their volumes. The caller holds the lock on the claims.
+    async fn mark(&self, ids: &[VolumeId], change: fn(&mut StoredVolume)) -> Result<(), Error> {
         for mut claim in self.claims().await?.current {
-            let own: Vec<_> = prepared.iter().filter(|id| claim.get(**id).is_some()).collect();
-            own.iter().for_each(|id| claim.entry(**id).is_incomplete = false);
+            let own: Vec<_> = ids.iter().filter(|id| claim.get(**id).is_some()).collect();
+            for id in &own {
+                change(claim.entry(**id));
+            }
             if !own.is_empty() {
                 self.cluster.store_claim(&self.id, &claim).await.map_err(failed)?;
             }
@@ -279,7 +349,7 @@ impl Session {
             let helper = self.cluster.create_helper((&self.id, &self.key), &claims, &words).await?;
             drop(turn);
             let (stream, mounted) = (helper.connect().await?, folders.roots.into_keys().collect());
-            self.server = Some(Server { helper, stream, mounted, prepared: Default::default() });
+            self.server = Some(Server { helper, stream, mounted, prepared: Default::default(), is_staged: false });
         }
         self.server.as_mut().ok_or(Error::Disconnected)
     }

@@ -1,8 +1,8 @@
-//! Changes volumes in place. Nothing else may write to them meanwhile.
+//! Changes volumes in place, or [stages](super::staging) their new files. Nothing else may write to them meanwhile.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::{self, Metadata},
+    fs::{self, File, Metadata},
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
 };
@@ -14,11 +14,12 @@ use super::{
     contents,
     renames::Renames,
     root::Root,
+    staging::{self, STAGING_FOLDER},
     walk::{Found, Walk, allocated, has_other_names, inode, measure},
 };
 use crate::{
     Error, VolumeId,
-    blocks::{BLOCK, Blocks, CHUNK, Mask},
+    blocks::{BLOCK, Blocks, CHUNK, Digests, Mask, padded},
     outline::{LEAST_FILE, Outline},
     piece::{Kind, KnownChunks, Piece, RelativePath, Span},
     server::Sink,
@@ -36,6 +37,10 @@ pub(super) struct FolderSink {
     used: BTreeMap<VolumeId, u64>,
     /// The volumes to write, each with its chunks if its latest pass has ended.
     prepared: BTreeMap<VolumeId, Option<KnownChunks>>,
+    /// Whether the prepared volumes keep their old files until they are swapped.
+    is_staged: bool,
+    /// The staged volumes that have been committed.
+    swappable: Vec<VolumeId>,
     pass: Option<Pass>,
 }
 
@@ -43,6 +48,8 @@ struct Pass {
     volume: VolumeId,
     folder: PathBuf,
     root: Root,
+    /// The volume itself, if the pass writes to its staging folder.
+    old_files: Option<Root>,
     outline: Outline,
     /// The inodes with several names that already hold an offered file.
     claimed: BTreeSet<(u64, u64)>,
@@ -68,7 +75,31 @@ enum Origin {
 
 impl FolderSink {
     pub(super) const fn new(roots: BTreeMap<VolumeId, PathBuf>, limit: u64) -> Self {
-        Self { roots, limit, used: BTreeMap::new(), prepared: BTreeMap::new(), pass: None }
+        Self {
+            roots,
+            limit,
+            used: BTreeMap::new(),
+            prepared: BTreeMap::new(),
+            is_staged: false,
+            swappable: Vec::new(),
+            pass: None,
+        }
+    }
+
+    fn root(&self, volume: VolumeId) -> Result<&Path, Error> {
+        Ok(self.roots.get(&volume).ok_or(Error::NotFound)?)
+    }
+
+    /// Starts to expect passes for these volumes.
+    fn expect(&mut self, volumes: &[(VolumeId, u64)], is_staged: bool) {
+        let mut earlier = std::mem::take(&mut self.prepared);
+        if self.is_staged != is_staged {
+            earlier.clear();
+        }
+        self.prepared = volumes.iter().map(|(id, _)| (*id, earlier.remove(id).flatten())).collect();
+        self.is_staged = is_staged;
+        self.swappable.clear();
+        self.pass = None;
     }
 
     fn check_use(&self, excess: u64) -> Result<(), Error> {
@@ -101,6 +132,9 @@ impl FolderSink {
 impl Sink for FolderSink {
     fn prepare(&mut self, volumes: Vec<(VolumeId, u64)>) -> Result<(), Error> {
         for (id, root) in &self.roots {
+            if volumes.iter().any(|(written, _)| written == id) {
+                staging::discard(root)?;
+            }
             let used = measure(root)?;
             self.used.insert(*id, used);
             let limit = used.saturating_add(Root::new(root)?.free_bytes()?);
@@ -108,19 +142,42 @@ impl Sink for FolderSink {
                 return Err(Error::TooLarge { needed: *needed, limit });
             }
         }
-        self.pass = None;
-        self.prepared = volumes.into_iter().map(|(id, _)| (id, self.prepared.remove(&id).flatten())).collect();
+        self.expect(&volumes, false);
+        Ok(())
+    }
+
+    fn stage(&mut self, volumes: Vec<(VolumeId, u64)>) -> Result<(), Error> {
+        for (id, root) in &self.roots {
+            self.used.insert(*id, measure(root)?);
+        }
+        for (id, needed) in &volumes {
+            let root = self.root(*id)?;
+            staging::create(root)?;
+            let arrived = measure(&staging::new_files(root))?;
+            if *needed > arrived.saturating_add(Root::new(root)?.free_bytes()?) {
+                return Err(Error::DiskFull);
+            }
+            // The limit applies to the files that the volume will have in the end.
+            self.used.insert(*id, arrived);
+        }
+        self.expect(&volumes, true);
         Ok(())
     }
 
     fn start_pass(&mut self, volume: VolumeId) -> Result<(), Error> {
-        let folder = self.roots.get(&volume).ok_or(Error::NotFound)?;
+        let mut folder = self.root(volume)?.to_owned();
+        let mut old_files = None;
+        if self.is_staged {
+            old_files = Some(Root::new(&folder)?);
+            folder = staging::new_files(&folder);
+        }
         // Each failed pass may have added a little.
         self.check_use(self.limit.saturating_add(self.limit / 2))?;
         self.pass = Some(Pass {
             volume,
-            folder: folder.clone(),
-            root: Root::new(folder)?,
+            root: Root::new(&folder)?,
+            folder,
+            old_files,
             outline: Outline::default(),
             claimed: BTreeSet::new(),
             before: self.prepared.get_mut(&volume).ok_or(Error::Protocol)?.take().unwrap_or_default(),
@@ -169,8 +226,26 @@ impl Sink for FolderSink {
             return Err(Error::Protocol);
         }
         self.check_use(0)?;
-        self.prepared.clear();
+        let committed = std::mem::take(&mut self.prepared);
+        if self.is_staged {
+            self.swappable = committed.into_keys().collect();
+        }
         Ok(())
+    }
+
+    fn swap(&mut self) -> Result<(), Error> {
+        if self.swappable.is_empty() {
+            return Err(Error::Protocol);
+        }
+        for volume in std::mem::take(&mut self.swappable) {
+            staging::swap(self.root(volume)?)?;
+        }
+        Ok(())
+    }
+
+    fn discard(&mut self, volume: VolumeId) -> Result<(), Error> {
+        self.expect(&[], false);
+        staging::discard(self.root(volume)?)
     }
 }
 
@@ -178,6 +253,9 @@ impl Pass {
     fn offer(&mut self, piece: &Piece) -> Result<Mask, Error> {
         self.outline.add(piece)?;
         self.make_room()?;
+        if piece.path.starts_with(STAGING_FOLDER) {
+            return Err(Error::Failed("this name is reserved: rename or remove it".to_owned()));
+        }
         if self.volume.is_single_file && piece.span().is_none() && piece.path.parent().is_some() {
             return Err(Error::Failed("a volume for a single mounted file can only hold regular files".to_owned()));
         }
@@ -238,7 +316,7 @@ impl Pass {
             file.set_len(span.file_size)?;
         }
         let id = span.digests.id();
-        let missing = if self.origin == Origin::Created {
+        let mut missing = if self.origin == Origin::Created {
             span.digests.non_zero()
         } else if span.is_zero() {
             contents::clear(&file, span.start, span.end)?;
@@ -248,12 +326,31 @@ impl Pass {
         } else {
             span.digests.missing_in(&contents::digests(&file, span.start, span.length())?)
         };
+        if missing.count() > 0 {
+            missing = self.reuse_old_blocks(path, span, missing, &file)?;
+        }
         self.missing += u64::from(missing.count());
         if missing.count() == 0 {
             self.after.insert(path, span, id);
             attributes::apply(&file, attributes)?;
         }
         Ok(missing)
+    }
+
+    /// Copies those of the missing blocks that the old file with this path has, so that they needn't travel. Returns the others.
+    fn reuse_old_blocks(&self, path: &Path, span: &Span, missing: Mask, file: &File) -> Result<Mask, Error> {
+        let Some(old_files) = &self.old_files else { return Ok(missing) };
+        if !old_files.metadata(path)?.is_some_and(|found| found.is_file()) {
+            return Ok(missing);
+        }
+        let length = span.length() as usize;
+        let mut chunk = padded(span.length());
+        contents::read(&old_files.open(path, OFlags::RDONLY)?, span.start, &mut chunk[..length])?;
+        let reusable = missing.without(span.digests.missing_in(&Digests::of(&chunk)));
+        for offset in reusable.offsets() {
+            file.write_all_at(&chunk[offset..length.min(offset + BLOCK)], span.start + offset as u64)?;
+        }
+        Ok(missing.without(reusable))
     }
 
     /// Removes the old files early if the blocks that are on their way would not fit beside them. Those that the source still has

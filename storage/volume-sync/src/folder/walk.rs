@@ -1,4 +1,4 @@
-//! Visits the paths of a volume in order, each folder before its contents.
+//! Visits the paths of a volume in order, each folder before its contents. It leaves out the [staging folder](super::staging).
 
 use std::{
     collections::BTreeSet,
@@ -10,7 +10,7 @@ use std::{
 
 use rustix::fs::{Dir, OFlags};
 
-use super::root::Root;
+use super::{root::Root, staging::STAGING_FOLDER};
 use crate::{
     Error,
     outline::{LEAST_FILE, MAX_FILES},
@@ -69,6 +69,9 @@ impl Walk {
                 if self.names >= MAX_FILES {
                     return Err(Error::TooManyFiles);
                 }
+            }
+            if path.parent().is_none() {
+                names.remove(OsStr::new(STAGING_FOLDER));
             }
             self.folders.push((path.to_path_buf(), names));
         }

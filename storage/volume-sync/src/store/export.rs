@@ -1,7 +1,8 @@
-//! Writes a volume of a snapshot as a tar archive. Holes become zeros, which every reader understands.
+//! Writes a volume of a snapshot as a tar archive.
 
 use std::{
     io::{self, BufWriter, Read as _, Write},
+    ops::Range,
     os::unix::ffi::OsStrExt as _,
 };
 
@@ -10,29 +11,87 @@ use tar::{Builder, EntryType, Header};
 use super::source::StoreSource;
 use crate::{
     Error, VolumeId,
+    blocks::Digest,
     piece::{Kind, Piece, RelativePath},
     server::Source as _,
 };
 
-/// The unit of a tar archive. Two empty ones mark its end.
+/// The unit of a tar archive.
 const RECORD: u64 = 512;
 
-pub(super) fn write(mut source: StoreSource, volume: VolumeId, output: &mut dyn Write) -> Result<(), Error> {
-    let mut output = BufWriter::new(output);
-    source.start_scan(volume, RelativePath::default())?;
-    while let Some(piece) = source.scan()? {
-        if piece.span().is_none_or(|span| span.start == 0) {
-            output.write_all(&headers(&piece)?)?;
-        }
-        let Some(span) = piece.span() else { continue };
-        let chunk = if span.is_zero() { Vec::new() } else { source.chunks.load(span.digests.id())? };
-        io::copy(&mut chunk.as_slice().chain(io::repeat(0)).take(span.length().next_multiple_of(RECORD)), &mut output)?;
-    }
-    output.write_all(&[0; 2 * RECORD as usize])?;
-    Ok(output.flush()?)
+/// What an archive has in place of the holes of sparse files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Holes {
+    /// Every reader understands this.
+    Zeros,
+    /// A map of the file, in GNU's format 1.0.
+    LeftOut,
 }
 
-fn headers(piece @ Piece { path, attributes, kind }: &Piece) -> io::Result<Vec<u8>> {
+/// A range of a file with its chunk, or with `None` if it is a hole.
+type Part = (Range<u64>, Option<Digest>);
+
+pub(super) fn write(
+    mut source: StoreSource,
+    volume: VolumeId,
+    holes: Holes,
+    output: &mut dyn Write,
+) -> Result<(), Error> {
+    let mut output = BufWriter::new(output);
+    source.start_scan(volume, RelativePath::default())?;
+    let mut parts = Vec::new();
+    while let Some(piece) = source.scan()? {
+        let Some(span) = piece.span() else {
+            output.write_all(&headers(&piece, 0, &[])?)?;
+            continue;
+        };
+        parts.push((span.start..span.end, (!span.is_zero()).then(|| span.digests.id())));
+        if span.end < span.file_size {
+            continue;
+        }
+        let has_holes = parts.iter().any(|(range, chunk)| chunk.is_none() && !range.is_empty());
+        if has_holes && holes == Holes::LeftOut {
+            parts.retain(|(_, chunk)| chunk.is_some());
+            output.write_all(&sparse_headers(&piece, span.file_size, &parts)?)?;
+        } else {
+            output.write_all(&headers(&piece, span.file_size, &[])?)?;
+        }
+        for (range, chunk) in parts.drain(..) {
+            let bytes = chunk.map(|id| source.chunks.load(id)).transpose()?.unwrap_or_default();
+            let length = (range.end - range.start).next_multiple_of(RECORD);
+            io::copy(&mut bytes.as_slice().chain(io::repeat(0)).take(length), &mut output)?;
+        }
+    }
+    Ok(archive::write_end(&mut output)?)
+}
+
+/// Returns the headers and the map of a file that only has data in these parts.
+fn sparse_headers(piece: &Piece, file_size: u64, parts: &[Part]) -> io::Result<Vec<u8>> {
+    let mut extents: Vec<Range<u64>> = Vec::new();
+    for (range, _) in parts {
+        match extents.last_mut() {
+            Some(last) if last.end == range.start => last.end = range.end,
+            _ => extents.push(range.clone()),
+        }
+    }
+    // GNU tar takes the size of the file from the last extent.
+    extents.push(file_size..file_size);
+    let mut map = Vec::new();
+    writeln!(map, "{}", extents.len())?;
+    let mut data_bytes = 0;
+    for extent in extents {
+        writeln!(map, "{}\n{}", extent.start, extent.end - extent.start)?;
+        data_bytes += extent.end - extent.start;
+    }
+    map.resize(map.len().next_multiple_of(RECORD as usize), 0);
+    let size = file_size.to_string();
+    let records = [("GNU.sparse.major", "1"), ("GNU.sparse.minor", "0"), ("GNU.sparse.realsize", &size)];
+    Ok([headers(piece, map.len() as u64 + data_bytes, &records)?, map].concat())
+}
+
+/// Returns the headers of an entry with `size` bytes of content.
+fn headers(piece: &Piece, size: u64, more_records: &[(&str, &str)]) -> io::Result<Vec<u8>> {
+    let Piece { path, attributes, kind } = piece;
     let (entry_type, target) = match kind {
         Kind::Folder => (EntryType::Directory, &[][..]),
         Kind::File(_) => (EntryType::Regular, &[][..]),
@@ -43,7 +102,7 @@ fn headers(piece @ Piece { path, attributes, kind }: &Piece) -> io::Result<Vec<u
     let (seconds, nanoseconds) = attributes.modified;
     let mut header = Header::new_ustar();
     header.set_entry_type(entry_type);
-    header.set_size(piece.span().map_or(0, |span| span.file_size));
+    header.set_size(size);
     header.set_uid(attributes.user.into());
     header.set_gid(attributes.group.into());
     header.set_mode(attributes.mode);
@@ -52,6 +111,7 @@ fn headers(piece @ Piece { path, attributes, kind }: &Piece) -> io::Result<Vec<u
     let mut builder = Builder::new(Vec::new());
     let time = if seconds < 0 { seconds.to_string() } else { format!("{seconds}.{nanoseconds:09}") };
     let mut records = vec![("mtime".to_owned(), time.as_bytes())];
+    records.extend(more_records.iter().map(|(key, value)| ((*key).to_owned(), value.as_bytes())));
     records.extend(attributes.extended.iter().map(|(name, value)| (format!("SCHILY.xattr.{name}"), value.as_slice())));
     builder.append_pax_extensions(records.iter().map(|(key, value)| (key.as_str(), *value)))?;
     let name = if path.parent().is_none() { b"." } else { path.as_os_str().as_bytes() };

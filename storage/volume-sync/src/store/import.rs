@@ -1,111 +1,224 @@
 //! Turns an untrusted tar archive into a snapshot.
+//!
+//! An archive may list a path several times, and then its last entry counts. So the data is stored while the archive is read, but the
+//! pieces that describe it wait in a temporary file until the end.
 
 use std::{
-    io::{BufRead as _, BufReader, Read},
+    collections::{BTreeMap, VecDeque},
+    fs::File,
+    io::{BufReader, BufWriter, Read, Seek as _},
+    ops::Range,
     os::unix::ffi::OsStrExt as _,
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 use archive::{Entry, Special, Unreadable};
-use flate2::read::MultiGzDecoder;
 use serde_bytes::ByteBuf;
 
-use super::sink::StoreSink;
+use super::{chunks::Chunks, compression, sink::StoreSink};
 use crate::{
     Error, Summary, VolumeId,
-    blocks::{Blocks, CHUNK, Digests, padded},
-    outline::Outline,
+    blocks::{Blocks, CHUNK, Digests, digest, padded},
+    frames,
+    outline::{MAX_FILES, Outline},
     piece::{Attributes, Kind, Piece, RelativePath, Span},
     server::Sink as _,
 };
 
-const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// The mode of folders that the archive only implies.
 const FOLDER_MODE: u32 = 0o755;
+const INVALID: &str = "is invalid, or conflicts with an earlier entry";
 
-struct Import {
+/// The entries that have been read.
+struct Entries {
+    chunks: Chunks,
+    /// All pieces, each with the number of its entry.
+    pieces: BufWriter<File>,
+    piece_count: u64,
+    entry_count: u64,
+    /// The number of the last entry for each path, by the path's digest.
+    latest: BTreeMap<[u8; 12], u64>,
+}
+
+/// The snapshot that is being written.
+struct Tree {
     sink: StoreSink,
     outline: Outline,
 }
 
-pub(super) fn read(mut sink: StoreSink, input: &mut dyn Read, strip: usize) -> Result<Summary, Error> {
-    let mut magic = Vec::new();
-    input.take(2).read_to_end(&mut magic).map_err(Unreadable::Input)?;
-    let input = magic.as_slice().chain(input);
-    let input: Box<dyn Read> = if magic == GZIP_MAGIC { Box::new(MultiGzDecoder::new(input)) } else { Box::new(input) };
-    let mut input = BufReader::new(input);
-    sink.prepare(vec![(VolumeId::ONLY, 0)])?;
-    sink.start_pass(VolumeId::ONLY)?;
-    let mut import = Import { sink, outline: Outline::default() };
+pub(super) fn read(chunks: Chunks, snapshot: PathBuf, input: &mut dyn Read, strip: usize) -> Result<Summary, Error> {
+    let mut input = compression::open(input)?;
+    let mut entries = Entries::new(chunks.clone())?;
     let mut common: Option<PathBuf> = None;
-    archive::read(&mut input, |mut entry| {
-        if strip > 0 && !shorten(&mut entry, strip)? {
+    archive::read_exactly(&mut input, |mut entry| {
+        if entry.details.special == Some(Special::Comment) || strip > 0 && !shorten(&mut entry, strip)? {
             return Ok(());
         }
         let top: PathBuf = entry.path.components().take(1).collect();
-        common = Some(if common.as_ref().is_none_or(|it| *it == top) { top } else { PathBuf::new() });
-        match import.add(&mut entry) {
-            Err(Error::Protocol) => Err(refusal(&entry, "is invalid, or conflicts with an earlier entry")),
+        common = Some(if common.as_ref().is_none_or(|known| *known == top) { top } else { PathBuf::new() });
+        match entries.add(&mut entry) {
+            Err(Error::Protocol) => Err(refusal(&entry.path, INVALID)),
             result => result,
         }
     })?;
-    // A header that was overwritten with zeros looks like the end marker. The checksum of gzip also comes last.
-    while let rest @ [_, ..] = input.fill_buf().map_err(Unreadable::Input)? {
-        if rest.iter().any(|byte| *byte != 0) {
-            return Err(Unreadable::Invalid.into());
-        }
-        let length = rest.len();
-        input.consume(length);
+    // A header that was overwritten with zeros looks like the end marker. The checksum of the compression also comes last.
+    if compression::skip_zeros(&mut input).map_err(Unreadable::Input)? {
+        return Err(Unreadable::Invalid.into());
     }
     let common = common.ok_or_else(|| Error::Archive("the archive is empty".to_owned()))?;
-    if common.parent().is_some() && import.outline.is_folder(&common) == Some(true) {
-        import.outline.summary.top_folder = Some(common.display().to_string());
+
+    let mut tree = Tree { sink: StoreSink::new(chunks, snapshot), outline: Outline::default() };
+    tree.sink.prepare(vec![(VolumeId::ONLY, 0)])?;
+    tree.sink.start_pass(VolumeId::ONLY)?;
+    // Hard links come last, because a later entry may have replaced their target.
+    entries.replay(&mut tree, |kind| !matches!(kind, Kind::HardLink(_)))?;
+    entries.replay(&mut tree, |kind| matches!(kind, Kind::HardLink(_)))?;
+    if common.parent().is_some() && tree.outline.is_folder(&common) == Some(true) {
+        tree.outline.summary.top_folder = Some(common.display().to_string());
     }
-    import.sink.end_pass()?;
-    import.sink.commit()?;
-    import.outline.finish()
+    tree.sink.end_pass()?;
+    tree.sink.commit()?;
+    tree.outline.finish()
 }
 
-impl Import {
+impl Entries {
+    fn new(chunks: Chunks) -> Result<Self, Error> {
+        let pieces = BufWriter::new(tempfile::tempfile_in(&chunks.folder)?);
+        Ok(Self { chunks, pieces, piece_count: 0, entry_count: 0, latest: BTreeMap::new() })
+    }
+
     fn add(&mut self, entry: &mut Entry<'_>) -> Result<(), Error> {
-        let kind = match (&entry.kind, entry.details.special) {
-            (_, Some(Special::Comment)) => return Ok(()),
-            (_, Some(Special::Sparse)) => return Err(refusal(entry, "is sparse: create the archive without --sparse")),
-            (_, Some(Special::Unknown)) => return Err(refusal(entry, "has an unknown type")),
-            (archive::Kind::Outside, _) => return Err(refusal(entry, "points outside the volume")),
-            (archive::Kind::File, _) => None,
-            (archive::Kind::Folder, _) => Some(Kind::Folder),
-            (archive::Kind::Symlink(target), _) => Some(Kind::Symlink(ByteBuf::from(target.as_os_str().as_bytes()))),
-            (archive::Kind::HardLink(target), _) => Some(Kind::HardLink(RelativePath::new(target)?)),
-            (archive::Kind::Special, _) => Some(Kind::Special),
+        check_readable(entry)?;
+        let kind = match &entry.kind {
+            archive::Kind::Outside => return Err(refusal(&entry.path, "points outside the volume")),
+            // GNU tar writes this for a file that it has already packed.
+            archive::Kind::HardLink(target) if *target == entry.path => return Ok(()),
+            archive::Kind::HardLink(target) => Kind::HardLink(RelativePath::new(target)?),
+            archive::Kind::File => Kind::File(hole(entry.size, 0..entry.size)),
+            archive::Kind::Folder => Kind::Folder,
+            archive::Kind::Symlink(target) => Kind::Symlink(ByteBuf::from(target.as_os_str().as_bytes())),
+            archive::Kind::Special => Kind::Special,
         };
-        let path = RelativePath::new(&entry.path)?;
         let attributes = attributes(entry).ok_or(Error::Protocol)?;
-        let implied: Vec<_> = path.ancestors().skip(1).take_while(|it| self.outline.is_folder(it).is_none()).collect();
-        for folder in implied.into_iter().rev() {
-            let attributes = Attributes { mode: FOLDER_MODE, extended: Vec::new(), is_partial: false, ..attributes };
-            self.store(&Piece { path: RelativePath::new(folder)?, attributes, kind: Kind::Folder }, &[])?;
+        let piece = Piece { path: RelativePath::new(&entry.path)?, attributes, kind };
+        piece.check()?;
+        self.entry_count += 1;
+        self.latest.insert(digest(piece.path.as_os_str().as_bytes()), self.entry_count);
+        if self.latest.len() as u64 > MAX_FILES {
+            return Err(Error::TooManyFiles);
         }
-        if let Some(kind) = kind {
-            return self.store(&Piece { path, attributes, kind }, &[]);
+        if entry.size > 0 { self.add_file(&piece, entry) } else { self.push(&piece) }
+    }
+
+    /// Stores the chunks of a file that have data, and describes the rest as holes.
+    fn add_file(&mut self, file: &Piece, entry: &mut Entry<'_>) -> Result<(), Error> {
+        let file_size = entry.size;
+        let part = |span| Piece { kind: Kind::File(span), ..file.clone() };
+        let mut extents = VecDeque::from(std::mem::take(&mut entry.extents));
+        let mut described = 0;
+        while let Some(next) = extents.front() {
+            let start = next.start / CHUNK * CHUNK;
+            let end = file_size.min(start + CHUNK);
+            let chunk = read_chunk(entry.content, &mut extents, start..end)?;
+            let span = Span { file_size, start, end, digests: Digests::of(&chunk) };
+            if span.is_zero() {
+                continue;
+            }
+            if self.chunks.header(span.digests.id()).is_none() {
+                self.chunks.add(Blocks::select(span.digests.clone(), span.digests.non_zero(), &chunk)?, None)?;
+            }
+            if described < start {
+                self.push(&part(hole(file_size, described..start)))?;
+            }
+            self.push(&part(span))?;
+            described = end;
         }
-        for start in (0..entry.size.max(1)).step_by(CHUNK as usize) {
-            let length = CHUNK.min(entry.size - start);
-            let mut chunk = padded(length);
-            let read = entry.content.read_exact(&mut chunk[..length as usize]);
-            read.map_err(|error| error.downcast().unwrap_or(Unreadable::Truncated))?;
-            let span = Span { file_size: entry.size, start, end: start + length, digests: Digests::of(&chunk) };
-            self.store(&Piece { path: path.clone(), attributes: attributes.clone(), kind: Kind::File(span) }, &chunk)?;
+        if described < file_size {
+            self.push(&part(hole(file_size, described..file_size)))?;
         }
         Ok(())
     }
 
-    fn store(&mut self, piece: &Piece, chunk: &[u8]) -> Result<(), Error> {
-        self.outline.add(piece)?;
-        let missing = self.sink.offer(piece)?;
-        let Some(span) = piece.span().filter(|_| missing.count() > 0) else { return Ok(()) };
-        self.sink.write(piece, span, Blocks::select(span.digests.clone(), missing, chunk)?)
+    fn push(&mut self, piece: &Piece) -> Result<(), Error> {
+        self.chunks.check_space()?;
+        self.piece_count += 1;
+        Ok(frames::write(&mut self.pieces, &(self.entry_count, piece))?)
     }
+
+    /// Adds the pieces of some kinds to the tree, unless a later entry has replaced them.
+    fn replay(&mut self, tree: &mut Tree, is_wanted: fn(&Kind) -> bool) -> Result<(), Error> {
+        self.pieces.rewind()?;
+        let mut input = BufReader::new(self.pieces.get_ref());
+        for _ in 0..self.piece_count {
+            let (number, piece): (u64, Piece) = frames::read(&mut input)?;
+            let is_latest = self.latest.get(&digest(piece.path.as_os_str().as_bytes())) == Some(&number);
+            if is_latest && is_wanted(&piece.kind) {
+                match tree.add(&piece) {
+                    Err(Error::Protocol) => return Err(refusal(&piece.path, INVALID)),
+                    result => result?,
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Tree {
+    /// Adds a piece, after any folders above it that the archive hasn't described yet.
+    fn add(&mut self, piece: &Piece) -> Result<(), Error> {
+        let above = piece.path.ancestors().skip(1);
+        let implied: Vec<_> = above.take_while(|folder| self.outline.is_folder(folder).is_none()).collect();
+        for folder in implied.into_iter().rev() {
+            let attributes =
+                Attributes { mode: FOLDER_MODE, extended: Vec::new(), is_partial: false, ..piece.attributes };
+            self.offer(&Piece { path: RelativePath::new(folder)?, attributes, kind: Kind::Folder })?;
+        }
+        self.offer(piece)
+    }
+
+    fn offer(&mut self, piece: &Piece) -> Result<(), Error> {
+        self.outline.add(piece)?;
+        // The store already has the data.
+        self.sink.offer(piece).map(drop)
+    }
+}
+
+fn check_readable(entry: &Entry<'_>) -> Result<(), Error> {
+    let problem = match entry.details.special {
+        Some(Special::Sparse) => "is in an old format for sparse files: create the archive without --sparse-version",
+        Some(Special::Unknown) => "has an unknown type",
+        _ if entry.details.lacks_files => {
+            "lacks some of its files, because the archive is incremental: unpack it and those before it with `tar -xG`, \
+             and import that folder"
+        }
+        Some(Special::DeviceOrPipe | Special::Comment) | None => return Ok(()),
+    };
+    Err(refusal(&entry.path, problem))
+}
+
+fn hole(file_size: u64, range: Range<u64>) -> Span {
+    Span { file_size, start: range.start, end: range.end, digests: Digests::default() }
+}
+
+/// Reads a range of a file, and removes what it has read from the extents.
+fn read_chunk(
+    content: &mut dyn Read,
+    extents: &mut VecDeque<Range<u64>>,
+    range: Range<u64>,
+) -> Result<Vec<u8>, Unreadable> {
+    let mut chunk = padded(range.end - range.start);
+    while let Some(extent) = extents.front_mut()
+        && extent.start < range.end
+    {
+        let end = extent.end.min(range.end);
+        let part = &mut chunk[(extent.start - range.start) as usize..(end - range.start) as usize];
+        content.read_exact(part).map_err(|error| error.downcast().unwrap_or(Unreadable::Truncated))?;
+        extent.start = end;
+        if extent.is_empty() {
+            extents.pop_front();
+        }
+    }
+    Ok(chunk)
 }
 
 /// Removes the first parts of an entry's paths; returns `false` for a folder above the new root.
@@ -115,7 +228,9 @@ fn shorten(entry: &mut Entry<'_>, parts: usize) -> Result<bool, Error> {
     match &mut entry.kind {
         archive::Kind::Folder if depth < parts => return Ok(false),
         archive::Kind::Folder | archive::Kind::Special => {}
-        _ if depth <= parts => return Err(refusal(entry, "has fewer leading folders than --strip-components removes")),
+        _ if depth <= parts => {
+            return Err(refusal(&entry.path, "has fewer leading folders than --strip-components removes"));
+        }
         archive::Kind::HardLink(target) => shorten(target),
         archive::Kind::File | archive::Kind::Symlink(_) | archive::Kind::Outside => {}
     }
@@ -139,6 +254,7 @@ fn attributes(entry: &Entry<'_>) -> Option<Attributes> {
     Some(attributes)
 }
 
-fn refusal(entry: &Entry<'_>, problem: &str) -> Error {
-    Error::Archive(format!("'{}' in the archive {problem}", entry.path.display()))
+fn refusal(path: &Path, problem: &str) -> Error {
+    let shown = if path.as_os_str().is_empty() { Path::new(".") } else { path };
+    Error::Archive(format!("'{}' in the archive {problem}", shown.display()))
 }

@@ -42,7 +42,7 @@ fn damaged_archive_gives_no_snapshot() {
         &[][..],
         &[("../a", Regular)],
         &[("a", Symlink), ("a/b", Regular)],
-        &[("a", Symlink), ("a", Regular)],
+        &[("a/b", Regular), ("a", Symlink)],
         &[("a", Link)],
         &[(".", Symlink)],
     ];

@@ -77,7 +77,7 @@ async fn run(seed: u64) {
         copy(&reader, &store.sink("backup")).await.unwrap();
         store.retain(|name| name == "backup").unwrap();
         let mut archive = Vec::new();
-        store.write_tar("backup", ONLY, &mut archive).unwrap();
+        store.write_tar("backup", ONLY, Holes::LeftOut, &mut archive).unwrap();
         store.read_tar("archive", archive.as_slice(), 0).unwrap();
         copy(&store.source("archive"), &local(&restored)).await.unwrap();
         for copied in [&resumed, &followed, &restored] {

@@ -1,0 +1,97 @@
+//! Archives as GNU tar writes them, and other formats.
+
+use std::process::Command;
+
+use super::*;
+
+/// Runs a script in a folder, and returns its output.
+fn output_of(folder: &TempDir, script: &str) -> Vec<u8> {
+    let output = Command::new("sh").args(["-ec", script]).current_dir(folder).output().unwrap();
+    assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+    output.stdout
+}
+
+/// Returns a folder with a hard link and a sparse file, whose times are whole seconds.
+fn sample() -> TempDir {
+    let [folder] = folders();
+    fs::create_dir(folder.path().join("sub")).unwrap();
+    fs::write(folder.path().join("sub/table"), noise(1, 300_000)).unwrap();
+    fs::hard_link(folder.path().join("sub/table"), folder.path().join("twin")).unwrap();
+    for offset in [5000, 260_000, 3 << 20] {
+        write_at(&folder.path().join("map"), offset, &noise(offset, 9000)).unwrap();
+    }
+    output_of(&folder, "truncate -s 5000000 map; find . -exec touch -d @1000000000 {} +");
+    folder
+}
+
+async fn imported(archive: &[u8]) -> Result<TempDir, Error> {
+    let [stored, target] = folders();
+    let store = Store::open(stored.path(), 0)?;
+    store.read_tar("import", archive, 0)?;
+    copy(&store.source("import"), &local(&target)).await?;
+    Ok(target)
+}
+
+#[tokio::test]
+async fn ordinary_options_of_tar_give_the_same_files() {
+    let source = sample();
+    for script in [
+        "tar -c .",
+        "tar -c --sparse .",
+        "tar -c --sparse --format=posix .",
+        "tar -c --label=Monday .",
+        "tar -c --listed-incremental=/dev/null .",
+        "find . | tar -c -T -",
+        "tar -c . ./sub ./map",
+        // bsdtar pads compressed output with zeros.
+        "tar -cz .; head -c 3000 /dev/zero",
+    ] {
+        let target = imported(&output_of(&source, script)).await.unwrap_or_else(|error| panic!("{script}: {error}"));
+        assert_eq!(describe(&target), describe(&source), "{script}");
+    }
+    let compressed = zstd::encode_all(output_of(&source, "tar -c .").as_slice(), 1).unwrap();
+    assert_eq!(describe(&imported(&compressed).await.unwrap()), describe(&source));
+}
+
+#[tokio::test]
+async fn appended_file_replaces_the_earlier_one() {
+    let [folder] = folders();
+    let archive =
+        output_of(&folder, "echo first try >a; tar -cf all.tar a; echo second >a; tar -rf all.tar a; cat all.tar");
+    let target = imported(&archive).await.unwrap();
+    assert_eq!(fs::read_to_string(target.path().join("a")).unwrap(), "second\n");
+}
+
+#[tokio::test]
+async fn refusal_names_the_format_or_the_missing_files() {
+    let [folder] = folders();
+    output_of(&folder, "mkdir data; touch data/old");
+    // A file that is as new as the previous archive is packed again.
+    let incremental = std::iter::repeat_with(|| output_of(&folder, "tar -c --listed-incremental=list data"));
+    let incremental = incremental.take(1000).find(|archive| archive.windows(4).any(|bytes| bytes == b"Nold")).unwrap();
+    for (start, expected) in [
+        (&b"\xfd7zXZ\0"[..], "xz -dc"),
+        (b"BZh91AY", "bzip2 -dc"),
+        (b"PK\x03\x04", "unzip"),
+        (b"CREATE TABLE", "not a tar archive"),
+        (&incremental, "incremental"),
+    ] {
+        let error = imported(start).await.unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn holes_of_a_backup_are_neither_written_nor_read() {
+    let [source, stored] = folders();
+    write_at(&source.path().join("map"), 1 << 40, b"end").unwrap();
+    let store = Store::open(stored.path(), 0).unwrap();
+    copy(&local(&source), &store.sink("backup")).await.unwrap();
+    let mut archive = vec![0; 1 << 20];
+    store.write_tar("backup", ONLY, Holes::LeftOut, archive.as_mut_slice()).unwrap();
+
+    let target = imported(&archive).await.unwrap();
+    let mut end = [0; 3];
+    fs::File::open(target.path().join("map")).unwrap().read_exact_at(&mut end, 1 << 40).unwrap();
+    assert_eq!(&end, b"end");
+}
