@@ -306,6 +306,7 @@ pub(crate) fn federation(effect: federation::Effect, out: &mut Vec<Destination>)
         }
         E::Partners(partners) => {
             out.push(ToDiscovery::Partners(std::sync::Arc::clone(&partners)).into());
+            out.push(ToNetwork::Partners(std::sync::Arc::clone(&partners)).into());
             ToContract::Partners(partners).into()
         }
         E::KeepConnected(party) => Destination::Output(Output::KeepConnected(party)),

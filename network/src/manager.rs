@@ -1,12 +1,12 @@
 //! The manager: one router for each live contract, or for the two contracts that a relay joins.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{
     ClockCorrection, ContractId, NodeId, Time, Wake,
     planted::{self, Bug},
 };
-use manager_messages::{ToContract, ToNetwork, ToVfabric};
+use manager_messages::{Partner, ToContract, ToNetwork, ToVfabric};
 use rear_proto::{Action, Code, Refusal, Signer, Trace, local::Side, tunnel};
 
 use crate::{
@@ -26,6 +26,10 @@ pub struct Manager {
     routers: BTreeMap<ContractId, Router>,
     /// The front contract of each back contract.
     fronts: BTreeMap<ContractId, ContractId>,
+    /// The supernodes of suspended partners. The routers of the contracts that they have bought pass nothing.
+    ///
+    /// A relay can't read the streams that it forwards, so it can't let harmless ones through.
+    suspended: BTreeSet<NodeId>,
 }
 
 /// A virtual router, with its open streams and its traffic in bytes.
@@ -44,6 +48,33 @@ enum Destination {
     Local(Route),
     /// To the next node, under another contract.
     Forward(RelayRoute),
+}
+
+impl Destination {
+    fn is_sold_to(&self, nodes: &BTreeSet<NodeId>) -> bool {
+        match self {
+            Self::Local(route) => route.side == Side::Provider && nodes.contains(&route.peer.node),
+            Self::Forward(route) => nodes.contains(&route.buyer.node),
+        }
+    }
+
+    /// Lets the tunnel admit the router's streams.
+    fn open(&self, cx: &mut Context<'_>) {
+        match self {
+            Self::Local(route) => cx.emit(Effect::Install(route.clone())),
+            Self::Forward(route) => cx.emit(Effect::Join(route.clone())),
+        }
+    }
+
+    /// Makes the tunnel end the router's streams, and refuse new ones.
+    fn close(&self, cx: &mut Context<'_>) {
+        match self {
+            Self::Local(route) => cx.emit(Effect::Remove { contract: route.contract }),
+            Self::Forward(route) => {
+                cx.emit_all([Effect::Remove { contract: route.front }, Effect::Remove { contract: route.back }]);
+            }
+        }
+    }
 }
 
 /// A virtual router, for tables and the API.
@@ -76,6 +107,7 @@ impl Manager {
             signer,
             routers: BTreeMap::new(),
             fronts: BTreeMap::new(),
+            suspended: BTreeSet::new(),
         }
     }
 
@@ -112,9 +144,7 @@ impl Manager {
             Side::Consumer => Action::BuyerRouterDeployed,
             Side::Provider => Action::SellerRouterDeployed,
         };
-        if self.put(cx, contract, Destination::Local(route.clone()), action, trace) {
-            cx.emit(Effect::Install(route));
-        }
+        self.put(cx, contract, Destination::Local(route), action, trace);
     }
 
     /// Deploys a router that joins two contracts.
@@ -130,13 +160,11 @@ impl Manager {
             self.remove(cx, back);
             self.fronts.insert(back, front);
         }
-        if self.put(cx, front, Destination::Forward(route.clone()), Action::SellerRouterDeployed, trace) {
-            cx.emit(Effect::Join(route));
-        }
+        self.put(cx, front, Destination::Forward(route), Action::SellerRouterDeployed, trace);
     }
 
-    /// Adds or updates a router. Returns whether the tunnel must be told: only if the router is new or has changed, for
-    /// example if a peer has new addresses.
+    /// Adds or updates a router. The tunnel is only told if the router is new or has changed, for example if a peer has new
+    /// addresses.
     fn put(
         &mut self,
         cx: &mut Context<'_>,
@@ -144,32 +172,44 @@ impl Manager {
         destination: Destination,
         action: Action,
         trace: Trace,
-    ) -> bool {
+    ) {
         match self.routers.get_mut(&contract) {
-            Some(router) if router.destination == destination => false,
-            Some(router) => {
-                router.destination = destination;
-                true
-            }
+            Some(router) if router.destination == destination => return,
+            Some(router) => router.destination = destination.clone(),
             None => {
-                self.routers.insert(contract, Router { destination, streams: 0, up: 0, down: 0 });
+                self.routers.insert(contract, Router { destination: destination.clone(), streams: 0, up: 0, down: 0 });
                 cx.emit(Effect::StepDone(trace, action));
-                true
             }
+        }
+        if !destination.is_sold_to(&self.suspended) {
+            destination.open(cx);
         }
     }
 
     /// Removes the router of a contract; at a relay, of either of its two contracts.
     fn remove(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         let front = self.fronts.get(&contract).copied().unwrap_or(contract);
-        match self.routers.remove(&front) {
-            None => {}
-            Some(Router { destination: Destination::Local(_), .. }) => cx.emit(Effect::Remove { contract }),
-            Some(Router { destination: Destination::Forward(RelayRoute { back, .. }), .. }) => {
-                self.fronts.remove(&back);
-                cx.emit_all([Effect::Remove { contract: front }, Effect::Remove { contract: back }]);
+        let Some(router) = self.routers.remove(&front) else { return };
+        if let Destination::Forward(route) = &router.destination {
+            self.fronts.remove(&route.back);
+        }
+        router.destination.close(cx);
+    }
+
+    /// Closes the routers of partners that have been suspended, and opens those of partners that have been resumed.
+    fn follow_suspensions(&mut self, cx: &mut Context<'_>, partners: &[Partner]) {
+        let mut suspended = BTreeSet::new();
+        for partner in partners.iter().filter(|partner| partner.is_suspended) {
+            suspended.extend(&partner.supernodes);
+        }
+        for Router { destination, .. } in self.routers.values() {
+            match (destination.is_sold_to(&self.suspended), destination.is_sold_to(&suspended)) {
+                (false, true) => destination.close(cx),
+                (true, false) => destination.open(cx),
+                (false, false) | (true, true) => {}
             }
         }
+        self.suspended = suspended;
     }
 
     /// Returns the route of a contract that ends at this node; `None` at a relay, which neither sends nor handles
@@ -194,6 +234,7 @@ impl Manager {
             }
             ToNetwork::Closed { .. } if planted::is(Bug::KeepRouter) => {}
             ToNetwork::Closed { contract } => self.remove(cx, contract),
+            ToNetwork::Partners(partners) => self.follow_suspensions(cx, &partners),
             ToNetwork::Send { id, contract, message, deadline } => cx.emit(match self.local_route(&contract) {
                 Some(_) => Effect::SendRequest { id, contract, message, deadline },
                 None => Effect::Response { id, response: Err(no_router(contract)) },

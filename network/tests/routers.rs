@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{ContractId, Digest, Key, Manager as _, NodeId, Span, Ticket, Time};
-use manager_messages::{ToContract, ToNetwork, ToVfabric};
+use kernel::{ContractId, Digest, DomainKey, Key, Manager as _, NodeId, Span, Ticket, Time};
+use manager_messages::{Partner, ToContract, ToNetwork, ToVfabric};
 use network::{
     Config, Effect, Input, Manager, RouterView,
     messages::{RelayRoute, Route},
@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use rear_proto::{
     Action, Code, Refusal, Signer, Trace,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
-    flavour::Party,
+    flavour::{Domain, Party},
     local::Side,
     tunnel,
 };
@@ -228,6 +228,37 @@ fn relay_router_ends_with_either_contract() {
         ]);
         assert_eq!(manager.routers().count(), 1);
     }
+}
+
+fn partner(is_suspended: bool) -> Input {
+    let partner = Partner {
+        domain: Domain { key: DomainKey([4; 32]), name: "alpha".to_owned() },
+        name: "alpha".to_owned(),
+        on: !is_suspended,
+        is_suspended,
+        is_of_pool: false,
+        loan: None,
+        supernodes: vec![PEER],
+    };
+    Input::Manager(ToNetwork::Partners([partner].into()))
+}
+
+#[test]
+fn suspended_partner_reaches_nothing_that_it_bought() {
+    check(&[
+        (deploy(THIRD, Side::Provider, &["c"]), &["SellerRouterDeployed", "install c"]),
+        (join(CONTRACT, OTHER, ["a", "b"]), &["SellerRouterDeployed", "join a b"]),
+        (partner(true), &["remove 1", "remove 2", "remove 3"]),
+        (partner(true), &[]),
+        // New addresses don't open the router again.
+        (deploy(THIRD, Side::Provider, &["d"]), &[]),
+        (partner(false), &["join a b", "install d"]),
+    ]);
+}
+
+#[test]
+fn what_we_bought_from_a_suspended_partner_stays_reachable() {
+    check(&[(deploy(CONTRACT, Side::Consumer, &["a"]), &["BuyerRouterDeployed", "install a"]), (partner(true), &[])]);
 }
 
 #[test]

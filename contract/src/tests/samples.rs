@@ -34,7 +34,15 @@ pub(super) fn domain(number: u8) -> DomainKey {
 
 pub(super) fn partner(number: u8, supernode: NodeId) -> Partner {
     let domain = Domain { key: domain(number), name: format!("domain {number}") };
-    Partner { name: domain.name.clone(), domain, on: true, is_of_pool: false, loan: None, supernodes: vec![supernode] }
+    Partner {
+        name: domain.name.clone(),
+        domain,
+        on: true,
+        is_suspended: false,
+        is_of_pool: false,
+        loan: None,
+        supernodes: vec![supernode],
+    }
 }
 
 pub(super) fn credentials(node: NodeId) -> Credentials {

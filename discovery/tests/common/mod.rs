@@ -112,7 +112,15 @@ pub fn of(key: DomainKey, flavour: Flavour) -> Flavour {
 
 pub fn partner(key: DomainKey, supernodes: &[u8]) -> Partner {
     let supernodes = supernodes.iter().map(|n| node(*n)).collect();
-    Partner { domain: domain(key), name: domain(key).name, on: true, is_of_pool: false, loan: None, supernodes }
+    Partner {
+        domain: domain(key),
+        name: domain(key).name,
+        on: true,
+        is_suspended: false,
+        is_of_pool: false,
+        loan: None,
+        supernodes,
+    }
 }
 
 /// Returns a rule that exposes the offers that a selector matches.

@@ -230,6 +230,7 @@ impl Net {
                     domain: Domain { key, name: name_of(&key) },
                     name: name_of(&key),
                     on: !self.off.contains(&(own_domain, key)),
+                    is_suspended: false,
                     is_of_pool: false,
                     loan: None,
                     supernodes: Vec::new(),

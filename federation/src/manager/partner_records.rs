@@ -241,6 +241,7 @@ impl Manager {
                 domain: partner.trust.domain().clone(),
                 name: partner.name.clone(),
                 on: partner.is_on() && self.business_ban(domain).is_none(),
+                is_suspended: !partner.is_on(),
                 is_of_pool: self.is_of_pool(domain),
                 loan: self.loan_phase(domain),
                 supernodes: self.supernodes_of(domain, partner).into_iter().map(|party| party.node).collect(),

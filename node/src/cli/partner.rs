@@ -2,8 +2,8 @@
 
 use clap::{Args, Subcommand};
 use daemon::api::schema::{
-    AcceptBody, ApiError, ApproveBody, CertificateBody, Done, Obstacle, OwnFederator, Partner, PartnerInviteBody,
-    PartnerInvited, PartnerRemoved, PlanBody, Pong, RequestBody, SecretBody,
+    AcceptBody, ApiError, ApproveBody, CertificateBody, Done, Member, Obstacle, OwnFederator, Partner,
+    PartnerInviteBody, PartnerInvited, PartnerRemoved, PlanBody, Pong, RequestBody, RunningWorkload, SecretBody,
 };
 use kernel::Span;
 use rear_proto::partner::PartnerToken;
@@ -16,7 +16,7 @@ use super::{
     complete,
     exit::WrongUsage,
     response::{self, Invitation, print_confirmation},
-    tables,
+    tables, terminal,
     terminal::GOOD,
 };
 
@@ -41,7 +41,8 @@ pub(crate) enum PartnerCommand {
     },
     /// List the partners that this node knows
     List(TableArgs),
-    /// Stop a partner from starting anything new here; its existing contracts aren't affected
+    /// Cut a partner off from this domain's machines: it can't start workloads, or reach those that it has, or their data.
+    /// They keep running until their contracts expire
     Suspend {
         /// Your name for the partner
         #[arg(add = complete::partners())]
@@ -173,7 +174,7 @@ pub(crate) async fn partner(global: &Global, command: PartnerCommand) -> anyhow:
         PartnerCommand::Invite { name, ttl } => invite(global, name, ttl).await,
         PartnerCommand::Accept { token, name } => accept(global, &token, name).await,
         PartnerCommand::List(table) => tables::show(global, &tables::PARTNERS, &table).await,
-        PartnerCommand::Suspend { name } => switch(global, &name, "suspend", "suspended").await,
+        PartnerCommand::Suspend { name } => suspend(global, &name).await,
         PartnerCommand::Resume { name } => switch(global, &name, "resume", "resumed").await,
         PartnerCommand::Request(args) => request(global, args).await,
         PartnerCommand::Requests(table) => tables::show(global, &tables::REQUESTS, &table).await,
@@ -258,6 +259,32 @@ async fn accept(global: &Global, token: &str, name: String) -> anyhow::Result<()
     let body = AcceptBody { token: token.to_string(), name };
     let response = Client::find(global)?.post("/v1/partners/accept", &body).await?;
     response::print_response(global, &response, |partner| describe_change(&partner, "added"))
+}
+
+/// Suspends a partner, and names its workloads that still run.
+async fn suspend(global: &Global, name: &str) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let response = client.post_empty(path(name)?.push("suspend")).await?;
+    response::print_response(global, &response, |partner| describe_change(&partner, "suspended"))?;
+    let Partner { name, .. } = response::read(&response)?;
+    let running: Vec<RunningWorkload> = client.read("/v1/ps").await?;
+    for workload in running.iter().filter(|workload| !workload.own && workload.owner == name) {
+        let evict =
+            global.command(&format!("tombolo evict {}", shell_words::quote(&format!("{name}/{}", workload.name))));
+        terminal::eprint_line(&format!(
+            "note: {} is still running here; to stop it, run `{}`",
+            workload.name.cell(),
+            evict.cell()
+        ));
+    }
+    let members: Vec<Member> = client.read("/v1/domain/members").await?;
+    if members.iter().any(|member| !member.is_self && !member.revoked) {
+        terminal::eprint_line(&format!(
+            "note: workloads of {} may also be running on your other machines: run `tombolo ps` and `tombolo evict` there",
+            name.cell()
+        ));
+    }
+    Ok(())
 }
 
 /// Suspends or resumes a partnership.

@@ -1,7 +1,11 @@
 //! Messages to the Network Manager from the other managers of its node.
 
+use std::sync::Arc;
+
 use kernel::{ContractId, Digest, Key, Span};
 use rear_proto::{fabric::FabricRequestMessage, flavour::Party, local::Side, story::Trace};
+
+use crate::Partner;
 
 /// All messages to the Network Manager from other managers.
 #[derive(Debug, Clone)]
@@ -40,6 +44,9 @@ pub enum ToNetwork {
         /// The contract.
         contract: ContractId,
     },
+    // -- from Federation -----------------------------------------------------------------------------
+    /// All partners of this domain, after any change.
+    Partners(Arc<[Partner]>),
     // -- from the Virtual Fabric ---------------------------------------------------------------------
     /// Send a request to the other end of a contract.
     Send {

@@ -18,6 +18,8 @@ pub struct Partner {
     pub name: String,
     /// Whether it may use the flavours that are exposed to it.
     pub on: bool,
+    /// Whether an operator has suspended it. It then can't reach the workloads that it already has, either.
+    pub is_suspended: bool,
     /// Whether it is or was in a pool with this domain. Pools admit partners without asking, so rules for all partners skip them.
     pub is_of_pool: bool,
     /// Whether it borrows a machine of this domain, or once did.

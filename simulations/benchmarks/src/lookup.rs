@@ -133,6 +133,7 @@ fn supernode(candidates: u64) -> Manager {
         domain,
         name: "somewhere".to_owned(),
         on: true,
+        is_suspended: false,
         is_of_pool: false,
         loan: None,
         supernodes: Vec::new(),
