@@ -1,5 +1,7 @@
 //! Calls to running workloads: commands and files in their containers, and restarts.
 
+mod mark;
+
 use std::io;
 
 use agent::Managers;
@@ -35,6 +37,7 @@ use serde::Deserialize;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio_util::io::ReaderStream;
 
+use self::mark::Mark;
 use super::{
     State,
     answer::Answer,
@@ -279,6 +282,8 @@ pub(crate) async fn exec(
     request.user = user;
     request.one_off = new;
     request.entry_point = entrypoint;
+    // A one-off container ends with its connection, and the node's own token can't be revoked.
+    let mark = if new || caller.name.is_none() { None } else { Mark::put_on(&state, &target, &mut request).await };
     let (answer, pod) = target.call(&state, request.into()).await.map_err(|refusal| {
         let text = "the provider is a Kubernetes cluster or runs an earlier version of Tombolo, so it doesn't support this \
              request: leave out --user and --new";
@@ -290,6 +295,11 @@ pub(crate) async fn exec(
                 () = command_client::relay(TokioIo::new(client), pod) => {}
                 // A shell can stay open for weeks.
                 () = state.0.tokens.ended(&caller) => {}
+            }
+            if let Some(mark) = mark
+                && !state.0.tokens.is_valid(&caller)
+            {
+                mark.end_processes(&state, &target).await;
             }
         }
     }));
