@@ -166,6 +166,8 @@ pub enum OperatorCommand {
     FoundPool(String),
     /// Invite a domain to a pool. The response is an invitation, unless the domain has joined.
     InviteToPool { pool: FederationId, name: String, ttl: Span },
+    /// Free the name of a lab that has lost its key, so that it can be invited again, and propose to remove the old key.
+    ReplaceInPool { pool: FederationId, name: String },
     /// Withdraw an unused invitation to a pool.
     UninviteFromPool { pool: FederationId, name: String },
     /// Create a zone unless it exists, and share it with a pool. The amounts change as for `Lend`.
@@ -221,6 +223,8 @@ pub enum FederationAction {
         /// How long members can vote.
         lasts: Span,
     },
+    /// Propose to remove a member of a pool whose node has vanished. That passes unless somebody objects within `lasts`.
+    RemoveAbsent { pool: FederationId, member: DomainKey, lasts: Span },
     /// Vote on a proposal.
     Vote {
         proposal: Digest,

@@ -7,12 +7,14 @@
 //! All domains that have received the same decisions, in any order, derive the same membership: each applies decisions
 //! after those that they build on, and concurrent ones in the order of their proposals.
 
+mod absence;
 mod decision_log;
 mod error;
 mod membership;
 mod network;
 mod state;
 
+pub use absence::{ABSENCE_PERIOD, absent_member};
 pub use decision_log::{AddOutcome, DecisionLog};
 pub use error::GovernanceError;
 pub use membership::{FederationStatus, FormerMember, Member, Membership};

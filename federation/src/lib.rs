@@ -38,6 +38,7 @@
 //! | proposals and votes | `governance/state.rs` |
 //! | counting votes | `rear-proto/src/governance/tally.rs` |
 //! | decisions, and the resulting members | `governance/decision_log.rs`, `governance/membership.rs` |
+//! | removing absent members from a pool | `governance/absence.rs`, `manager/pools/vanished.rs` |
 //! | the members of a network | `governance/network.rs` |
 //! | proposals that conflict with existing networks | `governance/state/networks.rs` |
 //! | zones for all members of a federation | `manager/federation_zones.rs`, `interconnect/federation_zones.rs` |

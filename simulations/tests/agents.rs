@@ -29,5 +29,6 @@ mod tasks;
 mod unused;
 mod usage;
 mod users;
+mod vanished;
 mod world;
 mod zones;

@@ -146,7 +146,17 @@ pub(crate) async fn propose(
         ProposeBody::AddMember { member, lasts } => {
             (Change::AddMember { member: domain(&state, &member).await? }, lasts)
         }
-        ProposeBody::RemoveMember { member, at_once, lasts } => {
+        ProposeBody::RemoveMember { absent: true, at_once: true, .. } => {
+            return Err(Problem::malformed(
+                "the contracts of an absent member can't end at once: leave out one of the two options",
+            ));
+        }
+        ProposeBody::RemoveMember { member, absent: true, lasts, .. } => {
+            let member = member_of(&state, &id, &member).await?;
+            let lasts = lasts.unwrap_or_default().max(federation::governance::ABSENCE_PERIOD);
+            return govern(&state, FederationAction::RemoveAbsent { pool: id, member, lasts }).await;
+        }
+        ProposeBody::RemoveMember { member, at_once, absent: false, lasts } => {
             let member = member_of(&state, &id, &member).await?;
             (Change::RemoveMember { member, at_once }, lasts)
         }

@@ -34,6 +34,9 @@ pub(crate) async fn invite(
 ) -> Answer<PoolInvitation> {
     limits::partner_name(&body.to)?;
     let (before, ttl) = (find(&state, pool.clone()).await?, body.ttl());
+    if body.replace {
+        operate(&state, OperatorCommand::ReplaceInPool { pool: before.id, name: body.to.clone() }).await?;
+    }
     let token =
         invitations::issue(&state, OperatorCommand::InviteToPool { pool: before.id, name: body.to.clone(), ttl })
             .await?;

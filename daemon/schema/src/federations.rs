@@ -205,6 +205,10 @@ pub enum ProposeBody {
         /// Whether existing contracts with the removed member end immediately instead of expiring.
         #[serde(default)]
         at_once: bool,
+        /// Whether the member's node has vanished. In a pool, the proposal then also passes if nobody objects, and voting
+        /// lasts for at least three days.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        absent: bool,
         /// How long voting lasts.
         lasts: Option<Span>,
     },

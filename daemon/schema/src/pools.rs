@@ -60,6 +60,10 @@ pub struct PoolInvitationBody {
     pub to: String,
     /// How long the invitation is valid; an hour by default.
     pub ttl: Option<Span>,
+    /// Whether the invitation is for a new key of a lab that already has this name. Its old key gets another name, and this
+    /// node proposes to remove it for being absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replace: bool,
 }
 
 impl PoolInvitationBody {

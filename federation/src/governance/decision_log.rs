@@ -8,12 +8,13 @@ use std::{
 use kernel::{Digest, DomainKey, FederationId, NodeId, Time};
 use rear_proto::{
     Signed,
-    governance::{Ballot, Change, Decision, Outcome, Proposal, tally},
+    governance::{Ballot, Change, Decision, Outcome, Proposal},
     membership::IssuerList,
 };
 
 use super::{
     GovernanceError, Membership,
+    absence::{self, absent_member},
     membership::{FederationStatus, creation_ballot},
 };
 
@@ -371,7 +372,9 @@ fn check_votes(content: &Decision, proposal: &Proposal, ballot: &Ballot) -> Resu
     if let Some(domain) = issuers.keys().find(|domain| !votes.contains_key(domain) && **domain != proposal.initiator) {
         return Err(GovernanceError::UnneededIssuerList(*domain));
     }
-    if tally(ballot, &votes, proposal.ends <= content.at) != Some(content.outcome) {
+    let counted = absence::count(proposal, ballot, &votes, proposal.ends <= content.at);
+    let may_pass_by_silence = counted == Some(Outcome::Expired) && absent_member(proposal).is_some();
+    if counted != Some(content.outcome) && !(may_pass_by_silence && content.outcome == Outcome::Passed) {
         return Err(GovernanceError::Miscounted(content.outcome));
     }
     Ok(())

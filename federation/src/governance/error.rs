@@ -3,7 +3,7 @@
 use kernel::{Digest, DomainKey, NodeId};
 use rear_proto::{Code, Refusal, governance::Outcome};
 
-use super::network::MAX_NETWORKS;
+use super::{ABSENCE_PERIOD, network::MAX_NETWORKS};
 
 /// Why a proposal, a vote or a decision is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -70,6 +70,12 @@ pub enum GovernanceError {
     /// The federation has the maximum number of decisions.
     #[error("the federation has reached the maximum number of decisions")]
     TooMany,
+    /// It removes a member for being absent, but breaks the rules for that.
+    #[error(
+        "only a pool can remove a member for being absent: it must be another member, voting must last for at least \
+         {ABSENCE_PERIOD}, and its contracts can't end at once"
+    )]
+    Absence,
     /// The network has ended, or never existed.
     #[error("the federation has no such network")]
     UnknownNetwork,
@@ -104,6 +110,7 @@ impl From<GovernanceError> for Refusal {
             GovernanceError::Signature(_)
             | GovernanceError::OtherFederation
             | GovernanceError::Parents
+            | GovernanceError::Absence
             | GovernanceError::WrongMembership { .. }
             | GovernanceError::InitiatorNotMember
             | GovernanceError::NetworkExists(_)

@@ -10,7 +10,7 @@ use rear_proto::{
     limits::MAX_MEMBERS,
 };
 
-use super::{GovernanceError, Network};
+use super::{ABSENCE_PERIOD, GovernanceError, Network, absent_member};
 
 /// Whether a federation is active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -146,7 +146,7 @@ impl Membership {
 
     /// Returns the electorate and the policy for a proposal.
     ///
-    /// A domain must agree to its own admission; it has no vote on its own removal; a domain that leaves decides alone.
+    /// A domain must agree to its own admission; it has no vote on its own removal, unless it is said to be absent; a domain that leaves decides alone.
     ///
     /// # Errors
     /// When this can't be proposed here, with the reason.
@@ -172,9 +172,16 @@ impl Membership {
                 let with = all.into_iter().chain([member.key]).collect();
                 Ok(ballot(with, [member.key].into()))
             }
-            Change::RemoveMember { member, .. } => {
+            Change::RemoveMember { member, at_once } => {
                 if !all.contains(member) {
                     return Err(GovernanceError::WrongMembership { domain: *member, is_member: false });
+                }
+                if absent_member(proposal).is_some() {
+                    let is_long_enough = proposal.ends.since(proposal.opened) >= ABSENCE_PERIOD;
+                    if !self.is_pool || !is_long_enough || *at_once || *member == proposal.initiator {
+                        return Err(GovernanceError::Absence);
+                    }
+                    return Ok(ballot(all, BTreeSet::new()));
                 }
                 if *member == proposal.initiator {
                     let alone = BTreeSet::from([*member]);

@@ -17,15 +17,17 @@ mod open_proposal;
 mod stalled;
 mod visibility;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{Digest, DomainKey, FederationId, NodeId, Span, Time};
 use rear_proto::{
     Code, Extensions, Refusal, Signed, Signer,
+    extensions::{Extended as _, proposal::ABSENT},
     governance::{Change, Decision, GovernanceMessage, Proposal, Vote},
     membership::IssuerList,
 };
 
+use super::absent_member;
 pub use ended::EndedFederation;
 use entry::FederationEntry;
 pub use entry::State;
@@ -102,12 +104,46 @@ impl GovernanceState {
         nonce: [u8; 16],
         changed: &mut GovernanceChanges,
     ) -> Result<Digest, Refusal> {
+        let proposal = self.draft(now, by, federation, purpose, lasts, nonce)?;
+        self.submit(by, proposal, changed)
+    }
+
+    /// Proposes to remove a member of a pool for being absent. Returns the proposal's digest.
+    ///
+    /// # Errors
+    /// When it can't be proposed.
+    #[allow(clippy::too_many_arguments, reason = "each argument is a part of the proposal")]
+    pub fn propose_absence(
+        &mut self,
+        now: Time,
+        by: &ActingIssuer<'_>,
+        pool: FederationId,
+        member: DomainKey,
+        lasts: Span,
+        nonce: [u8; 16],
+        changed: &mut GovernanceChanges,
+    ) -> Result<Digest, Refusal> {
+        let purpose = Change::RemoveMember { member, at_once: false };
+        let mut proposal = self.draft(now, by, Some(pool), purpose, lasts, nonce)?;
+        proposal.mark(ABSENT);
+        self.submit(by, proposal, changed)
+    }
+
+    fn draft(
+        &self,
+        now: Time,
+        by: &ActingIssuer<'_>,
+        federation: Option<FederationId>,
+        purpose: Change,
+        lasts: Span,
+        nonce: [u8; 16],
+    ) -> Result<Proposal, Refusal> {
         by.check(now)?;
         let parents = match federation {
             Some(id) => self.chronicle(&id)?.parents_for(&purpose),
             None => Vec::new(),
         };
-        let proposal = Proposal {
+        Ok(Proposal {
             federation,
             parents,
             purpose,
@@ -117,7 +153,16 @@ impl GovernanceState {
             ends: now + lasts,
             nonce,
             extensions: Extensions::new(),
-        };
+        })
+    }
+
+    fn submit(
+        &mut self,
+        by: &ActingIssuer<'_>,
+        proposal: Proposal,
+        changed: &mut GovernanceChanges,
+    ) -> Result<Digest, Refusal> {
+        let now = proposal.opened;
         rear_proto::Signable::validate(&proposal)?;
         self.check_consent(now, &proposal)?;
         let signed = Signed::new(proposal, by.signer);
@@ -230,6 +275,18 @@ impl GovernanceState {
             });
             entry.log.is_some() || entry.failed.is_some() || !entry.open_proposals.is_empty()
         });
+    }
+
+    /// Checks whether the members that this node has proposed to remove for being absent are connected after all.
+    pub fn watch_absent_members(&mut self, now: Time, teller: &NodeId, connected: &BTreeSet<DomainKey>) {
+        for open in self.federations.values_mut().flat_map(|entry| entry.open_proposals.values_mut()) {
+            if let Some(member) = absent_member(&open.proposal)
+                && open.proposal.teller == *teller
+                && open.proposal.ends <= now
+            {
+                open.watch.check(now, connected.contains(&member));
+            }
+        }
     }
 
     /// Votes yes for a domain whose operator has not voted, if silence is consent and the time is over. This does not

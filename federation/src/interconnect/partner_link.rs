@@ -155,6 +155,11 @@ impl PartnerLink {
         self.written_name.as_deref().unwrap_or(&self.name)
     }
 
+    pub(crate) fn rename(&mut self, name: String) {
+        self.name = name;
+        self.written_name = None;
+    }
+
     /// Returns the partner's local name.
     pub fn name(&self) -> &str {
         &self.name

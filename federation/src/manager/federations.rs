@@ -161,6 +161,9 @@ impl Manager {
             FederationAction::Propose { federation, purpose, lasts } => {
                 governance.propose(now, &by, federation, purpose, lasts, nonce, &mut changed)
             }
+            FederationAction::RemoveAbsent { pool, member, lasts } => {
+                governance.propose_absence(now, &by, pool, member, lasts, nonce, &mut changed)
+            }
             FederationAction::Vote { proposal, decision, remark } => {
                 governance.vote(now, &by, &proposal, decision, remark, &mut changed).map(|()| proposal)
             }
@@ -253,9 +256,11 @@ impl Manager {
     /// Counts the votes on proposals whose time is over, after consenting to those where silence is consent.
     pub(super) fn count_votes(&mut self, cx: &mut Context<'_>) {
         let mut changed = GovernanceChanges::default();
+        let connected = self.sync_peers(cx.now).into_iter().map(|(_, domain)| domain).collect();
         if let (Some(trust), Some(governance)) = (&self.trust, &mut self.federations.governance) {
             let by = ActingIssuer { domain: trust.domain().key, signer: &self.signer, list: trust.list() };
             governance.cast_silent_votes(cx.now, &by, &mut changed);
+            governance.watch_absent_members(cx.now, &self.me, &connected);
             governance.count(cx.now, &self.signer, &mut changed);
         }
         self.apply_changes(cx, changed);

@@ -4,6 +4,7 @@
 //!  invitation ──► ACCEPT ──► the founder proposes AddMember ──► all vote yes by themselves ──► decision    pools/admission.rs
 //!  decision ──► the founder's STATEMENT introduces the members ──► ACCEPT without a secret ──► partners    pools/meeting.rs
 //!  members ──► the nodes for which the transport relays                                                    pools/peers.rs
+//!  a member vanishes ──► a removal that passes unless its node objects; a new key may get its name          pools/vanished.rs
 //! ```
 //! Lending to a pool is sharing a zone with its federation. The votes and the log are those of any federation, so a member with an
 //! earlier version can take part by hand.
@@ -12,6 +13,7 @@ mod admission;
 mod commands;
 mod meeting;
 mod peers;
+mod vanished;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -185,6 +187,7 @@ impl Manager {
     pub(super) fn tend_pools(&mut self, cx: &mut Context<'_>) {
         self.advance_admissions(cx);
         self.vote_for_newcomers(cx);
+        self.deny_absence(cx);
         self.introduce_anew(cx, Self::is_of_pool);
         self.plan_meetings(cx.now);
         self.update_pool_peers(cx.now);

@@ -243,6 +243,7 @@ impl Manager {
             OperatorCommand::Rejoin(token) => self.rejoin(cx, ticket, &token).map(|()| NextStep::Meet),
             OperatorCommand::FoundPool(name) => self.found_pool(cx, name).map(|()| DONE),
             OperatorCommand::InviteToPool { pool, name, ttl } => self.invite_to_pool(cx, pool, name, ttl).map(invited),
+            OperatorCommand::ReplaceInPool { pool, name } => self.replace_in_pool(cx, pool, &name).map(|()| DONE),
             OperatorCommand::UninviteFromPool { pool, name } => self.uninvite_from_pool(cx, pool, &name).map(|()| DONE),
             OperatorCommand::LendToPool { zone, pool, limit } => {
                 self.lend_to_pool(cx, &zone, pool, limit).map(|()| DONE)

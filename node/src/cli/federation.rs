@@ -111,6 +111,10 @@ pub(crate) enum ProposeCommand {
         /// End contracts with the removed member immediately instead of letting them expire
         #[arg(long)]
         at_once: bool,
+        /// In a pool, remove a member whose node has vanished, even if too few members are left to vote. This passes after
+        /// three days, unless that node returns or a member votes no
+        #[arg(long, conflicts_with = "at_once")]
+        absent: bool,
         #[command(flatten)]
         lasts: VotingPeriodArgs,
     },
@@ -217,8 +221,12 @@ async fn propose(global: &Global, command: ProposeCommand) -> anyhow::Result<()>
         ProposeCommand::Add { federation, member, lasts: VotingPeriodArgs { lasts } } => {
             (federation, ProposeBody::AddMember { member, lasts: Some(lasts) })
         }
-        ProposeCommand::Remove { federation, member, at_once, lasts: VotingPeriodArgs { lasts } } => {
-            (federation, ProposeBody::RemoveMember { member, at_once, lasts: Some(lasts) })
+        ProposeCommand::Remove { federation, member, at_once, absent, lasts: VotingPeriodArgs { lasts } } => {
+            let client = Client::find(global)?;
+            let body = ProposeBody::RemoveMember { member, at_once, absent, lasts: Some(lasts) };
+            let response = client.post(path(&federation)?.push("proposals"), &body).await?;
+            proposed(global, &response)?;
+            return note_open_removal(&client, &response, absent).await;
         }
         ProposeCommand::Dissolve { federation, lasts: VotingPeriodArgs { lasts } } => {
             (federation, ProposeBody::DissolveFederation { lasts: Some(lasts) })
@@ -249,6 +257,23 @@ async fn propose(global: &Global, command: ProposeCommand) -> anyhow::Result<()>
     };
     let response = Client::find(global)?.post(path(&federation)?.push("proposals"), &body).await?;
     proposed(global, &response)
+}
+
+/// Says how the removal of a pool's member goes on, unless it has already passed.
+async fn note_open_removal(client: &Client, response: &Value, is_absent: bool) -> anyhow::Result<()> {
+    let Proposed { proposal: id } = read(response)?;
+    let federations: Vec<Federation> = client.read("/v1/federations").await?;
+    let is_open = |pool: &Federation| pool.is_pool && pool.proposals.iter().any(|proposal| proposal.id == id);
+    if federations.iter().any(is_open) {
+        terminal::eprint_line(if is_absent {
+            "note: this passes once more than half of the other members have voted yes. Otherwise it passes when voting \
+             ends, unless somebody has objected; this node must then run for another two hours"
+        } else {
+            "note: more than half of the other members must vote yes. If too many members have vanished for that, \
+             repeat this command with --absent for each of them"
+        });
+    }
+    Ok(())
 }
 
 /// Returns the id of the only activated federation; with a name, of the only one that has such a network.

@@ -43,8 +43,9 @@ pub(crate) struct LendArgs {
     #[arg(long, requires_all = ["pool", "to"], conflicts_with_all = ["stop", "node", "limit", "cpu", "memory", "gpu", "storage", "notice", "hours", "price", "reach", "registry"])]
     no_offer: bool,
     /// Print an invitation that transfers the borrower's loans, limits and data to a new node with a new key, for
-    /// example after the borrower's laptop was stolen. The old node's key loses all access to your machines at once
-    #[arg(long, requires = "to", conflicts_with_all = ["pool", "stop"])]
+    /// example after the borrower's laptop was stolen. The old node's key loses all access to your machines at once.
+    /// With --pool, invite a lab that has started afresh under its old name instead; this transfers no data
+    #[arg(long, requires = "to", conflicts_with = "stop")]
     replace: bool,
     #[command(flatten)]
     amounts: LimitArgs,
@@ -170,7 +171,7 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
         );
         return Err(WrongUsage(text).into());
     }
-    let body = LoanBody { to: None, ..args.body()? };
+    let body = LoanBody { to: None, replace: false, ..args.body()? };
     if lends && !is_new && node.can_be_supernode() {
         limit::check(&node.client()?, &body, args.yes).await?;
     }
@@ -181,7 +182,11 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
     }
     let lent = if lends { Some(client.post("/v1/loans", &body).await?) } else { None };
     let invited = match args.to.clone() {
-        Some(to) => Some(client.post(pool::invitations(name)?, &PoolInvitationBody { to, ttl: Some(args.ttl) }).await?),
+        Some(to) => Some(
+            client
+                .post(pool::invitations(name)?, &PoolInvitationBody { to, ttl: Some(args.ttl), replace: args.replace })
+                .await?,
+        ),
         None => None,
     };
     if global.json() {
@@ -198,9 +203,14 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
     let PoolInvitation { token, reconnection, was_invited, is_partner, warning, .. } = response::read(&invited)?;
     if is_partner && token.is_some() {
         terminal::eprint_line(&format!(
-            "note: {to} is already your partner, so only that domain can use this invitation. If the partner has a \
-             new key (for example, because it recreated its domain), invite it under another name, or first run \
-             `tombolo partner remove {to} --force-local`"
+            "note: {to} is already your partner, so only that domain can use this invitation. If {to} has started \
+             afresh with a new key, repeat this command with --replace"
+        ));
+    }
+    if args.replace {
+        terminal::eprint_line(&format!(
+            "note: the old key of {to} remains your partner under another name: see `tombolo partner list`. If it is \
+             still in the pool, it is removed within about three days, unless its node returns"
         ));
     }
     let line = invitation::Line { to, token, reconnection, was_invited, warning };

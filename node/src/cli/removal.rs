@@ -182,7 +182,8 @@ fn print_plan(data: &DataDir, holdings: &anyhow::Result<Holdings>, footprint: Op
     }
     if !is_running {
         terminal::eprint_line(
-            "The daemon isn't running, so other nodes won't be told that this node has left. To tell them, start the daemon first.",
+            "The daemon isn't running, so other nodes won't be told that this node has left, and it stays a member of its pools. \
+             To tell them, start the daemon first.",
         );
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tombolo::sandbox::Sandbox;
 
 use super::{Machine, until};
@@ -77,4 +77,25 @@ async fn a_receipt_verifies_offline_unless_a_figure_was_changed() {
         refused(&verify(&changed).await, 1, &["receipt 1", "differ from those that were signed"]);
     }
     refused(&verify(&carla.0.json(&["usage"]).await.unwrap()).await, 1, &["no receipts", "--receipts"]);
+}
+
+async fn members(machine: &Machine) -> Value {
+    let pool = machine.0.json(&["federation", "show", "campus"]).await.unwrap();
+    let mut names: Vec<_> = rows(&pool["members"]).iter().map(|member| text(member, "name").to_owned()).collect();
+    names.sort();
+    names.into()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removed_node_leaves_its_pool_and_its_lab_can_return_under_its_name() {
+    let sandbox = support::sandbox();
+    let [ben, carla, mira] = campus(&sandbox).await;
+    until(async || loans(&mira).await == ["borrowed carla active"]).await;
+    mira.run(&["node", "remove", "--yes"]).await;
+    until(async || members(&carla).await == json!(["ben", "carla"])).await;
+
+    let invite = ["lend", "--pool", "campus", "--to", "mira"];
+    assert!(ben.0.command(&invite).await.unwrap().stderr.contains("--replace"));
+    mira.first(&["join", &ben.run(&[&invite[..], &["--replace"]].concat()).await]).await;
+    until(async || loans(&carla).await == ["lent mira active"]).await;
 }

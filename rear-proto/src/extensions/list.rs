@@ -22,7 +22,7 @@ use crate::{
     data::{StopOrder, VolumeState},
     fabric::{FabricRequestMessage, FabricResponseMessage},
     flavour::{Domain, Epoch, Party},
-    governance::FederationRules,
+    governance::{FederationRules, Proposal},
     lending::NoticeCause,
     membership::Certificate,
     message::{Accept, Accepted, GovernanceSync, Hello, Joined, Keepalive, List, PurchaseRequest, Release, Reserve},
@@ -48,7 +48,7 @@ pub struct TunnelAnswer;
 pub struct TunnelServices;
 
 extended!(Hello, Joined, Accept, Statement, ManagedState, GovernanceSync, List, Release, Keepalive);
-extended!(Accepted, FederationRules);
+extended!(Accepted, FederationRules, Proposal);
 extended!(Reserve, PurchaseRequest, Order, Reserved, Contract, FabricRequestMessage, FabricResponseMessage);
 
 extensions! {
@@ -154,6 +154,12 @@ extensions! {
         /// Present, without a value, if the federation is a pool: its members become partners by themselves, and vote
         /// for each member that the founder proposes. Only counts in the proposal that creates the federation.
         POOL: () = 1, FLAG;
+    }
+    proposal: Proposal, "a proposal" {
+        /// Present, without a value, if the proposal removes a member of a pool for being absent. That member may then
+        /// vote too, and a single no fails the proposal. Without one, it may pass at its end, however few have voted.
+        /// Voting must last for at least three days.
+        ABSENT: () = 1, FLAG;
     }
     list_flavours: List, "LIST_FLAVOURS" {
         /// The id of the only flavour that the receiver should return (16 bytes). A malformed id matches no flavour.

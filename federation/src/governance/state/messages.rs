@@ -15,7 +15,8 @@ use super::{
     open_proposal::{CastVote, OpenProposal, is_issuer, verify_vote},
 };
 use crate::governance::{
-    AddOutcome, DecisionLog, GovernanceError, decision_log::verify_creation, membership::creation_ballot,
+    AddOutcome, DecisionLog, GovernanceError, absence::Watch, decision_log::verify_creation,
+    membership::creation_ballot,
 };
 
 /// How far in the future a proposal or a decision may be dated, by this node's clock.
@@ -109,9 +110,18 @@ impl GovernanceState {
         }
         changed.messages.push((id, GovernanceMessage::Proposed { proposal: signed.clone(), list: list.clone() }));
         let (signed, proposal, list) = (signed.clone(), proposal.clone(), list.clone());
-        entry
-            .open_proposals
-            .insert(digest, OpenProposal { received: now, signed, proposal, list, ballot, votes: BTreeMap::new() });
+        entry.open_proposals.insert(
+            digest,
+            OpenProposal {
+                received: now,
+                signed,
+                proposal,
+                list,
+                ballot,
+                votes: BTreeMap::new(),
+                watch: Watch::default(),
+            },
+        );
         Ok(())
     }
 

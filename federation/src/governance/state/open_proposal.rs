@@ -5,11 +5,14 @@ use std::collections::BTreeMap;
 use kernel::{Digest, DomainKey, NodeId, Span, Time};
 use rear_proto::{
     Extensions, Signed,
-    governance::{Ballot, Decision, GovernanceMessage, Outcome, Policy, Proposal, Vote, tally},
+    governance::{Ballot, Decision, GovernanceMessage, Outcome, Policy, Proposal, Vote},
     membership::IssuerList,
 };
 
-use crate::governance::GovernanceError;
+use crate::governance::{
+    GovernanceError,
+    absence::{self, Watch, absent_member},
+};
 
 /// How long after a proposal's end its teller waits for votes that were cast in time.
 pub const GRACE: Span = Span::secs(10);
@@ -30,6 +33,8 @@ pub(super) struct OpenProposal {
     pub(super) list: Signed<IssuerList>,
     pub(super) ballot: Ballot,
     pub(super) votes: BTreeMap<DomainKey, CastVote>,
+    /// Only used by the teller of a proposal about an absent member.
+    pub(super) watch: Watch,
 }
 
 /// A vote that was cast.
@@ -74,7 +79,7 @@ impl OpenProposal {
         let ends = self.proposal.ends;
         let mut times = vec![ends + lapse];
         if self.proposal.teller == *teller {
-            times.extend([ends + GRACE, ends + LATE]);
+            times.extend([ends + GRACE, ends + LATE, self.watch.next_check()]);
         }
         if self.awaits_consent(domain) {
             times.push(ends + CONSENT);
@@ -86,7 +91,10 @@ impl OpenProposal {
     pub(super) fn try_decide(&self, now: Time) -> Option<Decision> {
         let votes = self.votes_by_domain();
         let ends = self.proposal.ends;
-        let outcome = tally(&self.ballot, &votes, ends + GRACE <= now)?;
+        let mut outcome = absence::count(&self.proposal, &self.ballot, &votes, ends + GRACE <= now)?;
+        if outcome == Outcome::Expired && absent_member(&self.proposal).is_some() {
+            outcome = self.watch.outcome()?;
+        }
         if self.ballot.policy == Policy::OneVoteVeto && outcome == Outcome::Expired && now < ends + LATE {
             return None;
         }

@@ -6,13 +6,17 @@ use kernel::{Digest, DomainKey, Time};
 use rear_proto::governance::{Change, Outcome, Proposal, tally};
 
 use super::GovernanceState;
-use crate::governance::{DecisionLog, GovernanceError, Membership};
+use crate::governance::{DecisionLog, GovernanceError, Membership, absent_member};
 
 impl GovernanceState {
     /// Returns whether an open proposal lacks votes that only former members could cast.
     pub fn is_stalled(&self, proposal: &Digest) -> bool {
         let Some((id, open)) = self.open_proposal(proposal) else { return false };
         let Ok(log) = self.chronicle(&id) else { return false };
+        // It needs no votes.
+        if absent_member(&open.proposal).is_some() {
+            return false;
+        }
         let is_newcomer =
             |it: &DomainKey| matches!(&open.proposal.purpose, Change::AddMember { member } if member.key == *it);
         let passes_with = |votes_yes: &dyn Fn(&DomainKey) -> bool| {

@@ -1,6 +1,6 @@
 //! Admission to a pool: the founder proposes a domain that has used an invitation, and the members and the newcomer vote yes.
 //!
-//! Nodes vote by themselves on nothing else. The vote stays open for weeks, so the members needn't be online at the same time.
+//! Nodes vote yes by themselves on nothing else. The vote stays open for weeks, so the members needn't be online at the same time.
 
 use std::collections::BTreeMap;
 

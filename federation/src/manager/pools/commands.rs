@@ -102,7 +102,7 @@ impl Manager {
         Err(Refusal::new(Code::Unavailable, text))
     }
 
-    fn check_founder(&self, pool: &PoolView) -> Result<(), Refusal> {
+    pub(super) fn check_founder(&self, pool: &PoolView) -> Result<(), Refusal> {
         let name = &pool.name;
         let text = match &pool.founder {
             Some(_) if pool.is_founder && self.is_issuer() => return Ok(()),

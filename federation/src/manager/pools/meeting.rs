@@ -99,8 +99,10 @@ impl Manager {
     pub(crate) fn admit_pool_member(&mut self, cx: &mut Context<'_>, trust: DomainTrust) -> Result<(), Refusal> {
         let key = trust.domain().key;
         let is_new = self.partners.get(&key).is_none() && Some(key) != self.own_domain();
-        let Some((.., name)) = self.common_pool(&key).filter(|_| is_new) else { return Ok(()) };
-        let name = self.name_for_member(&Domain { key, name: local_name(name) });
+        let Some((pool, _, name)) = self.common_pool(&key).filter(|_| is_new) else { return Ok(()) };
+        let name = local_name(name);
+        self.free_name_for(cx, pool, &key, &name);
+        let name = self.name_for_member(&Domain { key, name });
         self.add_partner(cx, key, name.clone(), trust)?;
         self.create_link(cx, key, &name, true);
         Ok(())

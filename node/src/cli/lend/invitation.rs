@@ -27,7 +27,10 @@ impl Line {
     pub(super) fn print_for_pool(self, ttl: Span, has_new_address: bool) -> anyhow::Result<()> {
         let to = self.to.cell();
         if self.token.is_none() {
-            terminal::eprint_line(&format!("note: {to} has already joined and doesn't need an invitation"));
+            terminal::eprint_line(&format!(
+                "note: {to} has already joined and doesn't need an invitation. If {to} has started afresh with a new key, \
+                 repeat this command with --replace"
+            ));
         }
         let text = format!(
             "Send this command to {to}, and treat it like a password. It works once, within {ttl}.\nTo also lend a \

@@ -93,6 +93,11 @@ pub(in crate::cli) fn describe(pool: &Pool, is_new: bool) -> String {
     ] {
         lines.extend((!names.is_empty() && pool.is_member).then(|| format!("{text}: {}", list(names))));
     }
+    if !pool.joining.is_empty() && pool.members.len() > 1 {
+        lines.push(format!(
+            "to remove a member that is gone for good, run `tombolo federation propose remove {name} --absent --member NAME`"
+        ));
+    }
     lines.join("\n")
 }
 

@@ -3,10 +3,17 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use daemon::api::schema::{Allocation, Deal, DrainBody, Intent, Member, Partner, ReleaseBody};
+use daemon::api::schema::{
+    Allocation, Deal, DrainBody, Intent, Member, Partner, Pool, ProposeBody, ReleaseBody, Status,
+};
 use tokio::time::{sleep, timeout};
 
-use crate::cli::{api_path::ApiPath, cells::listed, client::Client, intents, response, terminal};
+use crate::cli::{
+    api_path::ApiPath,
+    cells::{Cell as _, listed},
+    client::Client,
+    intents, response, terminal,
+};
 
 /// The default of `node drain`.
 const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(300);
@@ -17,7 +24,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time for the last message to reach the partners, who don't confirm it.
 const FAREWELL_GRACE: Duration = Duration::from_secs(1);
 
-/// Deletes the node's applications, optionally clears its machine, and ends the partnerships of a domain that has no other node.
+/// Deletes the node's applications, optionally clears its machine, and leaves the pools and partnerships of a domain that has no
+/// other node.
 pub(super) async fn depart(client: &Client, clears_machine: bool) -> anyhow::Result<()> {
     let steps = async {
         delete_applications(client).await?;
@@ -75,10 +83,39 @@ async fn end_partnerships(client: &Client) -> anyhow::Result<()> {
     if partners.is_empty() || members.iter().any(|it| !it.is_self && !it.revoked) {
         return Ok(());
     }
+    // First, because the news only reaches the other members while they are partners.
+    leave_pools(client, &partners).await?;
     for partner in partners {
         client
             .delete(ApiPath::from("/v1/partners").push_name("NAME", &partner.name)?.with_query("force", "local")?)
             .await?;
+    }
+    sleep(FAREWELL_GRACE).await;
+    Ok(())
+}
+
+/// Leaves all pools. Otherwise, this domain would count as a voter for ever.
+async fn leave_pools(client: &Client, partners: &[Partner]) -> anyhow::Result<()> {
+    let mut pools: Vec<Pool> = client.read("/v1/pools").await?;
+    pools.retain(|pool| pool.is_member);
+    let status = client.read::<Vec<Status>>("/v1/status").await?.pop();
+    let Some(domain) = status.map(|status| status.domain).filter(|_| !pools.is_empty()) else { return Ok(()) };
+    for pool in pools {
+        let proposals = ApiPath::from("/v1/federations").push_name("POOL", &pool.id.to_string())?.push("proposals");
+        let member = domain.key.to_string();
+        client
+            .post(proposals, &ProposeBody::RemoveMember { member, at_once: false, absent: false, lasts: None })
+            .await?;
+        let name = pool.name.cell();
+        let is_heard = partners.iter().any(|partner| partner.state == "Active" && pool.members.contains(&partner.name));
+        if is_heard || pool.members.is_empty() {
+            terminal::eprint_line(&format!("leaving pool {name}"));
+        } else {
+            terminal::eprint_line(&format!(
+                "note: no other member of pool {name} is online, so ask one of them to run `tombolo federation propose \
+                 remove {name} --absent --member NAME` with your lab's name"
+            ));
+        }
     }
     sleep(FAREWELL_GRACE).await;
     Ok(())

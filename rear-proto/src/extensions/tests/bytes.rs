@@ -159,6 +159,7 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(accept::POOL, pool(), 2, &format!("{key} 0170"));
     pin!(accepted::POOL, pool(), 1, &format!("{key} 0170"));
     pin!(rules::POOL, (), 1, "");
+    pin!(proposal::ABSENT, (), 1, "");
     let member = (DomainKey([0xfe; 32]), Party { node: NodeId([0xfe; 32]), addresses: words() });
     pin!(statement::POOL_MEMBERS, vec![member], 10, &format!("01 {key} {key} 02 0161 00"));
     pin!(hello::USAGE, vec![1, 2], 23, "0102");
