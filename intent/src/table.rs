@@ -20,9 +20,17 @@ pub struct Table<'a> {
 impl<'a> Table<'a> {
     /// Reads the header with the delimiter that yields the most columns, or else with the `usual` one.
     pub fn open(text: &'a str, usual: char) -> Option<Self> {
+        Self::open_below(text, usual, 0)
+    }
+
+    /// Like [`open`](Self::open), but skips some lines above the header, such as a title.
+    pub fn open_below(text: &'a str, usual: char, lines: usize) -> Option<Self> {
         // Excel's way to name the delimiter.
         let first = text.split_once('\n').filter(|(line, _)| matches!(line.trim(), "sep=" | "sep=," | "sep=;"));
-        let rest = first.map_or(text, |(_, rest)| rest).trim_start_matches(['\r', '\n']);
+        let mut rest = first.map_or(text, |(_, rest)| rest).trim_start_matches(['\r', '\n']);
+        for _ in 0..lines {
+            rest = rest.split_once('\n')?.1.trim_start_matches(['\r', '\n']);
+        }
         let with = |delimiter| {
             let mut table =
                 Self { header: Vec::new(), rest, line: 1 + lines_before(text, rest), delimiter, is_padded: true };

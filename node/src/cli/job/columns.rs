@@ -2,30 +2,120 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use orchestrator::intent::table::Table;
 use worker::values::List;
 
 /// Twenty columns for the largest job. Each cell takes about 50 bytes of a worker's memory.
 const MAX_CELLS: usize = 2_000_000;
+/// The most lines of a title, or of comments, above a header.
+const MAX_TITLE_LINES: usize = 20;
+/// The most columns that an error lists.
+const MAX_LISTED: usize = 30;
+/// Shorter names differ by one letter too often, as `x1` and `x2` do.
+const MIN_MISTYPED_LENGTH: usize = 4;
 
-/// Returns the columns with these names. `check` gets each row's number and values.
+/// Returns the table whose header has the most of these names, with the number of lines above that header.
+pub(super) fn find_header<'a>(text: &'a str, delimiter: char, names: &BTreeSet<&str>) -> Option<(Table<'a>, usize)> {
+    let mut best = None;
+    let mut most_matches = 0;
+    for title_lines in 0..=MAX_TITLE_LINES {
+        let Some(table) = Table::open_below(text, delimiter, title_lines) else { continue };
+        let matches = named_columns(&table.header, names).len();
+        if matches > most_matches {
+            most_matches = matches;
+            best = Some((table, title_lines));
+        }
+    }
+    best
+}
+
+/// Returns the columns whose names have a letter and are in the command. `{2}` alone is more likely a part of a regular expression.
+pub(super) fn named_columns<'a>(header: &[String], names: &BTreeSet<&'a str>) -> Vec<(usize, &'a str)> {
+    let mut columns = used_columns(header, names);
+    columns.retain(|(_, name)| name.contains(char::is_alphabetic));
+    columns
+}
+
+/// Returns the position of each column that the command names, with the name as the command spells it.
+fn used_columns<'a>(header: &[String], names: &BTreeSet<&'a str>) -> Vec<(usize, &'a str)> {
+    let mut columns = Vec::new();
+    for (position, column) in header.iter().enumerate().filter(|(_, column)| !column.is_empty()) {
+        // A name that is exactly that of another column doesn't mean this one.
+        let has_other_case =
+            |name: &&&str| name.to_lowercase() == column.to_lowercase() && !header.iter().any(|other| other == **name);
+        if let Some(name) = names.get(column.as_str()).or_else(|| names.iter().find(has_other_case)) {
+            columns.push((position, *name));
+        }
+    }
+    columns
+}
+
+/// Returns the columns with these names, and a note if a row spans several lines. `check` gets each row's number and values.
 pub(super) fn read(
     mut table: Table<'_>,
     names: &BTreeSet<&str>,
     check: fn(usize, &str) -> anyhow::Result<()>,
-) -> anyhow::Result<Vec<List>> {
-    let header = &table.header;
-    let used: Vec<_> =
-        (0..header.len()).filter(|at| !header[*at].is_empty() && names.contains(&*header[*at])).collect();
-    let list = |at: &usize| List { name: Some(header[*at].clone()), values: Vec::new(), is_column: *at != used[0] };
-    let mut lists: Vec<_> = used.iter().map(list).collect();
+) -> anyhow::Result<(Vec<List>, Option<String>)> {
+    let used = used_columns(&table.header, names);
+    check_spelling(&table.header, &used, names)?;
+    let mut lists = Vec::new();
+    for (_, name) in &used {
+        lists.push(List { name: Some((*name).to_owned()), values: Vec::new(), is_column: !lists.is_empty() });
+    }
     let mut count = 0;
+    let mut note = None;
     while let Some((line, row)) = table.next_row().map_err(anyhow::Error::msg)? {
         count += 1;
-        check(count, &used.iter().map(|at| &*row[*at]).collect::<String>()).with_context(|| format!("line {line}"))?;
+        let values: String = used.iter().map(|(position, _)| row[*position].as_str()).collect();
+        check(count, &values).with_context(|| format!("line {line}"))?;
         ensure!(count * used.len() <= MAX_CELLS, "it has more than {MAX_CELLS} values: use fewer rows or columns");
-        lists.iter_mut().zip(&used).for_each(|(list, at)| list.values.push(row[*at].clone()));
+        let breaks: usize = row.iter().map(|cell| cell.matches('\n').count()).sum();
+        if breaks > 0 && note.is_none() {
+            note = Some(format!(
+                "lines {line} to {} are one task, because a value in quotation marks spans them",
+                line + breaks
+            ));
+        }
+        for (list, (position, _)) in lists.iter_mut().zip(&used) {
+            list.values.push(row[*position].clone());
+        }
     }
-    Ok(lists)
+    Ok((lists, note))
+}
+
+/// Refuses a placeholder that is no column, but almost the name of one that the command doesn't use.
+fn check_spelling(header: &[String], used: &[(usize, &str)], names: &BTreeSet<&str>) -> anyhow::Result<()> {
+    for name in names.iter().filter(|name| !used.iter().any(|(_, known)| known == *name)) {
+        for (position, column) in header.iter().enumerate() {
+            if !used.iter().any(|(known, _)| *known == position) && is_similar(name, column) {
+                bail!(
+                    "it has no column '{name}': write {{{column}}} in the command. Its columns are {}",
+                    listed(header)
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+fn is_similar(one: &str, other: &str) -> bool {
+    let letters = |text: &str| text.to_lowercase().replace([' ', '_', '-'], "");
+    let one = letters(one);
+    let other = letters(other);
+    if one.len().max(other.len()) < MIN_MISTYPED_LENGTH {
+        return !one.is_empty() && one == other;
+    }
+    one.len().abs_diff(other.len()) <= 1 && strsim::damerau_levenshtein(&one, &other) <= 1
+}
+
+/// Lists the columns of a table as placeholders.
+pub(super) fn listed(header: &[String]) -> String {
+    let named = header.iter().filter(|column| !column.is_empty());
+    let mut columns: Vec<_> = named.map(|column| format!("{{{column:.40}}}")).collect();
+    if columns.len() > MAX_LISTED {
+        columns.truncate(MAX_LISTED);
+        columns.push("…".to_owned());
+    }
+    columns.join(", ")
 }

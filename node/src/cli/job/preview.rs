@@ -63,6 +63,6 @@ pub(super) fn unreplaced(component: &Component, values: &Values) -> Vec<String> 
 }
 
 /// Returns whether a text in braces looks like a name or a placeholder of GNU parallel, rather than like code.
-fn is_name(text: &str) -> bool {
+pub(super) fn is_name(text: &str) -> bool {
     text.trim() == text && !text.contains("..") && text.chars().all(|it| it.is_alphanumeric() || " _-./%".contains(it))
 }

@@ -14,11 +14,16 @@ use orchestrator::intent::table::Table;
 use rear_proto::tasks::MAX_TASKS;
 use worker::values::{List, Values};
 
-use super::{columns, input::File};
+use super::{columns, input::File, preview::is_name};
+use crate::cells;
 
 /// The most bytes of a value, and of a file with values.
 const MAX_VALUE: usize = 4 << 10;
 const MAX_FILE: usize = 64 << 20;
+/// The placeholders for a task's whole value, or for a part of it.
+const WHOLE_VALUE: [&str; 4] = ["", ".", "/", "/."];
+/// The words with which a short program of awk or sed starts, as in `{print}`.
+const STATEMENTS: [&str; 9] = ["print", "printf", "next", "nextfile", "exit", "getline", "p", "d", "q"];
 
 /// Reads the sources, and returns their values with notes for the user. `files` is `None` if the job has no working folder.
 /// Paths are relative to `base`.
@@ -30,7 +35,7 @@ pub(super) fn read(
 ) -> anyhow::Result<(Values, Vec<String>)> {
     let mut names: BTreeSet<_> = command.iter().flat_map(|word| worker::command::names(word)).collect();
     names.retain(|name| !sources.iter().any(|source| named_list(base, source).is_some_and(|list| list.0 == *name)));
-    let mut reader = Reader { base, files, names, notes: Vec::new() };
+    let mut reader = Reader { base, files, names, notes: Vec::new(), unsplit_table: None };
     let mut values = Values::default();
     for source in sources {
         values.lists.extend(
@@ -43,6 +48,7 @@ pub(super) fn read(
             "{count} tasks exceed the limit of {MAX_TASKS} per job: divide them among several jobs"
         );
     }
+    reader.check_placeholders(&values)?;
     for name in reader.names.into_iter().filter(|name| !name.is_empty()) {
         let columns = values.lists.iter().filter(|list| list.name.as_deref() == Some(name));
         ensure!(columns.count() <= 1, "several columns are named '{name}': rename all but one");
@@ -56,6 +62,8 @@ struct Reader<'a> {
     /// The names in the command that may be those of columns.
     names: BTreeSet<&'a str>,
     notes: Vec<String>,
+    /// The name and the columns of a CSV or TSV file of which the command names no column.
+    unsplit_table: Option<(String, String)>,
 }
 
 impl Reader<'_> {
@@ -76,7 +84,9 @@ impl Reader<'_> {
         } else {
             let text = text_of(&path)?;
             if let Some(table) = self.table(source, &text) {
-                return columns::read(table, &self.names, check);
+                let (lists, note) = columns::read(table, &self.names, check)?;
+                self.notes.extend(note.map(|note| format!("in {source}, {note}")));
+                return Ok(lists);
             }
             (None, lines(&text)?)
         };
@@ -87,26 +97,64 @@ impl Reader<'_> {
     fn table<'a>(&mut self, source: &str, text: &'a str) -> Option<Table<'a>> {
         let has_ending = |ending| Path::new(source).extension().is_some_and(|it| it.eq_ignore_ascii_case(ending));
         let is_table = has_ending("csv") || has_ending("tsv");
-        let table = Table::open(text, if has_ending("csv") { ',' } else { '\t' })?;
-        // `{2}` is more likely a part of a regular expression.
-        let names: Vec<_> = table.header.iter().filter(|name| name.contains(char::is_alphabetic)).collect();
-        if (is_table || table.header.len() > 1) && names.iter().any(|name| self.names.contains(name.as_str())) {
-            if !["", ".", "/", "/."].iter().any(|name| self.names.contains(name)) {
-                return Some(table);
+        let delimiter = if has_ending("csv") { ',' } else { '\t' };
+        let first_line = Table::open(text, delimiter);
+        let has_named_column = |table: &Table<'_>| !columns::named_columns(&table.header, &self.names).is_empty();
+        if self.uses_whole_value() && first_line.as_ref().is_some_and(has_named_column) {
+            if is_table || first_line?.header.len() > 1 {
+                self.notes.push(format!(
+                    "every line of {source} becomes a task and isn't split into columns, because the command contains \
+                     {{}}; remove that placeholder to use the file's columns"
+                ));
             }
-            self.notes.push(format!(
-                "every line of {source} becomes a task and isn't split into columns, because the command contains \
-                 {{}}; remove that placeholder to use the file's columns"
-            ));
             return None;
         }
-        if let Some(first) = names.first().filter(|_| is_table) {
+        if !is_table {
+            return first_line.filter(|table| table.header.len() > 1 && has_named_column(table));
+        }
+        if !self.uses_whole_value()
+            && let Some((table, title_lines)) = columns::find_header(text, delimiter, &self.names)
+        {
+            if title_lines > 0 {
+                self.notes.push(format!("skipped {} above the header of {source}", cells::count(title_lines, "line")));
+            }
+            return Some(table);
+        }
+        let header = first_line.map(|table| table.header).unwrap_or_default();
+        if let Some(first) = header.iter().find(|name| name.contains(char::is_alphabetic)) {
             self.notes.push(format!(
                 "every line of {source} becomes a task, including the first; to use its columns, name one in the \
                  command, such as {{{first:.40}}}"
             ));
         }
+        self.unsplit_table = Some((source.to_owned(), columns::listed(&header)));
         None
+    }
+
+    fn uses_whole_value(&self) -> bool {
+        WHOLE_VALUE.iter().any(|name| self.names.contains(name))
+    }
+
+    /// Refuses a command whose placeholders were meant for a table, but are none of its columns.
+    fn check_placeholders(&self, values: &Values) -> anyhow::Result<()> {
+        let Some((source, columns)) = self.unsplit_table.as_ref().filter(|_| !self.uses_whole_value()) else {
+            return Ok(());
+        };
+        let mut unknown = Vec::new();
+        for name in &self.names {
+            let is_known = values.lists.iter().any(|list| list.name.as_deref() == Some(name));
+            let is_code = name.split(' ').next().is_some_and(|word| STATEMENTS.contains(&word));
+            if is_name(name) && name.contains(char::is_alphabetic) && !is_known && !is_code {
+                unknown.push(format!("{{{name}}}"));
+            }
+        }
+        ensure!(
+            unknown.is_empty(),
+            "{source} has no column for {}: its first line has {columns}. Correct the command or the header. To pass \
+             each whole line instead, put {{}} into the command",
+            unknown.join(", ")
+        );
+        Ok(())
     }
 }
 
@@ -207,6 +255,50 @@ mod tests {
         assert_eq!(tasks("t.csv", "a,b\n1,2", &[], "f'{a}' {}").unwrap(), ["a,b", "1,2"]);
         assert_eq!(tasks("words", "print\nx", &[], "awk '{print}' {}").unwrap(), ["print", "x"]);
         assert_eq!(tasks("t.csv", "a\nx", &[], "{a}").unwrap(), ["x"]);
+    }
+
+    #[test]
+    fn header_is_found_below_a_title_and_in_any_letter_case() {
+        for text in [
+            "Sample,RATE\na,1\nb,2",
+            "Runs of 3 May,\n,\nsample,rate\na,1\nb,2",
+            "# \"sample\n\n# by rate; second try\nsample;rate\na;1\nb;2",
+            "sample,settings\nsample,rate\na,1\nb,2",
+        ] {
+            assert_eq!(tasks("t.csv", text, &[], "{sample} {rate}").unwrap(), ["a|1", "b|2"], "{text}");
+        }
+        assert_eq!(tasks("t.csv", "n,N\n1,2", &[], "{N}").unwrap(), ["2"]);
+    }
+
+    #[test]
+    fn placeholders_that_miss_their_columns_are_refused() {
+        for (text, command, expected) in [
+            ("id,speed\na,1", "{sample} {rate}", "no column for {rate}, {sample}: its first line has {id}, {speed}"),
+            ("a,1\nb,2", "echo '{sample}' {#}", "no column for {sample}"),
+            ("sample,rate\na,1", "{sample} {rates}", "write {rate}"),
+            ("sample,my rate\na,1", "{sample} {my_rate}", "write {my rate}"),
+        ] {
+            let error = format!("{:#}", tasks("t.csv", text, &[], command).unwrap_err());
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn code_in_braces_is_no_placeholder() {
+        for command in ["echo ${x}", "awk '{print}'", "awk '{print $1}'", "grep 'a{2}' {a,b}", "jq '{name}' {}"] {
+            assert_eq!(tasks("t.csv", "a.txt\nb.txt", &[], command).unwrap(), ["a.txt", "b.txt"], "{command}");
+        }
+        assert_eq!(tasks("t.csv", "file\na", &[], "awk '{print}' {file}; f'{x}'").unwrap(), ["a"]);
+    }
+
+    #[test]
+    fn skipped_and_merged_lines_are_reported() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("t.tsv"), "Screens\nname\tsize\na\t\"5\nb\t7\"\nc\t9\n").unwrap();
+        let (values, notes) = read(folder.path(), &["t.tsv".to_owned()], None, &["{name}".to_owned()]).unwrap();
+        assert_eq!(values.count(), 2);
+        assert!(notes[0].contains("skipped 1 line above"), "{notes:?}");
+        assert!(notes[1].contains("lines 3 to 4 are one task"), "{notes:?}");
     }
 
     #[test]
