@@ -75,3 +75,21 @@ async fn input_that_changes_after_it_was_listed_is_named_unless_it_is_the_comman
     let said = lab.read("log");
     assert!(status.success() && said.contains("sending 2 files") && !said.contains("warning"), "{said}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn job_names_its_price_and_its_total() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let output = finish(lab.run("", "true")).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert!(output.stderr.contains(" charges 0."), "{output:?}");
+    assert!(output.stderr.contains("EUR in total"), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_buys_nothing_above_its_own_maximum_price() {
+    let Some(lab) = Lab::new(&format!("{SETTINGS}[rear]\nmax-price = \"0EUR/h\"\n")).await else { return };
+    let output = finish(lab.run("--wait 5s --max-price 9EUR/h", "true")).await;
+    assert_eq!(output.code, Some(125), "{output:?}");
+    assert!(output.stderr.contains("rear.max-price"), "{output:?}");
+    assert_eq!(lab.pair.consumer.json(&["contracts"]).await.unwrap(), serde_json::json!([]));
+}

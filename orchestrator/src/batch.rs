@@ -8,6 +8,7 @@ pub(crate) mod rows;
 mod shortages;
 pub(crate) mod slot;
 mod slots;
+pub(crate) mod spending;
 pub(crate) mod state;
 mod stopping;
 mod tasks;

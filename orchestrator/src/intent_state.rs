@@ -61,6 +61,7 @@ impl IntentState {
         self.placer.queue.leave_line(&self.set);
         if let Some(batch) = &mut self.batch {
             batch.tend_job(cx, &mut self.set, &mut self.placer);
+            batch.update_spending(cx, &self.set);
         }
         self.placer.queue.update_line(cx, &self.set);
         self.placer.withdraw_standbys(cx, &self.set);
@@ -77,7 +78,7 @@ impl IntentState {
             if self.set.is_over() {
                 self.drop_rows(cx);
             } else {
-                self.set.update_inventory();
+                self.set.update_inventory(cx.now);
                 cx.emit(Effect::Keep(Row::put(Table::Intents, self.set.id().as_bytes(), &self.record())));
                 self.set.save_exits(cx);
             }

@@ -8,7 +8,7 @@ use kernel::{ContractId, IntentId, NodeId, RequestId, Resources, Span, Time};
 use rear_proto::{
     Action, Code, Selector, StepManager,
     local::Placement,
-    price::Rate,
+    price::{Currency, Money, Rate},
     user::UserName,
     workload::{Cause, LogLine},
 };
@@ -155,6 +155,10 @@ pub struct Position {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TasksView {
+    /// Each price other than zero that a provider has charged for a slot.
+    pub prices: Vec<(NodeId, Rate)>,
+    /// The estimated cost in each currency, up to the last time that a contract began or ended.
+    pub cost: Vec<(Currency, Money)>,
     /// All tasks.
     pub count: u32,
     /// Those that have succeeded.

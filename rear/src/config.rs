@@ -33,6 +33,11 @@ kernel::settings! {
         pub rounds: u32,
         /// Percentage by which an offer's price may rise between finding the offer and ordering it.
         pub tolerance_percent: u64,
+        /// The highest price of any contract that this node buys, such as "2EUR/h", even if a workload allows more. With
+        /// "0EUR/h", it only uses free offers.
+        ///
+        /// Without a limit, the workloads decide, and the commands that start them name each price.
+        pub max_price: crate::MaxPrice,
         /// Weights for ranking candidates.
         pub ranking: Weights,
         /// How long after a restart the node waits for workloads and contracts to reclaim the capacity that they had
@@ -106,6 +111,7 @@ impl Default for Config {
             max_age: Span::secs(30),
             rounds: 2,
             tolerance_percent: 1,
+            max_price: crate::MaxPrice(None),
             ranking: Weights::default(),
             settle: Span::secs(5),
             keep_data: KEEP_DATA,

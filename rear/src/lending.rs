@@ -13,6 +13,9 @@ use crate::hours::Hours;
 pub const LENDING_KEY: &[u8] = b"lending";
 /// The name of a property that makes the contracts of an offer firm, whatever the notice.
 pub const FIRM_PROPERTY: &str = "firm";
+/// The notice of a machine's first loan: enough for most tasks to save a checkpoint, and short enough for an owner to wait for.
+pub const DEFAULT_NOTICE: Span = Span::secs(120);
+
 /// An owner who would wait longer than this can just as well lend without a notice.
 pub const MAX_NOTICE: Span = Span::secs(3600);
 /// Every weekly period begins within this time, even if the clocks skip it once.

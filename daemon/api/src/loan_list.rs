@@ -16,11 +16,12 @@ use rear_proto::{
     local::Side,
     operator::{Nodes, Quota, ZoneId},
     partner::PartnerState,
+    price::Price,
 };
 
 use super::{
     State,
-    schema::{Amounts, LoanStatus},
+    schema::{Amounts, LoanStatus, Rate},
     survey,
     zones::{self, limits},
 };
@@ -56,7 +57,13 @@ fn lent(managers: &Managers, now: Time, me: NodeId, partners: &Partners) -> Vec<
     for (id, zone) in federation.interconnect().zones() {
         let machine = machine(id, &zone.nodes);
         let offers = managers.discovery.offers_of_domain().filter(|offer| zone.nodes.contain(offer));
-        let closed = if machine == Some(me) { managers.rear.closed() } else { pause(offers.map(|it| &**it)) };
+        let offers: Vec<&Flavour> = offers.map(|offer| &**offer).collect();
+        let closed = if machine == Some(me) { managers.rear.closed() } else { pause(offers.iter().copied()) };
+        let prices = if machine == Some(me) {
+            prices(managers.rear.flavours().collect::<Vec<_>>().iter())
+        } else {
+            prices(offers.into_iter())
+        };
         for loan in federation.loans(id) {
             let invited_until = loan.invited_until.filter(|until| *until > now && !loan.has_joined);
             let partner = partners.get(&loan.borrower);
@@ -82,6 +89,7 @@ fn lent(managers: &Managers, now: Time, me: NodeId, partners: &Partners) -> Vec<
                 stored_bytes: key.filter(|_| is_measured).map(|key| managers.rear.filled_by(key, id)),
                 invited_until,
                 pool: loan.pool,
+                prices: prices.clone(),
                 resumes_at: closed.and_then(|closed| closed.until),
             });
         }
@@ -104,7 +112,8 @@ fn borrowed(managers: &Managers, now: Time, lender: &PartnerView) -> Vec<LoanSta
             managers.discovery.zone_of(&seller, offer).map_or(number == 0, |found| found == zone.as_str())
         };
         let contracts = bought.iter().filter(|it| is_inside(it.seller, it.flavour));
-        let closed = pause(offers.iter().copied().filter(|it| is_inside(it.provider.node, it.id)));
+        let inside = offers.iter().copied().filter(|offer| is_inside(offer.provider.node, offer.id));
+        let closed = pause(inside.clone());
         LoanStatus {
             direction: "borrowed".into(),
             partner: lender.name.clone(),
@@ -116,6 +125,7 @@ fn borrowed(managers: &Managers, now: Time, lender: &PartnerView) -> Vec<LoanSta
             stored_bytes: None,
             invited_until: None,
             pool: None,
+            prices: prices(inside),
             resumes_at: closed.and_then(|closed| closed.until),
         }
     });
@@ -126,6 +136,19 @@ fn borrowed(managers: &Managers, now: Time, lender: &PartnerView) -> Vec<LoanSta
 fn machine(zone: &ZoneId, nodes: &Nodes) -> Option<NodeId> {
     let Nodes::Listed(nodes) = nodes else { return None };
     nodes.first().copied().filter(|node| federation::loan_zone(node) == zone.as_str())
+}
+
+/// Returns the different prices of the offers that aren't free of charge.
+fn prices<'a>(offers: impl Iterator<Item = &'a Flavour>) -> Vec<Rate> {
+    let mut prices = Vec::new();
+    for offer in offers.filter(|offer| !offer.properties.is_domain_only()) {
+        let Price { amount, currency, period, .. } = offer.price;
+        let price = Rate { amount, currency, period: period.name().into() };
+        if amount.0 > 0 && !prices.contains(&price) {
+            prices.push(price);
+        }
+    }
+    prices
 }
 
 /// Returns the pause that ends first, if all of the offers are paused.

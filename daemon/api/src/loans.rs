@@ -62,7 +62,13 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
         Some(pool) => OperatorCommand::LendToPool { zone, pool: pool.id, limit },
         None => OperatorCommand::Lend { zone, to: body.to.clone(), limit, ttl: body.ttl() },
     };
+    let is_first_loan = node == me
+        && !state.0.agent.read(move |managers, now| daemon_views::lending::status(managers, now, me).lent).await?;
     let token = invitations::issue(&state, command).await?;
+    if is_first_loan {
+        let notice = rear::LendingChange::Notice(Some(rear::DEFAULT_NOTICE));
+        state.0.agent.call(move |agent, now, ticket| agent.change_lending(now, ticket, notice)).await?;
+    }
     let (loan, others) = find(&state, &id, borrower).await?;
     let loan = loan.ok_or_else(unexpected_result)?;
     let (mut other_zones, mut reconnection, mut inherits) = (Vec::new(), None, false);

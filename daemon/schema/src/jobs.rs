@@ -1,10 +1,13 @@
 //! The tasks of jobs: their counts, results and output, and the input that they need.
 
+use std::collections::BTreeMap;
+
 use kernel::{Digest, NodeId, Quantity, Span, Time};
+use rear_proto::price::Money;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{EnumValue, LibraryFile};
+use super::{EnumValue, LibraryFile, Rate};
 
 /// The tasks of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
@@ -53,6 +56,22 @@ pub struct Tasks {
     /// Whether other nodes get the job's registry logins; left out if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shares_logins: bool,
+    /// Each price other than zero at which the job has bought capacity; left out if there is none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub prices: Vec<SlotPrice>,
+    /// The estimated cost in each currency, up to the last time that one of the job's contracts began or ended; left out
+    /// if there is none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub cost: BTreeMap<String, Money>,
+}
+
+/// What a provider charges for one slot of a job, which runs one task at a time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SlotPrice {
+    /// The provider.
+    pub node: NodeId,
+    /// The price of the slot's contract.
+    pub price: Rate,
 }
 
 /// A task that is currently running.

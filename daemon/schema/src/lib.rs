@@ -110,7 +110,7 @@ pub use intents::{
 };
 pub use jobs::{
     Checkpoint, FailedTask, Failure, InputBody, JobInput, Position, ResultArchive, Results, RetryBody, RunningTask,
-    ScatteredInput, StoredResults, TaskOutput, TaskResult, Tasks,
+    ScatteredInput, SlotPrice, StoredResults, TaskOutput, TaskResult, Tasks,
 };
 pub use lending::{Guest, LendingStatus, LendingTermsBody, PauseBody};
 pub use library::{

@@ -4,7 +4,7 @@ use kernel::{FederationId, Span, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Amounts, AmountsBody, EnumValue, Flavour, Limits, Partner};
+use super::{Amounts, AmountsBody, EnumValue, Flavour, Limits, Partner, Rate};
 
 /// The body of `POST /v1/loans`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -217,6 +217,9 @@ pub struct LoanStatus {
     /// The pool through which this domain lends the zone; `null` if the borrower has an individual loan of the zone.
     #[serde(default)]
     pub pool: Option<String>,
+    /// The price of each of the loan's offers that isn't free of charge. A workload pays for its share of the offer.
+    #[serde(default)]
+    pub prices: Vec<Rate>,
 }
 
 /// The response to `GET /v1/loans/limit`.

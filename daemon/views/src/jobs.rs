@@ -41,6 +41,12 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         remaining_ms: remaining.map(|span| span.0),
         ended: has_ended,
         stopped: view.is_stopped,
+        prices: view
+            .prices
+            .iter()
+            .map(|(node, price)| schema::SlotPrice { node: *node, price: price.into() })
+            .collect(),
+        cost: view.cost.iter().map(|(currency, amount)| (currency.to_string(), *amount)).collect(),
         input,
         sources,
         imported: view.has_imported_image,

@@ -137,3 +137,22 @@ async fn loans_tell_stored_data_from_reserved_storage() {
     let listed = ben.run(&["loans"]).await;
     assert!(listed.contains("/1Gi") && listed.contains("mira is only using 0"), "{listed}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn first_loan_through_the_api_has_the_default_notice() {
+    let sandbox = support::sandbox();
+    let node = sandbox.create_domain_as("ben", "beta", "supernode", "").await.unwrap();
+    node.client().unwrap().post("/v1/loans", &json!({ "to": "mira" })).await.unwrap();
+    assert_eq!(node.json(&["status"]).await.unwrap()[0]["lending"]["notice"], "2m");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn both_sides_see_the_price_of_a_loan() {
+    let sandbox = support::sandbox();
+    let [ben, mira] = ["ben", "mira"].map(|name| Machine::new(&sandbox, name));
+    let (token, _) = ben.first(&["lend", "--to", "mira", "--price", "50EUR/h"]).await;
+    mira.first(&["join", &token]).await;
+    for side in [&ben, &mira] {
+        super::until(async || side.run(&["loans"]).await.contains("costs 50 EUR/hour")).await;
+    }
+}

@@ -16,7 +16,7 @@ use rear_proto::{
     workload::{Cause, LogLine, Reason, Status},
 };
 
-use super::evidence::Providers;
+use super::{evidence::Providers, spending::Spending};
 use crate::{
     batch::tasks::TaskTable,
     context::{Context, TimerKind},
@@ -60,6 +60,8 @@ pub(crate) struct Batch {
     /// When its first slot ran.
     pub(super) began: Option<Time>,
     pub(super) providers: Providers,
+    /// Stored in the intent's row.
+    pub(crate) spending: Spending,
     /// The reason for its early end, while it collects its last results.
     pub(super) stopping: Option<Reason>,
     /// Whether its user has stopped it since its start, or since the last retry.
@@ -80,7 +82,7 @@ pub(crate) struct Batch {
     pub(super) last_of_former: RequestId,
 }
 
-kernel::rebase!(Batch: began, waits_for_reports);
+kernel::rebase!(Batch: began, spending, waits_for_reports);
 
 impl Batch {
     /// Returns the job of an intent that has tasks.
@@ -98,6 +100,7 @@ impl Batch {
             mean: None,
             began: None,
             providers: Providers::default(),
+            spending: Spending::default(),
             stopping: None,
             is_stopped_by_user: false,
             wait: None,
@@ -108,6 +111,14 @@ impl Batch {
             is_unsaved: false,
             last_of_former: RequestId(0),
         })
+    }
+
+    pub(crate) fn update_spending(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
+        // The total must be complete when the job has ended, although its contracts take another moment to end.
+        let contracts = set.own_contracts().filter(|_| self.end.is_none());
+        if self.spending.update(cx.now, contracts) {
+            cx.mark_changed();
+        }
     }
 
     pub(super) const fn has_workers(&self) -> bool {
@@ -299,6 +310,8 @@ impl Batch {
         let rounds = u64::from(self.table.left()).div_ceil(running.len().max(1) as u64);
         let workload = set.intent().job().map(|(component, _)| &component.workload);
         TasksView {
+            prices: self.spending.prices().to_vec(),
+            cost: self.spending.paid().to_vec(),
             count: self.table.count(),
             succeeded: self.table.succeeded(),
             failed: self.table.failed(),

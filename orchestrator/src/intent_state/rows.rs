@@ -33,6 +33,9 @@ impl IntentState {
         state.placer.restore_accounts(&progress.accounts);
         state.placer.queue.restore_closure(progress.closed_for);
         state.submissions = Submissions::restored(state.intent(), &progress);
+        if let Some(batch) = &mut state.batch {
+            batch.spending.clone_from(&progress.spending);
+        }
         state.set.restore_progress(progress);
         Ok(state)
     }
@@ -47,6 +50,7 @@ impl IntentState {
             implied_restarts: self.submissions.stored(),
             relocation: self.relocation.clone(),
             move_failure: self.move_failure.clone(),
+            spending: self.batch.as_ref().map(|batch| batch.spending.clone()).unwrap_or_default(),
             ..self.set.progress()
         };
         IntentRow(IntentRecord { intent: self.set.intent().clone(), progress })

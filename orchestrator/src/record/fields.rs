@@ -7,6 +7,7 @@ use rear_proto::{Action, local::Placement, price::Rate, story::StepNode};
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    batch::spending::Spending,
     intent::{Intent, Kind},
     replica::{
         inventory::Inventory,
@@ -54,6 +55,8 @@ pub(crate) struct Progress {
     /// The time from its arrival until the lender for which it waits reopens.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) closed_for: Option<Span>,
+    #[serde(skip_serializing_if = "Spending::is_empty")]
+    pub(crate) spending: Spending,
     /// Stored after the JSON.
     #[serde(skip)]
     pub(crate) steps: Vec<StoredStep>,

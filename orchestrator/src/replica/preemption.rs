@@ -3,6 +3,7 @@
 //! A server without data serves until its replacement runs. Any other replica uses the time that is left: its provider stops it
 //! before the deadline, even if this node is offline. A single container that keeps its files then waits for them, as for a volume.
 
+use kernel::NodeId;
 use kernel::Span;
 use manager_messages::Outlook;
 use rear_proto::{Code, Refusal, lending::NoticeCause, local::Placement, price::Rate, workload::Status};
@@ -102,6 +103,13 @@ impl ReplicaSet {
 
     pub(crate) fn has_notice(&self) -> bool {
         self.shown().any(|(_, replica)| replica.notice_cause().is_some())
+    }
+
+    /// Returns the provider and the price of each contract, unless the replicas use capacity that was bought separately.
+    pub(crate) fn own_contracts(&self) -> impl Iterator<Item = (NodeId, Rate)> {
+        let buys = self.intent.within.is_none() && self.contract.is_none();
+        let places = self.replicas.iter().filter(move |_| buys).filter_map(Replica::place);
+        places.filter_map(|place| Some((place.node, place.price?)))
     }
 
     /// Returns the ceiling that keeps a former guest from starting to pay, unless its user has set a maximum price. Any slot

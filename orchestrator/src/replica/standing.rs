@@ -179,7 +179,9 @@ impl Placer {
                 Code::PriceTooLow if set.loan_ceiling(replica).is_some() => {
                     format!("{name} was running free of charge, but only paid offers are left: {PAYING_REMEDY}")
                 }
-                Code::PriceTooLow => format!("the offers for {name} cost more than its maximum price"),
+                Code::PriceTooLow => {
+                    format!("the offers for {name} cost more than its maximum price: {}", cut(&refusal.text()))
+                }
                 // A survey is about to name the lender and the resource.
                 Code::QuotaExceeded
                     if replica.is_slot() && self.queue.is_queued_job(set) && self.queue.survey().is_none() =>

@@ -261,6 +261,12 @@ impl Manager {
         search.standby.spared.clear();
         for attempt in attempts.into_iter().filter(|attempt| !self.removed.contains(&attempt.seller.node)) {
             let price = attempt.price;
+            if let Err(refusal) = self.config.max_price.check(price) {
+                if search.is_worth_trying(&attempt) {
+                    search.note_refusal(attempt.seller.node, refusal);
+                }
+                continue;
+            }
             match search.ceiling.map(|ceiling| (price.within(&ceiling), ceiling)) {
                 None | Some((Some(true), _))
                     if preemption.is_some_and(|it| it.beats(attempt.packing)) && search.is_worth_trying(&attempt) =>
@@ -391,6 +397,7 @@ impl Manager {
             [self.me.as_bytes(), &starts.to_le_bytes(), origin.as_bytes(), &self.count.to_le_bytes()];
         let key = Key::derive("order", &parts);
         let ceiling = attempt.ceiling(search.ceiling.as_ref(), self.config.tolerance_percent);
+        let ceiling = self.config.max_price.limit(ceiling);
         let away = if attempt.is_plain { Span::ZERO } else { search.away };
         let plan = Box::new(OrderPlan {
             key,

@@ -55,7 +55,10 @@ impl Manager {
         for candidate in candidates.into_iter().filter(|candidate| is_usable(&candidate.flavour)) {
             let is_of_domain = capacity.is_of_domain(&candidate.flavour);
             match order.attempt(candidate, is_of_domain) {
-                Ok(attempt) => attempts.push(attempt),
+                Ok(attempt) => match self.config.max_price.check(attempt.price) {
+                    Ok(()) => attempts.push(attempt),
+                    Err(why) => refusal = why,
+                },
                 Err(why) => refusal = why,
             }
         }
@@ -81,7 +84,7 @@ impl Manager {
         order.tries += 1;
         order.stage = OperatorOrderStage::Reserving(key);
         self.orders.insert(key, id);
-        let ceiling = attempt.ceiling(None, self.config.tolerance_percent);
+        let ceiling = self.config.max_price.limit(attempt.ceiling(None, self.config.tolerance_percent));
         let plan = Box::new(OrderPlan {
             key,
             is_of_domain: attempt.is_of_domain(),

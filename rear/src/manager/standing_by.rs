@@ -287,7 +287,8 @@ impl Manager {
         self.ranked(search, offers).into_iter().filter_map(|(candidate, fit)| {
             let is_own = self.capacity.is_of_domain(&candidate.flavour);
             let attempt = Attempt::new(candidate.clone(), is_own, fit.partition, fit.price);
-            let is_affordable = search.ceiling.is_none_or(|ceiling| fit.price.within(&ceiling) == Some(true));
+            let is_affordable = search.ceiling.is_none_or(|ceiling| fit.price.within(&ceiling) == Some(true))
+                && self.config.max_price.check(fit.price).is_ok();
             is_affordable.then(|| Target::new(&candidate.flavour, is_own, Machine::Other(Box::new(attempt))))
         })
     }

@@ -258,6 +258,7 @@ impl<'a> Follower<'a> {
             stop::waiting(&self.job).inspect(|waiting| self.progress.note(&self.job, waiting));
             self.follow().await?;
             self.note_files();
+            self.note_cost();
             self.ensure_complete()
         };
         let followed = tokio::select! {
@@ -293,6 +294,9 @@ impl<'a> Follower<'a> {
             }
             if ended || watch.elapsed() >= REFRESH || is_empty && self.single.is_some() {
                 (self.job, watch) = (read(&self.client.get(self.path()?).await?)?, Stopwatch::start());
+            }
+            if self.plan.has_summary {
+                self.progress.show_prices(&self.job);
             }
             if self.plan.has_summary && self.plan.waits && !self.is_json {
                 self.progress.show(&self.job);

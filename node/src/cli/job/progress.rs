@@ -8,10 +8,11 @@ use std::{
 
 use anyhow::Context as _;
 use daemon::{
-    api::schema::{Failure, Intent, Tasks},
+    api::schema::{Failure, Intent, SlotPrice, Tasks},
     clock::Stopwatch,
 };
 use indicatif::{ProgressBar, ProgressStyle};
+use rear_proto::price::Money;
 
 use crate::cli::{
     cells::{Cell, count, full_name, short_node_id},
@@ -62,6 +63,15 @@ impl Progress {
     fn print(&mut self, line: &str) {
         terminal::eprint_line(line);
         self.written += line.len() as u64 + 1;
+    }
+
+    /// Names each price at which the job has bought capacity, once.
+    pub(super) fn show_prices(&mut self, job: &Intent) {
+        for note in prices(job) {
+            if self.notes.insert(note.clone()) {
+                self.note(job, &note);
+            }
+        }
     }
 
     pub(super) fn show(&mut self, job: &Intent) {
@@ -124,6 +134,32 @@ fn notes(job: &Intent) -> BTreeSet<String> {
     job.workloads.iter().flat_map(|workload| &workload.notes).map(Cell::cell).collect()
 }
 
+fn prices(job: &Intent) -> Vec<String> {
+    let Some(tasks) = &job.tasks else { return Vec::new() };
+    let each = if tasks.count > 1 { " for each running task" } else { "" };
+    let sentence = |slot: &SlotPrice| format!("{} charges {}{each}", short_node_id(&slot.node), slot.price.cell());
+    tasks.prices.iter().map(sentence).collect()
+}
+
+/// Returns the total cost of a job that has ended, unless it was free of charge.
+pub(super) fn cost(tasks: &Tasks) -> Option<String> {
+    if !tasks.ended || tasks.cost.is_empty() {
+        return None;
+    }
+    let amounts: Vec<_> =
+        tasks.cost.iter().map(|(currency, amount)| format!("{} {}", rounded(*amount), currency.cell())).collect();
+    Some(format!("cost about {} in total; see `tombolo usage` for exact amounts", amounts.join(" and ")))
+}
+
+/// Rounds an amount to hundredths, unless nothing would be left of it.
+fn rounded(amount: Money) -> String {
+    const HUNDREDTH: u64 = 10_000;
+    match amount.0.saturating_add(HUNDREDTH / 2) / HUNDREDTH {
+        0 => amount.to_string(),
+        hundredths => format!("{}.{:02}", hundredths / 100, hundredths % 100),
+    }
+}
+
 /// Returns the exit code for a job that has ended: that of its program, or 1 if some of many tasks have failed.
 pub(super) fn exit_code(tasks: &Tasks) -> u8 {
     let of_program = |failure: &Failure| match (failure.exit_code, &*failure.cause) {
@@ -157,7 +193,12 @@ pub(super) fn details(job: &Intent) -> anyhow::Result<Vec<String>> {
     let interruptions = (tasks.interruptions > 0).then(|| {
         format!("{} by providers that needed their machines back", count(tasks.interruptions as usize, "interruption"))
     });
-    let notes = notes(job).into_iter().chain(interruptions).map(|note| format!("  note: {note}"));
+    let notes = notes(job)
+        .into_iter()
+        .chain(interruptions)
+        .chain(prices(job))
+        .chain(cost(tasks))
+        .map(|note| format!("  note: {note}"));
     Ok([format!("{name}: {}", state(job))].into_iter().chain(notes).chain(running).chain(failed).chain(more).collect())
 }
 

@@ -10,7 +10,7 @@ use daemon::{
 };
 use jiff::{SignedDuration, Zoned, civil, tz::TimeZone};
 use kernel::Span;
-use rear::{Hours, MAX_NOTICE};
+use rear::{DEFAULT_NOTICE, Hours, MAX_NOTICE};
 
 use crate::cli::{
     Global, cells,
@@ -21,8 +21,6 @@ use crate::cli::{
     system, terminal,
 };
 
-/// Enough for most tasks to save a checkpoint, and short enough for an owner to wait for.
-const DEFAULT_NOTICE: &str = "2m";
 /// Time between two checks for remaining guests, which people don't notice.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time after a guest's deadline in which even a busy engine has removed its containers.
@@ -72,12 +70,13 @@ impl AvailabilityArgs {
         )))
     }
 
-    /// Stores the notice and the hours, and updates the node's status. Only a machine's first loan gets the default notice.
+    /// Stores the notice and the hours, and updates the node's status. Only a machine's first loan gets the default notice, which
+    /// must be set here if the loan itself is made at the domain's supernode.
     pub(super) async fn apply(&self, node: &mut ReadyNode<'_>) -> anyhow::Result<()> {
         let is_first = node.status.lending.as_ref().is_some_and(|lending| !lending.lent);
         if is_first || self.has_terms() {
             ensure!(node.status.lending.is_some(), OLD_DAEMON);
-            let notice = self.notice.clone().or_else(|| is_first.then(|| DEFAULT_NOTICE.to_owned()));
+            let notice = self.notice.clone().or_else(|| is_first.then(|| DEFAULT_NOTICE.to_string()));
             let body = LendingTermsBody { notice, hours: self.hours.clone() };
             node.status.lending = response::read(&node.client()?.post("/v1/loans/terms", &body).await?)?;
         }

@@ -50,7 +50,22 @@ fn bytes(amount: Quantity) -> String {
 }
 
 fn note(loan: &LoanStatus) -> Option<String> {
-    [deadline(loan), storage(loan)].into_iter().flatten().reduce(|first, second| format!("{first}\n{second}"))
+    [deadline(loan), price(loan), storage(loan)]
+        .into_iter()
+        .flatten()
+        .reduce(|first, second| format!("{first}\n{second}"))
+}
+
+fn price(loan: &LoanStatus) -> Option<String> {
+    if loan.prices.is_empty() {
+        return None;
+    }
+    let prices: Vec<_> = loan.prices.iter().map(Cell::cell).collect();
+    Some(format!(
+        "the loan {} costs {} for a whole offer; a workload pays for its share",
+        name(loan),
+        prices.join(" or ")
+    ))
 }
 
 /// Reserved storage counts in full, so the column may show far more than is on the disk.

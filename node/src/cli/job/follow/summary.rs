@@ -15,6 +15,9 @@ impl Follower<'_> {
     pub(super) async fn conclude(&mut self) -> anyhow::Result<()> {
         self.progress.clear();
         self.note_files();
+        if self.plan.has_summary {
+            self.note_cost();
+        }
         self.ensure_complete()?;
         if !self.plan.has_summary {
             return Ok(());
@@ -33,6 +36,13 @@ impl Follower<'_> {
         match progress::exit_code(&tasks) {
             code @ 1.. if self.plan.waits => Err(JobFailed(code).into()),
             _ => Ok(()),
+        }
+    }
+
+    pub(super) fn note_cost(&mut self) {
+        self.progress.show_prices(&self.job);
+        if let Some(cost) = progress::cost(&self.tasks()) {
+            self.progress.note(&self.job, &cost);
         }
     }
 

@@ -1,0 +1,92 @@
+//! What a job pays: the prices of its contracts, and their sum over time.
+//!
+//! The sum is an estimate for the job's user. A contract that ends while this node is off counts until the node starts again. Exact
+//! amounts are in the usage sums, which don't tell jobs apart.
+
+use kernel::{NodeId, Time};
+use rear_proto::price::{Currency, Money, Rate};
+use serde::{Deserialize, Serialize};
+
+/// The most prices to remember, which bounds the job's row. A job gets a price from each provider and for each size of slot.
+const MAX_PRICES: usize = 256;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Spending {
+    /// Each price other than zero that a provider has charged, in the order of the purchases.
+    prices: Vec<(NodeId, Rate)>,
+    /// The price of each present contract.
+    running: Vec<Rate>,
+    /// Since when exactly those contracts have run.
+    since: Time,
+    /// The cost of the time before that.
+    paid: Vec<(Currency, Money)>,
+}
+
+kernel::rebase!(Spending: since);
+
+impl Spending {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.prices.is_empty()
+    }
+
+    pub(crate) fn prices(&self) -> &[(NodeId, Rate)] {
+        &self.prices
+    }
+
+    /// Returns the cost of all contracts up to the last time that one began or ended.
+    pub(crate) fn paid(&self) -> &[(Currency, Money)] {
+        &self.paid
+    }
+
+    /// Takes the job's present contracts, and returns whether their prices have changed.
+    pub(crate) fn update(&mut self, now: Time, contracts: impl Iterator<Item = (NodeId, Rate)>) -> bool {
+        let mut running = Vec::new();
+        let known_prices = self.prices.len();
+        for (node, price) in contracts.filter(|(_, price)| price.amount.0 > 0) {
+            running.push(price);
+            if !self.prices.contains(&(node, price)) && self.prices.len() < MAX_PRICES {
+                self.prices.push((node, price));
+            }
+        }
+        if running == self.running {
+            return self.prices.len() > known_prices;
+        }
+        for price in std::mem::replace(&mut self.running, running) {
+            let cost = cost(price, now.since(self.since).0);
+            match self.paid.iter_mut().find(|(currency, _)| *currency == price.currency) {
+                Some((_, sum)) => sum.0 = sum.0.saturating_add(cost.0),
+                None => self.paid.push((price.currency, cost)),
+            }
+        }
+        self.since = now;
+        true
+    }
+}
+
+fn cost(Rate { amount, period, .. }: Rate, milliseconds: u64) -> Money {
+    let period_milliseconds = u128::from(period.seconds()) * 1000;
+    let cost = u128::from(amount.0) * u128::from(milliseconds) / period_milliseconds;
+    Money(cost.try_into().unwrap_or(u64::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    #[test]
+    fn each_contract_counts_for_as_long_as_it_runs() {
+        let contract = |node, price: &str| (NodeId([node; 32]), price.parse::<Rate>().unwrap());
+        let hours = |count: u64| Time(count * 3_600_000);
+        let mut spending = Spending::default();
+        assert!(!spending.update(hours(0), [contract(1, "0EUR/h")].into_iter()));
+        spending.update(hours(1), [contract(2, "2EUR/h")].into_iter());
+        spending.update(hours(2), [contract(2, "2EUR/h"), contract(2, "2EUR/h"), contract(3, "24USD/d")].into_iter());
+        spending.update(hours(5), [].into_iter());
+        assert_eq!(spending.prices(), [contract(2, "2EUR/h"), contract(3, "24USD/d")]);
+        let paid: Vec<_> = spending.paid().iter().map(|(currency, amount)| format!("{amount} {currency}")).collect();
+        assert_eq!(paid, ["14 EUR", "3 USD"]);
+    }
+}
