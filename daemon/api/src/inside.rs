@@ -46,7 +46,7 @@ use super::{
     operation::{Input, Operation, Output},
     resolve,
     schema::{Restarted, Submitted},
-    services,
+    services, suspension,
 };
 
 /// The most bytes of a provider's reason.
@@ -58,6 +58,7 @@ pub(super) const PIECE: usize = 256 << 10;
 
 /// A container of a running replica.
 struct Target {
+    intent: IntentId,
     place: PodPlace,
     workload: String,
     container: String,
@@ -66,13 +67,15 @@ struct Target {
 impl Target {
     async fn find(state: &State, id: &str, workload: Option<String>, name: Option<String>) -> Result<Self, Problem> {
         let id = resolve::intent(state, id).await?;
-        Ok(state.0.agent.read(move |managers, _| target(managers, &id, workload.as_deref(), name)).await??)
+        let found = state.0.agent.read(move |managers, _| target(managers, &id, workload.as_deref(), name)).await?;
+        Ok(suspension::explain(state, id, found).await?)
     }
 
     /// Carries out a call, and returns the answer unless that is a refusal.
     async fn call(&self, state: &State, call: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
         let here = state.0.surroundings.as_ref().ok_or(Code::Unavailable)?;
-        let (answer, stream) = here.tunnels.call_pod_at(self.place, &self.workload, call).await.map_err(|refusal| {
+        let called = here.tunnels.call_pod_at(self.place, &self.workload, call).await;
+        let (answer, stream) = suspension::explain(state, self.intent, called).await.map_err(|refusal| {
             // Earlier versions can't read a new call.
             if refusal.code() == Code::Malformed {
                 Refusal::new(Code::UnsupportedVersion, refusal.text())
@@ -161,7 +164,7 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
             names.join(", ")
         )));
     }
-    Ok(Target { place: pod_place(on), workload, container })
+    Ok(Target { intent: *id, place: pod_place(on), workload, container })
 }
 
 /// Returns the place of a replica, if it has one.

@@ -71,6 +71,7 @@ mod services;
 mod submission;
 mod subscriptions;
 mod survey;
+mod suspension;
 mod task_values;
 mod tasks;
 mod tokens;

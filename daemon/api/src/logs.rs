@@ -1,7 +1,6 @@
 //! Reads the log of a replica: from its provider, or from the intent once the replica has ended.
 
 use agent::{Command, CommandResponse, Managers};
-use daemon_http::problem::Problem;
 use daemon_views::tables as view;
 use kernel::{IntentId, Span};
 use orchestrator::{Phase, view::LogPlace};
@@ -15,7 +14,7 @@ use super::{
     State,
     answer::{Answer, unexpected},
     schema::{self, Logs},
-    services,
+    services, suspension,
 };
 
 /// The most chunks with only lines of other services that one call reads: several times the default size of a log.
@@ -93,7 +92,7 @@ async fn read_chunk(
                 skipped: None,
             }));
         }
-        (Err(refusal), None) => return Err(Problem::from(refusal)),
+        (Err(refusal), None) => suspension::explain(state, intent, Err(refusal)).await?,
     };
     let ended = kept.is_some_and(|kept| LogLine::read_from(kept, next).0.is_empty());
     let names = which.as_ref().map_or(&[][..], |which| &which.services);

@@ -29,6 +29,7 @@ use super::{
     inside::{PIECE, Switching},
     operation::{Input, Operation},
     schema::{HostedVolume, ResizeBody, Submitted, VOLUME_PROTOCOL, Volume},
+    suspension,
 };
 
 pub(crate) async fn list(state: State) -> Result<Page<Vec<Volume>>, Problem> {
@@ -63,7 +64,8 @@ pub(crate) async fn resize(state: State, Path(id): Path<String>, Json(body): Jso
 
 pub(crate) async fn delete(state: State, Path(id): Path<String>) -> Answer<Submitted> {
     let volume = find(&state, &id).await?;
-    providers(&state)?.delete(&volume).await?;
+    let deleted = providers(&state)?.delete(&volume).await;
+    suspension::explain(&state, volume.intent, deleted).await?;
     Ok(axum::Json(Submitted { id: volume.intent }))
 }
 
@@ -101,7 +103,8 @@ pub(crate) async fn stream(
 ) -> Result<Switching, Problem> {
     let volume = find(&state, &id).await?;
     let providers = providers(&state)?;
-    let (access, provider) = providers.open(&volume, write).await?;
+    let opened = providers.open(&volume, write).await;
+    let (access, provider) = suspension::explain(&state, volume.intent, opened).await?;
     tokio::spawn(state.0.stop.clone().run_until_cancelled_owned(async move {
         let Ok(client) = connection.await else { return };
         tokio::select! {

@@ -1,9 +1,11 @@
 //! Partners and pools that have taken away this domain's access to their machines. Only supernodes know them.
 
+use std::collections::BTreeSet;
+
 use agent::Managers;
 use federation::{Warning, WarningKind};
-use kernel::Time;
-use rear_proto::membership::Role;
+use kernel::{IntentId, Time};
+use rear_proto::{Code, Refusal, membership::Role};
 
 /// Returns a warning for each of them.
 pub fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = Warning> {
@@ -33,6 +35,22 @@ pub fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
         Some(Warning::new(WarningKind::Access, format!("{name} has {change}"), remedy))
     });
     of_partners.chain(former_pools(managers, now))
+}
+
+/// Returns the reason why a workload can't be reached, if a partner that has it or its data has suspended this domain.
+pub fn suspension(managers: &Managers, now: Time, intent: &IntentId) -> Option<Refusal> {
+    let mut nodes = BTreeSet::new();
+    nodes.extend(managers.orchestrator.workloads(intent).into_iter().filter_map(|replica| replica.node));
+    nodes.extend(managers.orchestrator.volumes_of(intent).into_iter().map(|volume| volume.node));
+    for partner in managers.federation.partners(now) {
+        let is_provider = partner.supernodes.iter().any(|(party, _)| nodes.contains(&party.node));
+        if is_provider && partner.grants_access == Some(false) && partner.ban_reason.is_none() {
+            let name = partner.name;
+            let text = format!("{name} has suspended your access: ask {name} to run `tombolo partner resume`");
+            return Some(Refusal::new(Code::Closed, text));
+        }
+    }
+    None
 }
 
 /// Returns a warning for each pool that this domain has left, as long as a workload waits. Nothing else would end the warning.

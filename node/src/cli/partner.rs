@@ -48,7 +48,7 @@ pub(crate) enum PartnerCommand {
         #[arg(add = complete::partners())]
         name: String,
     },
-    /// Let a suspended partner use this domain's shared offers again
+    /// Give a suspended partner its access back. It then carries out any deletions that its users have asked for meanwhile
     Resume {
         /// Your name for the partner
         #[arg(add = complete::partners())]

@@ -409,7 +409,7 @@ impl Placer {
             _ if is_explained => (&*text, text.clone()),
             Code::Timeout => (Code::Timeout.sentence(), "the node is not responding".to_owned()),
             Code::Unavailable => {
-                ("the provider is offline, drained or full, or its loan has ended", refusal.to_string())
+                ("the provider is offline, drained or full, or its loan has ended or is suspended", refusal.to_string())
             }
             Code::NotFound => (
                 "the provider's offer is no longer available, for example because a loan has ended",

@@ -25,7 +25,7 @@ use tokio::net::UnixStream;
 use tokio_util::io::{ReaderStream, StreamReader};
 
 use super::engine::Engine;
-use super::errors::public_message;
+use super::errors::{message, public_message};
 use super::sockets;
 use super::workload::Workload;
 
@@ -150,6 +150,9 @@ impl Engine {
         };
         let refused = |error: Error| {
             tracing::debug!(name, %error, "cannot run a command in a container");
+            if message(&error).contains("paused") {
+                return "the container is paused while its volumes are being copied: try again in a moment".to_owned();
+            }
             public_message(&error)
         };
         let id = match self.docker.create_exec(name, options).await {

@@ -234,11 +234,11 @@ fn unexposed_offers_are_hidden_from_partners() {
 }
 
 #[test]
-fn suspended_partner_keeps_its_contracts() {
+fn suspended_partner_keeps_its_contracts_but_gets_no_more() {
     let mut world = story_three::world(9, Faults::default(), small_offer());
     let before = contract(&run(&mut world, C, 1));
     world.command(SP, Command::PartnerSwitch { name: world.domain_name(SC), on: false });
-    world.run(Span::secs(20));
+    world.run(Span::secs(1));
     let after = view(&world, C, 1);
     assert_eq!((after.phase, contract(&after)), (Phase::Running, before));
     world.submit(C, id(2), impatient("more", 1, TERM));

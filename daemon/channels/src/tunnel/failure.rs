@@ -15,7 +15,8 @@ pub(super) enum Failure {
     Unreachable(String),
     /// The remote end closed the stream before it sent anything.
     #[error(
-        "the remote end closed the stream without a response: it does not know this contract, or has too many streams"
+        "the remote end closed the stream without a response: it does not know this contract, has suspended your access, \
+         or has too many streams"
     )]
     ClosedEarly(#[source] io::Error),
     /// The stream doesn't begin with the tunnel's magic bytes.
