@@ -134,7 +134,8 @@ def test_an_empty_folder_or_archive_erases_nothing(local_app):
     mira("stop", "app")
     (mira.folder / "usb").mkdir()
     subprocess.run(["tar", "-C", "usb", "-cf", "usb.tar", "."], cwd=mira.folder, check=True)
-    for source in ["usb", "usb.tar"]:
+    (mira.folder / "new-disk/lost+found").mkdir(parents=True)
+    for source in ["usb", "usb.tar", "new-disk"]:
         with pytest.raises(Failed, match="app/data is unchanged"):
             mira("volume", "import", "app/data", source, "--replace")
 
@@ -150,9 +151,10 @@ def test_an_import_says_that_the_owner_changes(local_app):
 def test_a_suspended_partner_reaches_nothing(app, lender):
     lender("partner", "suspend", app.name)
     try:
-        eventually(lambda: app.attempt("exec", "app", "--", "true").returncode)
-        for command in [["cp", "app:/data/note", "."], ["volume", "export", "app/data", "data.tar", "--timeout", "1s"]]:
-            assert app.attempt(*command).returncode
+        eventually(lambda: "has suspended your access: ask" in app.attempt("exec", "app", "--", "true").stderr)
+        for command in [["cp", "app:/data/note", "."], ["logs", "app"], ["volume", "export", "app/data", "data.tar"]]:
+            with pytest.raises(Failed, match="has suspended your access: ask"):
+                app(*command)
         assert lender.in_guest("cat /data/note") == "precious"
     finally:
         lender("partner", "resume", app.name)

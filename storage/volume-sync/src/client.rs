@@ -16,7 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::{
     Error, Folders, Listing, VolumeId, frames,
-    piece::RelativePath,
+    piece::{Kind, RelativePath},
     protocol::{Reply, Request, Response},
     server::Server,
 };
@@ -129,6 +129,20 @@ impl Volumes {
         let Reply::Pieces(pieces) = self.call(Request::Scan).await? else { return Err(Error::Protocol) };
         let typical = pieces.iter().find(|piece| piece.attributes.user != 0).or(pieces.first());
         Ok(typical.map_or((0, 0), |piece| (piece.attributes.user, piece.attributes.group)))
+    }
+
+    /// Returns whether a volume has nothing but folders, as a freshly formatted disk does.
+    pub async fn has_only_folders(&self, volume: VolumeId) -> Result<bool, Error> {
+        self.call(Request::StartScan(volume, RelativePath::default())).await?;
+        loop {
+            let Reply::Pieces(pieces) = self.call(Request::Scan).await? else { return Err(Error::Protocol) };
+            if pieces.is_empty() {
+                return Ok(true);
+            }
+            if pieces.iter().any(|piece| !matches!(piece.kind, Kind::Folder)) {
+                return Ok(false);
+            }
+        }
     }
 
     pub async fn list(&self) -> Result<Listing, Error> {

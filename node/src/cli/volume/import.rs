@@ -84,19 +84,19 @@ pub(super) async fn import(global: &Global, args: ImportArgs) -> anyhow::Result<
         None => Source::Folder(source),
     };
     let is_empty = source.check_size(&volume).await? == 0;
-    if is_empty && let Source::Folder(path) = &source {
-        bail!(
-            "{} is empty, so {} is unchanged. If the folder is on another disk, check that it is mounted",
-            path.display(),
-            volume.name
-        );
-    }
     let old = writer.inspect(global, &volume).await?;
-    ensure!(
-        !is_empty || !old.has_files,
-        "the archive has no files, so {name} is unchanged. To empty the volume, run `tombolo volume delete {name}`",
-        name = volume.name
-    );
+    let would_only_delete = old.has_files && source.open().has_only_folders(VolumeId::ONLY).await?;
+    let name = &volume.name;
+    match &source {
+        Source::Folder(path) if is_empty || would_only_delete => bail!(
+            "{} is empty, so {name} is unchanged. If the folder is on another disk, check that it is mounted",
+            path.display()
+        ),
+        _ if would_only_delete => bail!(
+            "the archive has no files, so {name} is unchanged. To empty the volume, run `tombolo volume delete {name}`"
+        ),
+        _ => {}
+    }
     let mut old_files = if old.has_files && !in_place { OldFiles::Kept } else { OldFiles::Overwritten };
     if old_files == OldFiles::Kept && !old.can_be_kept {
         terminal::eprint_line(
@@ -334,7 +334,8 @@ fn explain(error: anyhow::Error, volume: &Volume, source: &Source, old_files: Ol
 }
 
 fn note_new_owner((user, group): (u32, u32), (new_user, new_group): (u32, u32)) {
-    if user != new_user {
+    // A service that runs as root can use any files.
+    if user != new_user && user != 0 {
         terminal::eprint_line(&format!(
             "warning: the volume belonged to {user}:{group}, but the owner of the imported files is {new_user}:{new_group}. \
              If the service can't use them, repeat the import with --replace --owner {user}:{group}"

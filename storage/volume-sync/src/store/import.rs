@@ -38,6 +38,8 @@ struct Entries {
     entry_count: u64,
     /// The number of the last entry for each path, by the path's digest.
     latest: BTreeMap<[u8; 12], u64>,
+    /// The entry that each hard link refers to, by the link's number.
+    link_targets: BTreeMap<u64, u64>,
 }
 
 /// The snapshot that is being written.
@@ -70,9 +72,7 @@ pub(super) fn read(chunks: Chunks, snapshot: PathBuf, input: &mut dyn Read, stri
     let mut tree = Tree { sink: StoreSink::new(chunks, snapshot), outline: Outline::default() };
     tree.sink.prepare(vec![(VolumeId::ONLY, 0)])?;
     tree.sink.start_pass(VolumeId::ONLY)?;
-    // Hard links come last, because a later entry may have replaced their target.
-    entries.replay(&mut tree, |kind| !matches!(kind, Kind::HardLink(_)))?;
-    entries.replay(&mut tree, |kind| matches!(kind, Kind::HardLink(_)))?;
+    entries.replay(&mut tree)?;
     if common.parent().is_some() && tree.outline.is_folder(&common) == Some(true) {
         tree.outline.summary.top_folder = Some(common.display().to_string());
     }
@@ -84,7 +84,14 @@ pub(super) fn read(chunks: Chunks, snapshot: PathBuf, input: &mut dyn Read, stri
 impl Entries {
     fn new(chunks: Chunks) -> Result<Self, Error> {
         let pieces = BufWriter::new(tempfile::tempfile_in(&chunks.folder)?);
-        Ok(Self { chunks, pieces, piece_count: 0, entry_count: 0, latest: BTreeMap::new() })
+        Ok(Self {
+            chunks,
+            pieces,
+            piece_count: 0,
+            entry_count: 0,
+            latest: BTreeMap::new(),
+            link_targets: BTreeMap::new(),
+        })
     }
 
     fn add(&mut self, entry: &mut Entry<'_>) -> Result<(), Error> {
@@ -103,8 +110,13 @@ impl Entries {
         let piece = Piece { path: RelativePath::new(&entry.path)?, attributes, kind };
         piece.check()?;
         self.entry_count += 1;
-        self.latest.insert(digest(piece.path.as_os_str().as_bytes()), self.entry_count);
-        if self.latest.len() as u64 > MAX_FILES {
+        if let Kind::HardLink(target) = &piece.kind {
+            let target = *self.latest.get(&key(target)).ok_or(Error::Protocol)?;
+            let file = self.link_targets.get(&target).copied().unwrap_or(target);
+            self.link_targets.insert(self.entry_count, file);
+        }
+        self.latest.insert(key(&piece.path), self.entry_count);
+        if self.latest.len().max(self.link_targets.len()) as u64 > MAX_FILES {
             return Err(Error::TooManyFiles);
         }
         if entry.size > 0 { self.add_file(&piece, entry) } else { self.push(&piece) }
@@ -145,22 +157,57 @@ impl Entries {
         Ok(frames::write(&mut self.pieces, &(self.entry_count, piece))?)
     }
 
-    /// Adds the pieces of some kinds to the tree, unless a later entry has replaced them.
-    fn replay(&mut self, tree: &mut Tree, is_wanted: fn(&Kind) -> bool) -> Result<(), Error> {
+    /// Adds the pieces to the tree, unless a later entry has replaced them.
+    fn replay(&mut self, tree: &mut Tree) -> Result<(), Error> {
+        // A file with hard links is written under the first of its names that stays, and the other names link to that.
+        let mut first_names = BTreeMap::new();
+        self.for_each_piece(|entries, number, piece| {
+            if let Some(file) = entries.link_targets.get(&number)
+                && entries.is_latest(number, &piece)
+            {
+                first_names.entry(*file).or_insert(piece.path);
+            }
+            Ok(())
+        })?;
+        self.for_each_piece(|entries, number, mut piece| {
+            let is_latest = entries.is_latest(number, &piece);
+            if let Some(file) = entries.link_targets.get(&number) {
+                match first_names.get(file) {
+                    Some(first) if is_latest && *first != piece.path => piece.kind = Kind::HardLink(first.clone()),
+                    _ => return Ok(()),
+                }
+            } else {
+                match first_names.get_mut(&number) {
+                    Some(first) if is_latest => first.clone_from(&piece.path),
+                    Some(first) => piece.path = first.clone(),
+                    None if is_latest => {}
+                    None => return Ok(()),
+                }
+            }
+            match tree.add(&piece) {
+                Err(Error::Protocol) => Err(refusal(&piece.path, INVALID)),
+                result => result,
+            }
+        })
+    }
+
+    fn is_latest(&self, number: u64, piece: &Piece) -> bool {
+        self.latest.get(&key(&piece.path)) == Some(&number)
+    }
+
+    fn for_each_piece(&mut self, mut take: impl FnMut(&Self, u64, Piece) -> Result<(), Error>) -> Result<(), Error> {
         self.pieces.rewind()?;
         let mut input = BufReader::new(self.pieces.get_ref());
         for _ in 0..self.piece_count {
-            let (number, piece): (u64, Piece) = frames::read(&mut input)?;
-            let is_latest = self.latest.get(&digest(piece.path.as_os_str().as_bytes())) == Some(&number);
-            if is_latest && is_wanted(&piece.kind) {
-                match tree.add(&piece) {
-                    Err(Error::Protocol) => return Err(refusal(&piece.path, INVALID)),
-                    result => result?,
-                }
-            }
+            let (number, piece) = frames::read(&mut input)?;
+            take(self, number, piece)?;
         }
         Ok(())
     }
+}
+
+fn key(path: &Path) -> [u8; 12] {
+    digest(path.as_os_str().as_bytes())
 }
 
 impl Tree {

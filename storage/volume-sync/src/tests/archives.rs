@@ -40,7 +40,7 @@ async fn ordinary_options_of_tar_give_the_same_files() {
         "tar -c --sparse .",
         "tar -c --sparse --format=posix .",
         "tar -c --label=Monday .",
-        "tar -c --listed-incremental=/dev/null .",
+        "list=$(mktemp); tar -c --listed-incremental=$list .; rm $list",
         "find . | tar -c -T -",
         "tar -c . ./sub ./map",
         // bsdtar pads compressed output with zeros.
@@ -54,12 +54,13 @@ async fn ordinary_options_of_tar_give_the_same_files() {
 }
 
 #[tokio::test]
-async fn appended_file_replaces_the_earlier_one() {
+async fn appended_file_replaces_the_earlier_one_but_not_its_hard_links() {
     let [folder] = folders();
-    let archive =
-        output_of(&folder, "echo first try >a; tar -cf all.tar a; echo second >a; tar -rf all.tar a; cat all.tar");
-    let target = imported(&archive).await.unwrap();
-    assert_eq!(fs::read_to_string(target.path().join("a")).unwrap(), "second\n");
+    let script = "echo first try >a; ln a b; ln a c; tar -cf all.tar a b c; rm a; echo second >a; tar -rf all.tar a";
+    output_of(&folder, script);
+    let target = imported(&output_of(&folder, "cat all.tar")).await.unwrap();
+    let contents = ["a", "b", "c"].map(|name| fs::read_to_string(target.path().join(name)).unwrap());
+    assert_eq!(contents, ["second\n", "first try\n", "first try\n"]);
 }
 
 #[tokio::test]
