@@ -20,16 +20,16 @@ pub struct Table<'a> {
 impl<'a> Table<'a> {
     /// Reads the header with the delimiter that yields the most columns, or else with the `usual` one.
     pub fn open(text: &'a str, usual: char) -> Option<Self> {
-        Self::open_below(text, usual, 0)
+        Self::readings(text, usual, 0).into_iter().max_by_key(|table| table.header.len())
     }
 
-    /// Like [`open`](Self::open), but skips some lines above the header, such as a title.
-    pub fn open_below(text: &'a str, usual: char, lines: usize) -> Option<Self> {
+    /// Skips some lines, such as a title, and reads the next one as a header with each delimiter. The `usual` one comes last.
+    pub fn readings(text: &'a str, usual: char, lines: usize) -> Vec<Self> {
         // Excel's way to name the delimiter.
         let first = text.split_once('\n').filter(|(line, _)| matches!(line.trim(), "sep=" | "sep=," | "sep=;"));
         let mut rest = first.map_or(text, |(_, rest)| rest).trim_start_matches(['\r', '\n']);
         for _ in 0..lines {
-            rest = rest.split_once('\n')?.1.trim_start_matches(['\r', '\n']);
+            rest = rest.split_once('\n').unwrap_or_default().1.trim_start_matches(['\r', '\n']);
         }
         let with = |delimiter| {
             let mut table =
@@ -39,7 +39,11 @@ impl<'a> Table<'a> {
             table.is_padded = table.header.len() > 1 && others.all(|name| name.starts_with(' '));
             Some(table)
         };
-        [';', ',', '\t', usual].into_iter().filter_map(with).max_by_key(|table| table.header.len())
+        [';', ',', '\t', usual].into_iter().filter_map(with).collect()
+    }
+
+    pub const fn delimiter(&self) -> char {
+        self.delimiter
     }
 
     /// Returns the next row that isn't empty, with the number of its first line. It has a cell for each named column.

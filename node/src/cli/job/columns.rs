@@ -14,20 +14,48 @@ const MAX_TITLE_LINES: usize = 20;
 const MAX_LISTED: usize = 30;
 /// Shorter names differ by one letter too often, as `x1` and `x2` do.
 const MIN_MISTYPED_LENGTH: usize = 4;
+/// The words with which a short program of awk or sed starts, as in `{print}`.
+const STATEMENTS: [&str; 9] = ["print", "printf", "next", "nextfile", "exit", "getline", "p", "d", "q"];
 
 /// Returns the table whose header has the most of these names, with the number of lines above that header.
 pub(super) fn find_header<'a>(text: &'a str, delimiter: char, names: &BTreeSet<&str>) -> Option<(Table<'a>, usize)> {
     let mut best = None;
     let mut most_matches = 0;
     for title_lines in 0..=MAX_TITLE_LINES {
-        let Some(table) = Table::open_below(text, delimiter, title_lines) else { continue };
+        let readings = Table::readings(text, delimiter, title_lines).into_iter();
+        let Some(table) = readings.max_by_key(|table| (named_columns(&table.header, names).len(), table.header.len()))
+        else {
+            continue;
+        };
         let matches = named_columns(&table.header, names).len();
-        if matches > most_matches {
+        // A single name may just be a value in a row of another table.
+        if matches > most_matches && (matches > 1 || is_below_title(text, &table, title_lines)) {
             most_matches = matches;
             best = Some((table, title_lines));
         }
     }
     best
+}
+
+/// Returns whether each line above a header is a comment, or has too few values to be a row.
+fn is_below_title(text: &str, table: &Table<'_>, title_lines: usize) -> bool {
+    let width = |cells: &[String]| cells.iter().filter(|cell| !cell.is_empty()).count();
+    if table.header.len() == 1 && title_lines == 1 {
+        return true;
+    }
+    for line in 0..title_lines {
+        let Some(above) = Table::readings(text, table.delimiter(), line).pop() else { continue };
+        let is_comment = above.header.first().is_some_and(|cell| cell.starts_with('#'));
+        if !is_comment && width(&above.header) >= width(&table.header) {
+            return false;
+        }
+    }
+    true
+}
+
+/// Returns whether a text in braces is more likely a program than a placeholder.
+pub(super) fn is_code(name: &str) -> bool {
+    name.split(' ').next().is_some_and(|word| STATEMENTS.contains(&word))
 }
 
 /// Returns the columns whose names have a letter and are in the command. `{2}` alone is more likely a part of a regular expression.
@@ -41,17 +69,21 @@ pub(super) fn named_columns<'a>(header: &[String], names: &BTreeSet<&'a str>) ->
 fn used_columns<'a>(header: &[String], names: &BTreeSet<&'a str>) -> Vec<(usize, &'a str)> {
     let mut columns = Vec::new();
     for (position, column) in header.iter().enumerate().filter(|(_, column)| !column.is_empty()) {
-        // A name that is exactly that of another column doesn't mean this one.
-        let has_other_case =
-            |name: &&&str| name.to_lowercase() == column.to_lowercase() && !header.iter().any(|other| other == **name);
-        if let Some(name) = names.get(column.as_str()).or_else(|| names.iter().find(has_other_case)) {
+        let exact = names.get(column.as_str());
+        if let Some(name) = exact.or_else(|| names.iter().find(|name| is_in_other_case(name, column, header))) {
             columns.push((position, *name));
         }
     }
     columns
 }
 
-/// Returns the columns with these names, and a note if a row spans several lines. `check` gets each row's number and values.
+fn is_in_other_case(name: &str, column: &str, header: &[String]) -> bool {
+    let is_other_column = header.iter().any(|other| other == name);
+    let is_awk = name.len() > 1 && is_code(name);
+    name.to_lowercase() == column.to_lowercase() && !is_other_column && !is_awk
+}
+
+/// Returns the columns with these names, and a note about the first odd row. `check` gets each row's number and values.
 pub(super) fn read(
     mut table: Table<'_>,
     names: &BTreeSet<&str>,
@@ -77,6 +109,9 @@ pub(super) fn read(
                 line + breaks
             ));
         }
+        if note.is_none() && used.iter().all(|(position, _)| row[*position] == table.header[*position]) {
+            note = Some(format!("line {line} looks like another header, but becomes a task"));
+        }
         for (list, (position, _)) in lists.iter_mut().zip(&used) {
             list.values.push(row[*position].clone());
         }
@@ -86,7 +121,7 @@ pub(super) fn read(
 
 /// Refuses a placeholder that is no column, but almost the name of one that the command doesn't use.
 fn check_spelling(header: &[String], used: &[(usize, &str)], names: &BTreeSet<&str>) -> anyhow::Result<()> {
-    for name in names.iter().filter(|name| !used.iter().any(|(_, known)| known == *name)) {
+    for name in names.iter().filter(|name| !is_code(name) && !used.iter().any(|(_, known)| known == *name)) {
         for (position, column) in header.iter().enumerate() {
             if !used.iter().any(|(known, _)| *known == position) && is_similar(name, column) {
                 bail!(

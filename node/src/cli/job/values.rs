@@ -22,8 +22,6 @@ const MAX_VALUE: usize = 4 << 10;
 const MAX_FILE: usize = 64 << 20;
 /// The placeholders for a task's whole value, or for a part of it.
 const WHOLE_VALUE: [&str; 4] = ["", ".", "/", "/."];
-/// The words with which a short program of awk or sed starts, as in `{print}`.
-const STATEMENTS: [&str; 9] = ["print", "printf", "next", "nextfile", "exit", "getline", "p", "d", "q"];
 
 /// Reads the sources, and returns their values with notes for the user. `files` is `None` if the job has no working folder.
 /// Paths are relative to `base`.
@@ -143,8 +141,7 @@ impl Reader<'_> {
         let mut unknown = Vec::new();
         for name in &self.names {
             let is_known = values.lists.iter().any(|list| list.name.as_deref() == Some(name));
-            let is_code = name.split(' ').next().is_some_and(|word| STATEMENTS.contains(&word));
-            if is_name(name) && name.contains(char::is_alphabetic) && !is_known && !is_code {
+            if is_name(name) && name.contains(char::is_alphabetic) && !is_known && !columns::is_code(name) {
                 unknown.push(format!("{{{name}}}"));
             }
         }
@@ -172,6 +169,8 @@ fn text_of(path: &Path) -> anyhow::Result<String> {
     let mut bytes = Vec::new();
     source.take(MAX_FILE as u64 + 1).read_to_end(&mut bytes)?;
     ensure!(bytes.len() <= MAX_FILE, "it exceeds the limit of {} MiB: divide it among several jobs", MAX_FILE >> 20);
+    let is_spreadsheet = path.extension().is_some_and(|ending| ending == "xlsx" || ending == "xls" || ending == "ods");
+    ensure!(!is_spreadsheet, "it is a spreadsheet: save it as CSV, and name that file");
     let text = text::decode(&bytes)?;
     let text = if text.contains('\n') { text.into_owned() } else { text.replace('\r', "\n") };
     // A list that was copied from Markdown.
@@ -267,6 +266,11 @@ mod tests {
         ] {
             assert_eq!(tasks("t.csv", text, &[], "{sample} {rate}").unwrap(), ["a|1", "b|2"], "{text}");
         }
+        for text in
+            ["Sample;Weight (g, dry)\na;1", "Runs,,\n# first, second, third\nsample,rate,\na,1,", "Runs\nsample\na"]
+        {
+            assert_eq!(tasks("t.csv", text, &[], "{sample}").unwrap(), ["a"], "{text}");
+        }
         assert_eq!(tasks("t.csv", "n,N\n1,2", &[], "{N}").unwrap(), ["2"]);
     }
 
@@ -274,6 +278,7 @@ mod tests {
     fn placeholders_that_miss_their_columns_are_refused() {
         for (text, command, expected) in [
             ("id,speed\na,1", "{sample} {rate}", "no column for {rate}, {sample}: its first line has {id}, {speed}"),
+            ("well,type\nA1,Blank\nA2,Sample\nA3,Control", "{sample}", "no column for {sample}"),
             ("a,1\nb,2", "echo '{sample}' {#}", "no column for {sample}"),
             ("sample,rate\na,1", "{sample} {rates}", "write {rate}"),
             ("sample,my rate\na,1", "{sample} {my_rate}", "write {my rate}"),
@@ -288,7 +293,7 @@ mod tests {
         for command in ["echo ${x}", "awk '{print}'", "awk '{print $1}'", "grep 'a{2}' {a,b}", "jq '{name}' {}"] {
             assert_eq!(tasks("t.csv", "a.txt\nb.txt", &[], command).unwrap(), ["a.txt", "b.txt"], "{command}");
         }
-        assert_eq!(tasks("t.csv", "file\na", &[], "awk '{print}' {file}; f'{x}'").unwrap(), ["a"]);
+        assert_eq!(tasks("t.csv", "file,Print\na,1", &[], "awk '{print}' {file}; f'{x}'").unwrap(), ["a"]);
     }
 
     #[test]
