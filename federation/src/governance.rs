@@ -14,7 +14,7 @@ mod membership;
 mod network;
 mod state;
 
-pub use absence::{ABSENCE_PERIOD, absent_member};
+pub use absence::{ABSENCE_PERIOD, absent_member, replaced_name};
 pub use decision_log::{AddOutcome, DecisionLog};
 pub use error::GovernanceError;
 pub use membership::{FederationStatus, FormerMember, Member, Membership};

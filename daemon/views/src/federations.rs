@@ -53,7 +53,7 @@ fn founding(governance: &GovernanceState, id: &FederationId) -> Option<(String, 
 /// Returns the names of all past and present members of a federation, from its proposals and decisions.
 pub fn names(governance: &GovernanceState, id: &FederationId) -> BTreeMap<DomainKey, String> {
     let decided = governance.record(id).into_iter().filter_map(|it| it.claimed()?.proposal.claimed());
-    let all = governance.open(id).map(|(_, proposal, ..)| proposal).chain(decided);
+    let all = decided.chain(governance.open(id).map(|(_, proposal, ..)| proposal));
     let domains = all.flat_map(|proposal| match &proposal.purpose {
         Change::CreateFederation { members, .. } => members.as_slice(),
         Change::AddMember { member } => std::slice::from_ref(member),
@@ -64,7 +64,21 @@ pub fn names(governance: &GovernanceState, id: &FederationId) -> BTreeMap<Domain
         | Change::DissolveNetwork { .. }
         | Change::LeaveNetwork { .. } => &[],
     });
-    domains.map(|domain| (domain.key, domain.name.clone())).collect()
+    let domains: Vec<_> = domains.collect();
+    let is_pool = governance.chronicle(id).is_ok_and(|log| log.membership().is_pool);
+    let latest_keys: BTreeMap<_, _> = domains.iter().map(|domain| (&domain.name, domain.key)).collect();
+    let mut names = BTreeMap::new();
+    for domain in &domains {
+        // A lab can return to a pool with a new key.
+        let is_replaced = is_pool && latest_keys.get(&domain.name) != Some(&domain.key);
+        let name = if is_replaced {
+            federation::governance::replaced_name(&domain.name, domain.key)
+        } else {
+            domain.name.clone()
+        };
+        names.insert(domain.key, name);
+    }
+    names
 }
 
 /// Returns the members and rules of a federation.
@@ -105,7 +119,7 @@ fn federation(governance: &GovernanceState, now: Time, id: &FederationId, state:
         (None, None) => (None, None),
     };
     let members = known.into_iter().flat_map(|known| known.members.values()).map(|member| FederationMember {
-        domain: member.domain.name.clone(),
+        domain: named(&member.domain.key),
         key: member.domain.key,
         initiator: member.initiator,
         joined_by: member.joined_by,

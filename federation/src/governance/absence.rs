@@ -9,6 +9,7 @@ use kernel::{DomainKey, Span, Time};
 use rear_proto::{
     extensions::{Extended as _, proposal::ABSENT},
     governance::{Ballot, Change, Outcome, Proposal, tally},
+    limits::MAX_LABEL,
 };
 
 /// The least time for objections: a long weekend.
@@ -58,6 +59,13 @@ pub fn absent_member(proposal: &Proposal) -> Option<DomainKey> {
         Change::RemoveMember { member, .. } if proposal.has(ABSENT) => Some(member),
         _ => None,
     }
+}
+
+/// Returns the name of a member whose lab has returned with a new key.
+pub fn replaced_name(name: &str, key: DomainKey) -> String {
+    const KEY_DIGITS: usize = 4;
+    let stem_length = MAX_LABEL - KEY_DIGITS - 1;
+    format!("{name:.stem_length$}-{:.KEY_DIGITS$}", key.to_string())
 }
 
 /// Counts the votes on any proposal. If that is about an absent member, the teller may turn `Expired` into `Passed`.

@@ -209,8 +209,9 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
     }
     if args.replace {
         terminal::eprint_line(&format!(
-            "note: the old key of {to} remains your partner under another name: see `tombolo partner list`. If it is \
-             still in the pool, it is removed within about three days, unless its node returns"
+            "note: the old key of {to} is removed from the pool within about three days, unless its node returns. Any \
+             workloads and data still belong to that key, which `tombolo ps --disk` shows under a name such as {to}-3f2a. \
+             To pass them on, run `tombolo lend --replace --to` with that name"
         ));
     }
     let line = invitation::Line { to, token, reconnection, was_invited, warning };

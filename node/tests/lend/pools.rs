@@ -81,7 +81,7 @@ async fn a_receipt_verifies_offline_unless_a_figure_was_changed() {
 
 async fn members(machine: &Machine) -> Value {
     let pool = machine.0.json(&["federation", "show", "campus"]).await.unwrap();
-    let mut names: Vec<_> = rows(&pool["members"]).iter().map(|member| text(member, "name").to_owned()).collect();
+    let mut names: Vec<_> = rows(&pool["members"]).iter().map(|member| text(member, "domain").to_owned()).collect();
     names.sort();
     names.into()
 }
@@ -97,5 +97,5 @@ async fn removed_node_leaves_its_pool_and_its_lab_can_return_under_its_name() {
     let invite = ["lend", "--pool", "campus", "--to", "mira"];
     assert!(ben.0.command(&invite).await.unwrap().stderr.contains("--replace"));
     mira.first(&["join", &ben.run(&[&invite[..], &["--replace"]].concat()).await]).await;
-    until(async || loans(&carla).await == ["lent mira active"]).await;
+    until(async || loans(&carla).await.contains(&"lent mira active".to_owned())).await;
 }

@@ -1,17 +1,14 @@
 //! Members of a pool whose nodes have vanished, and labs that return with a new key.
 
 use kernel::{DomainKey, FederationId, Span};
-use rear_proto::{Code, Refusal, limits::MAX_LABEL};
+use rear_proto::{Code, Refusal};
 
 use super::Manager;
 use crate::{
     commands::FederationAction,
-    governance::{ABSENCE_PERIOD, absent_member},
+    governance::{ABSENCE_PERIOD, absent_member, replaced_name},
     messages::Context,
 };
-
-/// The digits of its key that tell a replaced member apart from its successor.
-const KEY_DIGITS: usize = 4;
 
 impl Manager {
     /// Objects to every proposal that would remove this domain for being absent.
@@ -41,18 +38,35 @@ impl Manager {
     ) -> Result<(), Refusal> {
         self.check_founder(&self.pool_view(pool).ok_or(Code::NotFound)?)?;
         self.check_pool_home(&pool)?;
-        if !self.partners.is_taken(name, None) {
-            return Ok(());
+        let Some(membership) = self.pool(&pool) else { return Ok(()) };
+        let mut old_keys = Vec::new();
+        for (key, member) in &membership.members {
+            if member.domain.name == name && Some(*key) != self.own_domain() {
+                old_keys.push(*key);
+            }
         }
-        let member = self.managed_partner(name)?;
-        let mut open = self.governance().into_iter().flat_map(|governance| governance.open(&pool));
-        let is_proposed = open.any(|(_, proposal, ..)| absent_member(proposal) == Some(member));
-        drop(open);
-        if self.belongs_to(&pool, &member) && !is_proposed {
-            self.execute_action(cx, FederationAction::RemoveAbsent { pool, member, lasts: ABSENCE_PERIOD })?;
+        let holder = self.partners.find(name).ok();
+        if let Some(holder) = holder.filter(|key| membership.members.contains_key(key) && !old_keys.contains(key)) {
+            old_keys.push(holder);
         }
-        self.rename_replaced(cx, member);
+        // The name may already belong to the new key, if a loan has been passed on to it.
+        let is_heir = !self.predecessors(name).is_empty();
+        let replaced = holder.filter(|key| !is_heir || old_keys.contains(key));
+
+        for member in old_keys {
+            if !self.is_said_to_be_absent(&pool, member) {
+                self.execute_action(cx, FederationAction::RemoveAbsent { pool, member, lasts: ABSENCE_PERIOD })?;
+            }
+        }
+        if let Some(key) = replaced {
+            self.rename_replaced(cx, key);
+        }
         Ok(())
+    }
+
+    fn is_said_to_be_absent(&self, pool: &FederationId, member: DomainKey) -> bool {
+        let Some(governance) = self.governance() else { return false };
+        governance.open(pool).any(|(_, proposal, ..)| absent_member(proposal) == Some(member))
     }
 
     /// At any member: frees a newcomer's name if the founder has admitted it in place of an earlier member with that name.
@@ -71,8 +85,7 @@ impl Manager {
     /// Appends the start of its key to a partner's name. It stays a partner, so nothing is lost if the replacement was a mistake.
     fn rename_replaced(&mut self, cx: &mut Context<'_>, key: DomainKey) {
         let Some(partner) = self.partners.get_live(&key) else { return };
-        let stem_length = MAX_LABEL - KEY_DIGITS - 1;
-        let name = format!("{:.stem_length$}-{:.KEY_DIGITS$}", partner.name, key.to_string());
+        let name = replaced_name(&partner.name, key);
         if self.check_name(&name, Some(&key)).is_err() {
             return;
         }
