@@ -17,13 +17,14 @@ pub struct MaxPrice(pub Option<Rate>);
 impl MaxPrice {
     /// Refuses a price that is higher, or in another currency. A free offer passes in any currency.
     pub(crate) fn check(self, price: Rate) -> Result<(), Refusal> {
-        match self.0 {
-            Some(most) if price.amount.0 > 0 && price.within(&most) != Some(true) => Err(Refusal::new(
-                Code::PriceTooLow,
-                format!("the price of {price} is not within this node's maximum price of {most} (rear.max-price)"),
-            )),
-            Some(_) | None => Ok(()),
-        }
+        let Some(most) = self.0.filter(|_| price.amount.0 > 0) else { return Ok(()) };
+        let problem = match price.within(&most) {
+            Some(true) => return Ok(()),
+            Some(false) => "is above",
+            None => "has another currency than",
+        };
+        let text = format!("the price of {price} {problem} this node's maximum price of {most} (rear.max-price)");
+        Err(Refusal::new(Code::PriceTooLow, text))
     }
 
     /// Lowers the ceiling of an order, which leaves some room above the price that was seen.
