@@ -275,6 +275,13 @@ impl kernel::Manager for Manager {
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
             Input::PeerRequest { ticket, contract, message, trace } => cx.emit(match self.local_route(&contract) {
+                // A stream that was open at the suspension stays open for another moment. The sender tries again after a timeout.
+                Some(route) if route.side == Side::Provider && self.suspended.contains(&route.peer.node) => {
+                    Effect::Refuse {
+                        ticket,
+                        refusal: Refusal::new(Code::Timeout, "the provider has suspended your access"),
+                    }
+                }
                 Some(route) => {
                     Effect::Vfabric(ToVfabric::Received { ticket, contract, peer: route.peer.node, message, trace })
                 }

@@ -250,6 +250,7 @@ fn suspended_partner_reaches_nothing_that_it_bought() {
         (join(CONTRACT, OTHER, ["a", "b"]), &["SellerRouterDeployed", "join a b"]),
         (partner(true), &["remove 1", "remove 2", "remove 3"]),
         (partner(true), &[]),
+        (peer_request(1, THIRD), &["refuse 1 Timeout"]),
         // New addresses don't open the router again.
         (deploy(THIRD, Side::Provider, &["d"]), &[]),
         (partner(false), &["join a b", "install d"]),

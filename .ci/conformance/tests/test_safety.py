@@ -166,8 +166,8 @@ def test_a_suspended_partner_deletes_nothing(local_app, lender_with):
     try:
         assert "tombolo evict" in lender.node.attempt("partner", "suspend", mira.name).stderr
         eventually(lambda: mira.attempt("exec", "app", "--", "true").returncode)
-        assert mira.attempt("delete", "app", "--delete-data", "--wait", "--timeout", "20s").returncode
-        assert lender.engine("volume", "ls", "--quiet")
+        assert "as soon as its provider" in mira.attempt("delete", "app", "--delete-data", "--wait").stderr
+        assert mira.name in lender("ps", "--disk")
     finally:
         lender("partner", "resume", mira.name)
 
