@@ -43,7 +43,7 @@ use self::queue::{PendingBatch, Queue, Work};
 use self::tidy::Tidying;
 use crate::ledger::{AppendError, Ledger, Poisoned};
 use crate::row::{Row, Table};
-use crate::store::Store;
+use crate::store::{SharedStore, Store};
 
 /// Changed rows from which the tables are updated even though more batches are waiting.
 const MAX_PENDING_ROWS: usize = 1024;
@@ -84,6 +84,7 @@ pub enum CommitError {
 pub struct Committer<T> {
     queue: Arc<Queue<T>>,
     monitor: Arc<Monitor>,
+    store: SharedStore,
     thread: Option<JoinHandle<Result<(), CommitError>>>,
 }
 
@@ -117,9 +118,10 @@ impl<T: Send + 'static> Committer<T> {
         let (out, durable) = mpsc::unbounded_channel();
         let queue = Arc::new(Queue::new(settings.queue));
         let monitor = Arc::new(Monitor::default());
+        let store = SharedStore::new(store.into());
         let mut worker = Worker {
             ledger,
-            store: store.into(),
+            store: store.clone(),
             pending_rows: BTreeMap::new(),
             tidying: Tidying::default(),
             settings,
@@ -138,7 +140,7 @@ impl<T: Send + 'static> Committer<T> {
             drop(end);
             result
         })?;
-        Ok((Self { queue, monitor, thread: Some(thread) }, durable))
+        Ok((Self { queue, monitor, store, thread: Some(thread) }, durable))
     }
 
     /// Submits one batch without waiting. The receiver returns `then` when this batch and all before it are durable. A
@@ -168,6 +170,12 @@ impl<T: Send + 'static> Committer<T> {
     #[must_use]
     pub fn health(&self) -> watch::Receiver<Health> {
         self.monitor.health()
+    }
+
+    /// Returns a handle to the tables, for their listings.
+    #[must_use]
+    pub fn store(&self) -> SharedStore {
+        self.store.clone()
     }
 
     /// Returns statistics since the start.
@@ -233,8 +241,7 @@ impl<T> Drop for EndOnDrop<T> {
 /// State of the committing thread.
 struct Worker<T> {
     ledger: Ledger,
-    /// `None` after an error: the tables then stay out of date until the next start; nothing else is affected.
-    store: Option<Store>,
+    store: SharedStore,
     /// The latest rows that the tables lack. No output depends on the tables, so they are updated in larger steps.
     pending_rows: BTreeMap<(Table, Vec<u8>), Option<Vec<u8>>>,
     tidying: Tidying,
@@ -243,6 +250,13 @@ struct Worker<T> {
     out: mpsc::UnboundedSender<T>,
     queue: Arc<Queue<T>>,
     monitor: Arc<Monitor>,
+}
+
+impl<T> Drop for Worker<T> {
+    fn drop(&mut self) {
+        // Other handles may remain, but sled's lock must be free before the ledger releases the data directory.
+        self.store.take();
+    }
 }
 
 impl<T> Worker<T> {
@@ -264,7 +278,7 @@ impl<T> Worker<T> {
                 }
                 Work::Closed => {
                     self.apply_pending_rows();
-                    self.update_store(Store::flush_lazily);
+                    self.store.with(Store::flush_lazily);
                     return Ok(());
                 }
             }
@@ -313,7 +327,7 @@ impl<T> Worker<T> {
             self.monitor.applied(self.ledger.last_seq());
         } else {
             self.apply_pending_rows();
-            self.update_store(Store::flush_lazily);
+            self.store.with(Store::flush_lazily);
         }
     }
 
@@ -324,7 +338,7 @@ impl<T> Worker<T> {
         let rows = std::mem::take(&mut self.pending_rows);
         let rows: Vec<_> = rows.into_iter().map(|((table, key), value)| Row { table, key, value }).collect();
         let seq = self.ledger.last_seq();
-        if self.update_store(|store| store.apply(seq, &rows)) {
+        if self.store.with(|store| store.apply(seq, &rows)).is_some() {
             self.monitor.applied(seq);
         }
     }
@@ -345,21 +359,6 @@ impl<T> Worker<T> {
     fn release_output(&self, then: T) {
         // If nobody reads any more, the node is shutting down, and only the rows matter.
         let _ = self.out.send(then);
-    }
-
-    /// Runs an operation on the tables, and closes them if it fails: no output depends on them, and they catch up at
-    /// the next start. Returns whether it succeeded.
-    fn update_store(&mut self, update: impl FnOnce(&Store) -> Result<(), crate::store::StoreError>) -> bool {
-        let Some(store) = &self.store else { return false };
-        if let Err(error) = update(store) {
-            tracing::error!(
-                error = health::sentence(&error),
-                "cannot update the database tables, which mirror the ledger, until the node is restarted"
-            );
-            self.store = None;
-            return false;
-        }
-        true
     }
 
     fn measure(&mut self) {

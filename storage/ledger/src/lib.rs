@@ -5,10 +5,12 @@
 //! | `row.rs` | a row, and the tables that result from applying rows |
 //! | `ledger.rs` | the log: frames, scan, compaction, verification, lock |
 //! | `commit.rs` | group commit: one thread, one sync for all waiting batches |
-//! | `store.rs` | the tables in sled, a projection of the log |
+//! | `store.rs` | the tables in sled, a projection of the log, and the listings that users read |
+//! | `causes.rs` | errors as text for the log |
 //!
 //! This crate doesn't interpret rows, and reads no clock.
 
+mod causes;
 pub mod commit;
 mod ledger;
 pub mod row;

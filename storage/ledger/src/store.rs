@@ -9,11 +9,14 @@
 //! trees, which records its reads and may retry: costs without a benefit for a single writer.
 //!
 //! `panic_output.rs` suppresses sled's panic messages where this module reports the failure itself. `refill.rs` replaces tables
-//! that have grown too large. `checksums.rs` saves reading those that equal the ledger.
+//! that have grown too large. `checksums.rs` saves reading those that equal the ledger. `listings.rs` holds what users read, and
+//! `shared.rs` lets several threads use the tables.
 
 mod checksums;
+mod listings;
 mod panic_output;
 mod refill;
+mod shared;
 
 #[cfg(test)]
 mod tests;
@@ -28,6 +31,7 @@ use std::time::Duration;
 
 pub use self::checksums::Checksums;
 use self::panic_output::without_panic_output;
+pub use self::shared::SharedStore;
 use crate::ledger::{Opened, Seq, is_disk_full};
 use crate::row::{Row, Table, Tables};
 
@@ -37,9 +41,10 @@ pub const TABLES: &str = "tables";
 /// Prefix of tables that a repair moved aside; a number follows.
 const DAMAGED_PREFIX: &str = "tables.damaged-";
 
-/// First byte of the keys for metadata, and of those for rows.
+/// First byte of the keys for metadata, for rows and for listings. Earlier versions ignore listings.
 const META: u8 = 0;
 const ROW: u8 = 1;
+const LISTING: u8 = 2;
 /// Key of the last applied sequence number; absent while the tables are being filled.
 const APPLIED: &[u8] = &[META, b'a'];
 /// Key of the version that wrote the tables.
@@ -52,7 +57,7 @@ const CHUNK: usize = 1000;
 /// usual.
 const LOCK_TRIES: u32 = 200;
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
-/// Size of sled's cache in bytes; its default of 1 GiB is more than a small node has. Only a start reads the tables.
+/// Size of sled's cache in bytes; its default of 1 GiB is more than a small node has. Only listings are read after the start.
 const CACHE: u64 = 16 * 1024 * 1024;
 
 /// Why the tables can't be used.
@@ -135,7 +140,7 @@ pub struct Repaired {
     pub rows: usize,
 }
 
-/// The open tables. Clones share them: one may write, and all may read.
+/// The open tables. Clones share them: one may write rows, and all may read.
 #[derive(Clone)]
 pub struct Store {
     db: sled::Db,

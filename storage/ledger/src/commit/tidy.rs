@@ -2,8 +2,8 @@
 //!
 //! Batches wait meanwhile. So a busy node compacts only a file that is long and half waste, and a quiet one much earlier.
 
-use super::{CommitError, Worker, health};
-use crate::{ledger::CompactError, row::Row};
+use super::{CommitError, Worker};
+use crate::{causes::sentence, ledger::CompactError, row::Row};
 
 /// Waste in the file, beyond a quarter of its rows, that the next quiet moment removes; and that a regular round removes.
 const MUCH_WASTE: u64 = 1024 * 1024;
@@ -41,18 +41,19 @@ impl<T> Worker<T> {
         }
         if self.tidying.are_tables_behind {
             self.pending_rows.clear();
-        } else if self.store.is_some() {
+        } else if self.store.is_open() {
             self.pending_rows.extend(rows.into_iter().map(|row| ((row.table, row.key), row.value)));
         }
     }
 
     /// Returns whether the tables lack only new values of a few rows, such as the time of an idle node. sled would append each value.
     pub(super) fn can_pending_rows_wait(&self) -> bool {
-        let Some(store) = self.store.as_ref().filter(|_| (1..=FEW_ROWS).contains(&self.pending_rows.len())) else {
+        if !(1..=FEW_ROWS).contains(&self.pending_rows.len()) {
             return false;
-        };
-        let is_stored = |table, key: &[u8]| store.value(table, key).is_ok_and(|value| value.is_some());
-        self.pending_rows.iter().all(|((table, key), value)| value.is_some() && is_stored(*table, key))
+        }
+        self.pending_rows.iter().all(|((table, key), value)| {
+            value.is_some() && self.store.with(|store| store.value(*table, key)).flatten().is_some()
+        })
     }
 
     /// Tidies between two groups of batches.
@@ -101,10 +102,10 @@ impl<T> Worker<T> {
             Err(error @ CompactError::Read(_)) => {
                 // The state in memory is correct, and contracts depend on it, so leave the decision to stop to the
                 // operator.
-                tracing::error!(error = health::sentence(&error), "cannot compact the ledger: it is damaged");
+                tracing::error!(error = sentence(&error), "cannot compact the ledger: it is damaged");
             }
             Err(error) => {
-                tracing::warn!(error = health::sentence(&error), "cannot compact the ledger; it keeps growing");
+                tracing::warn!(error = sentence(&error), "cannot compact the ledger; it keeps growing");
             }
         }
         Ok(())
@@ -115,7 +116,8 @@ impl<T> Worker<T> {
         self.tidying.are_tables_checked = true;
         let expected = self.ledger.live_size().saturating_mul(TABLES_FACTOR);
         let allowed = expected + self.tidying.tables_excess + TABLES_SLACK;
-        if self.store.as_ref().is_none_or(|store| !self.tidying.are_tables_behind && store.size() <= allowed) {
+        let Some(size) = self.store.with(|store| Ok(store.size())) else { return };
+        if !self.tidying.are_tables_behind && size <= allowed {
             return;
         }
         // The tables may be the only sign that the ledger is damaged, so they stay then.
@@ -127,11 +129,11 @@ impl<T> Worker<T> {
                 self.tidying.are_tables_behind = false;
                 self.tidying.tables_excess = store.size().saturating_sub(expected);
                 self.monitor.applied(self.ledger.last_seq());
-                self.store = Some(store);
+                self.store.reopen(store);
             }
             Err(error) => {
                 tracing::error!(
-                    error = health::sentence(&error),
+                    error = sentence(&error),
                     "cannot update the database tables, which mirror the ledger, until the node is restarted"
                 );
             }

@@ -53,9 +53,10 @@ impl Store {
     pub fn checksums(&self) -> Result<Checksums, StoreError> {
         self.guarded(|db| {
             let mut sums = BTreeMap::new();
-            for row in db.scan_prefix([ROW]) {
+            // Listings have no checksum, but reading them finds their damage.
+            for row in db.range([ROW]..) {
                 let (place, value) = row?;
-                if let [_, table, key @ ..] = &*place {
+                if let [ROW, table, key @ ..] = &*place {
                     let sum = sums.entry(Table(*table)).or_default();
                     *sum = with_row(*sum, key, &value);
                 }

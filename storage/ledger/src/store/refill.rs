@@ -19,11 +19,12 @@ impl Store {
         room(&self.dir).unwrap_or(0)
     }
 
-    /// Replaces the tables with new ones that contain exactly these rows. After a crash in between, the next start fills them.
+    /// Replaces the tables with new ones that contain exactly these rows, and the same listings. After a crash in between, the next start fills them.
     ///
     /// # Errors
     /// If the old tables can't be moved, or the new ones can't be written.
     pub fn refill(self, rows: &Tables, seq: Seq) -> Result<Self, StoreError> {
+        let listings = self.copy_listings()?;
         let Self { db, dir } = self;
         drop(db);
         let data_dir = dir.parent().unwrap_or(Path::new(""));
@@ -31,6 +32,7 @@ impl Store {
         fs::rename(&dir, data_dir.join(REPLACED)).map_err(|source| StoreError::Io { dir: dir.clone(), source })?;
         let store = Self::open(data_dir)?;
         store.clear_and_fill(rows, seq)?;
+        store.guarded(|db| db.apply_batch(listings))?;
         store.flush_lazily()?;
         Ok(store)
     }

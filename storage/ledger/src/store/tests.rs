@@ -215,3 +215,37 @@ proptest! {
         prop_assert_eq!(places.len(), names.len());
     }
 }
+
+fn listing(store: &Store, table: Table) -> Option<Vec<u8>> {
+    store.listing(table).unwrap().map(|entries| entries.join(&b','))
+}
+
+#[test]
+fn a_listing_keeps_its_order_and_leaves_nothing_behind() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path()).unwrap();
+    let empty = store.db.len();
+    store.replace_listing(A, Some(&[b"z", b"a", b"m"])).unwrap();
+    store.replace_listing(A, Some(&[b"m", b"z", b"new", b"m"])).unwrap();
+    assert_eq!(listing(&store, A).unwrap(), b"m,z,new,m");
+    assert_eq!(listing(&store, B), None);
+    store.replace_listing(A, Some(&[])).unwrap();
+    assert_eq!(listing(&store, A).unwrap(), b"");
+    store.replace_listing(A, None).unwrap();
+    assert_eq!(listing(&store, A), None);
+    assert_eq!(store.db.len(), empty);
+}
+
+#[test]
+fn listings_are_no_rows_and_survive_a_refill() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path()).unwrap();
+    let ledger = opened(1, [Row::put(A, *b"x", *b"1")]);
+    store.catch_up(&ledger).unwrap();
+    let checksums = store.checksums().unwrap();
+    store.replace_listing(A, Some(&[b"shown"])).unwrap();
+    assert_eq!(store.checksums().unwrap(), checksums);
+    store.catch_up(&ledger).unwrap();
+    let store = store.refill(&ledger.rows, ledger.last_seq).unwrap();
+    assert_eq!(listing(&store, A).unwrap(), b"shown");
+}
