@@ -1,6 +1,6 @@
 //! The daemon: starts a node on this machine, serves the API, and shuts down cleanly.
 
-use std::{net::SocketAddr, path::PathBuf, sync::Arc};
+use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
 use daemon_api as api;
@@ -10,6 +10,7 @@ use daemon_host::{clock::Clock, host::AgentHandle};
 use daemon_http::{last_port, partners::address::Gateway};
 use daemon_library::Library;
 use daemon_metrics::traces;
+use daemon_views::{listings::Listing, stored_listings::StoredListings};
 use daemon_volumes::{Backups, Providers};
 use futures::future::BoxFuture;
 use kernel::NodeId;
@@ -23,6 +24,9 @@ use crate::{
     node::RunningNode,
 };
 
+/// How long a stopping daemon tries to save its listings: on a full disk, the agent may answer nothing.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// A running daemon.
 pub struct Daemon {
     /// The node's id.
@@ -34,6 +38,7 @@ pub struct Daemon {
     /// The handle to its agent.
     pub agent_handle: AgentHandle,
     node: RunningNode,
+    listings: StoredListings,
     address_file: PathBuf,
     repaired: api::Repaired,
 }
@@ -70,6 +75,8 @@ impl Daemon {
             let clock = Arc::clone(&machine.clock);
             let repaired: api::Repaired = Arc::new(move || repairs.warning(clock.read()));
             repaired().iter().for_each(|warning| tracing::warn!("{warning}"));
+            let listings = StoredListings::new(node.agent_handle.clone(), machine.store, Arc::clone(&machine.clock));
+            node.spawn(listings.clone().save_regularly());
             let parts = api::Parts {
                 tokens,
                 agent: node.agent_handle.clone(),
@@ -83,6 +90,7 @@ impl Daemon {
                 gateway,
                 library: node.library.clone(),
                 surroundings: Some(api::Surroundings {
+                    listings: listings.clone(),
                     metrics: machine.metrics,
                     net: node.net.clone(),
                     tunnels: node.tunnels.clone(),
@@ -99,7 +107,7 @@ impl Daemon {
             serve_api(listener, api::State::new(parts), &config, &node).await?;
             data.write_api_address(&format!("http://{api}\n"))?;
             let (id, addresses, agent_handle) = (node.id, node.addresses.clone(), node.agent_handle.clone());
-            Ok(Self { id, addresses, api, agent_handle, node, address_file: data.api_address(), repaired })
+            Ok(Self { id, addresses, api, agent_handle, node, listings, address_file: data.api_address(), repaired })
         })
     }
 
@@ -109,9 +117,11 @@ impl Daemon {
     /// The failure that ended the node.
     pub fn serve(self, shutdown: BoxFuture<'static, ()>) -> BoxFuture<'static, anyhow::Result<()>> {
         Box::pin(async move {
-            let Self { mut node, address_file, repaired, .. } = self;
+            let Self { mut node, listings, address_file, repaired, .. } = self;
             node.until(shutdown).await;
-            // Remove this first: clients then stop connecting, and the file of the next daemon stays.
+            // Commands read these as soon as the address is gone.
+            let _ = tokio::time::timeout(SAVE_TIMEOUT, listings.save(&Listing::ALL)).await;
+            // Remove this before the node ends: clients then stop connecting, and the file of the next daemon stays.
             let _ = std::fs::remove_file(&address_file);
             // This notes the files of this run, which the next one expects.
             repaired();

@@ -24,7 +24,7 @@
 //! | `schema` | the JSON of the local API |
 //! | `files` | settings and their explanations in `config.toml` (`config.rs`, beside that of each manager); the data directory, all its files (`inventory.rs`) and how they are repaired (`repairs.rs`); users' text files |
 //! | `host` | the event loop (`host.rs`), the clock, and the checks of received messages (`decode.rs`) |
-//! | `views` | the agent's tables as JSON; warnings |
+//! | `views` | the agent's tables as JSON, and the listings in sled; warnings |
 //! | `http` | errors, bodies and listeners of all HTTP servers; TLS and the client for partners (`partners/`) |
 //! | `library` | requests of partners (`serve.rs`), copies, subscriptions (`follow.rs`), revisions in intents (`pin.rs`), the registry, and the Hugging Face hub at its port (`registry/hub.rs`) |
 //! | `gateway` | calls of partners that use HTTP (`served.rs`, `peers.rs`), and calls to them (`notification.rs`) |
@@ -59,12 +59,13 @@ pub use daemon_api::{self as api, documents};
 pub use daemon_channels::{bundles, expose, modules, net, services, tunnel};
 pub use daemon_files::{config, data_dir, erase, inventory, last_config, measure, open_files, overrides, system, text};
 pub use daemon_host::{clock, decode, failpoint, host, recent_log, stored};
+pub use daemon_views::listings::Listing;
 pub use daemon_volumes as volumes;
 
 pub use self::{
     daemon::Daemon,
     machine::COMPILE_COMMAND,
-    storage::{ledger_options, open, read_tables},
+    storage::{ledger_options, open, read_tables, stored_listing},
 };
 
 const MIB: u64 = 1 << 20;

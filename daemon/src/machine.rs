@@ -21,7 +21,10 @@ use daemon_host::{
 use daemon_library::WorkloadLibrary;
 use daemon_metrics::Metrics;
 use kernel::Reach;
-use ledger::commit::{Committer, Settings};
+use ledger::{
+    commit::{Committer, Settings},
+    store::SharedStore,
+};
 use runtime::{Cache, CacheLimits, CompilerProcess, Wasm};
 use tokio::sync::mpsc;
 
@@ -43,6 +46,7 @@ const DRIVER_QUEUE: usize = 1024;
 /// The parts of a platform that the daemon uses, too.
 pub(crate) struct Machine {
     pub(crate) clock: Arc<Clock>,
+    pub(crate) store: SharedStore,
     pub(crate) cache: Arc<Cache>,
     pub(crate) bundles: Arc<Bundles>,
     pub(crate) workload_library: WorkloadLibrary,
@@ -102,8 +106,17 @@ pub(crate) async fn open(
     let observer: Box<dyn Observer> = if cfg!(debug_assertions) { Box::new(Grants::default()) } else { Box::new(()) };
 
     let bundles = Arc::new(Bundles::new(data.bundles()).with_floor(floor));
-    let machine =
-        Machine { clock: Arc::clone(&run.clock), cache, bundles, workload_library, buyers, metrics, gpus, engine };
+    let machine = Machine {
+        clock: Arc::clone(&run.clock),
+        store: committer.store(),
+        cache,
+        bundles,
+        workload_library,
+        buyers,
+        metrics,
+        gpus,
+        engine,
+    };
     let platform = Platform {
         signer,
         run,

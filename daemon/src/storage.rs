@@ -1,5 +1,6 @@
 //! Opens the ledger and the tables of a data directory.
 
+mod stopped;
 mod trial;
 
 use std::{path::Path, time::Duration};
@@ -11,14 +12,14 @@ use ledger::{
 };
 
 use self::trial::Trial;
-pub use self::trial::read_tables;
+pub use self::{stopped::stored_listing, trial::read_tables};
 
 /// How long a new daemon waits for a killed one to release the data directory: the system still has to finish its disk
 /// writes and free its memory.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Opens the ledger and the store, and brings the store up to date with the ledger. On a full disk it returns no store:
-/// the daemon reads nothing from it and can run without it until the next start.
+/// the daemon can run without it until the next start.
 ///
 /// # Errors
 /// When either is damaged, in use, or written by a newer program.
@@ -33,11 +34,11 @@ pub fn open(dir: &Path) -> anyhow::Result<(Ledger, Option<Store>, Opened)> {
 /// When the ledger is damaged or older than the tables, or either is in use or written by a newer program.
 pub(crate) fn open_and_repair(dir: &Path, repairs: &Repairs) -> anyhow::Result<(Ledger, Option<Store>, Opened)> {
     let lock = DirLock::take_within(dir, LOCK_TIMEOUT)?;
-    let trial = Trial::start(dir);
+    let trial = Trial::start(dir, None);
     let (ledger, opened) = Ledger::open_locked(lock, dir, ledger_options())?;
-    let store = match trial.map(Trial::finish).transpose() {
+    let store = match trial.map(Trial::output).transpose() {
         Err(what) => Err(StoreError::Damaged { dir: dir.join(TABLES), what: what.to_owned() }),
-        Ok(known) => caught_up(dir, &opened, &known.unwrap_or_default()),
+        Ok(known) => caught_up(dir, &opened, &Checksums::from_bytes(&known.unwrap_or_default())),
     };
     let Some(damage) = store.as_ref().err().and_then(StoreError::damage) else {
         return Ok((ledger, unless_full(store)?, opened));

@@ -213,7 +213,7 @@ const DAEMON_PARTS: &[(&str, &[&str])] = &[
     ("schema", &[]),
     ("files", &[]),
     ("host", &[]),
-    ("views", &["schema"]),
+    ("views", &["schema", "host"]),
     ("http", &["schema", "files", "host", "views"]),
     ("library", &["schema", "files", "host", "views", "http"]),
     ("gateway", &["files", "host", "http", "library"]),

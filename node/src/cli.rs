@@ -154,6 +154,8 @@ enum Command {
     ReadTables {
         /// The data directory
         folder: PathBuf,
+        /// The listing to print
+        listing: Option<String>,
     },
     /// Serve the sockets of a container's network namespace; the daemon starts this there
     #[command(name = "serve-sockets", hide = true)]
@@ -431,8 +433,8 @@ pub fn main() -> ExitCode {
     if let Command::RunTasks { command } = cli.command {
         return Exit::from_result(worker::run(command).context("the job's worker failed")).report();
     }
-    if let Command::ReadTables { folder } = &cli.command {
-        return daemon::read_tables(folder);
+    if let Command::ReadTables { folder, listing } = &cli.command {
+        return daemon::read_tables(folder, listing.as_deref());
     }
     if let Command::ServeSockets { folder } = &cli.command {
         return serve_sockets(folder);
@@ -511,11 +513,15 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Status(table) => tables::show(&global, &tables::STATUS, &table).await,
         Command::Peers(table) => tables::show(&global, &tables::PEERS, &table).await,
         Command::Flavours(args) => market::flavours(&global, args).await,
-        Command::Candidates(table) => tables::show(&global, &tables::CANDIDATES, &table).await,
+        Command::Candidates(table) => {
+            tables::show_listing(&global, &tables::CANDIDATES, daemon::Listing::Candidates, &table).await
+        }
         Command::Reservations(table) => tables::show(&global, &tables::RESERVATIONS, &table).await,
         Command::Usage(args) => usage::usage(&global, args).await,
         Command::Contracts(table) => tables::show(&global, &tables::CONTRACTS, &table).await,
-        Command::Allocations(table) => tables::show(&global, &tables::ALLOCATIONS, &table).await,
+        Command::Allocations(table) => {
+            tables::show_listing(&global, &tables::ALLOCATIONS, daemon::Listing::Allocations, &table).await
+        }
         Command::Routers(table) => tables::show(&global, &tables::ROUTERS, &table).await,
         Command::Ratings(table) => tables::show(&global, &tables::RATINGS, &table).await,
         Command::Discover(args) => market::discover(&global, args).await,

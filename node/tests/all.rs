@@ -42,6 +42,7 @@ mod library_hub;
 mod library_workloads;
 mod licences;
 mod lifetimes;
+mod listings;
 mod local_images;
 mod logs;
 mod maintenance;

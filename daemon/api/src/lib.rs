@@ -94,6 +94,7 @@ use daemon_http::{
 };
 use daemon_library::Library;
 use daemon_metrics::Metrics;
+use daemon_views::stored_listings::StoredListings;
 use kernel::{DomainKey, NodeId};
 use orchestrator::intent::{full_name, split_name};
 use rear_proto::user::UserName;
@@ -103,6 +104,7 @@ use tokio_util::sync::CancellationToken;
 
 use access::Routes;
 pub use daemon_schema as schema;
+pub use list::part_of_list;
 pub use process::ProcessControl;
 use schema::Scope;
 pub use tokens::Tokens;
@@ -127,6 +129,8 @@ pub trait Cluster: Send + Sync {
 
 /// The parts of a daemon beside its agent that the API shows.
 pub struct Surroundings {
+    /// Its listings in sled.
+    pub listings: StoredListings,
     /// Its metrics.
     pub metrics: Metrics,
     /// Its connections to other nodes.
@@ -225,7 +229,9 @@ impl FromRequestParts<Self> for State {
 impl State {
     /// Creates the state, and starts the task that reads tables.
     pub fn new(parts: Parts) -> Self {
-        let (seen, reader) = (events::ChangeLog::new(rand::random()), reader::Reader::start(&parts.agent));
+        let seen = events::ChangeLog::new(rand::random());
+        let listings = parts.surroundings.as_ref().map(|around| around.listings.clone());
+        let reader = reader::Reader::start(&parts.agent, listings);
         Self(
             Arc::new(Inner {
                 parts,

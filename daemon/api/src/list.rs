@@ -102,6 +102,18 @@ async fn part(rows: RowType, UrlQuery(part): UrlQuery<Part>, request: Request, n
     }
 }
 
+/// Returns the rows of a list that `?state=` and `?limit=` would choose.
+///
+/// # Errors
+/// If the list can't be read, or its rows have no state to choose by.
+pub fn part_of_list<R: Row + DeserializeOwned>(
+    json: &[u8],
+    state: Option<String>,
+    limit: Option<usize>,
+) -> Result<Vec<Value>, Refusal> {
+    Part { state, after: None, limit }.of(RowType::of::<R>(), json)
+}
+
 impl Part {
     fn of(self, row_type: RowType, json: &[u8]) -> Result<Vec<Value>, Refusal> {
         let malformed = |text| Refusal::new(Code::Malformed, text);

@@ -1,12 +1,12 @@
 //! Reads the agent's tables for all callers of the API.
 //!
 //! One task reads the intents for everybody, and another one the other tables. So at most two reads wait in the agent's queue,
-//! however many clients poll, and a client that follows an intent waits for no large table. A read only copies data; JSON is built in these
-//! tasks. Results are reused until the agent changes, and only changed intents are copied again.
+//! however many clients poll, and a client that follows an intent waits for no large table. A read only copies data; JSON is built
+//! elsewhere. Results are reused until the agent changes, and only changed intents are copied again. The listings come from sled.
 
 use std::{
     collections::BTreeMap,
-    panic::AssertUnwindSafe,
+    panic::{AssertUnwindSafe, resume_unwind},
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -18,8 +18,10 @@ use daemon_host::{
     host::{AgentHandle, NodeStopping},
 };
 use daemon_views::{
+    listings::{Listing, RenderJson},
     page::{Page, Render},
     providers::{Names, Providers},
+    stored_listings::StoredListings,
     tables as view,
 };
 use futures::FutureExt as _;
@@ -39,7 +41,13 @@ const PAUSE_FACTOR: u32 = 4;
 const SLOW_TABLE: Duration = Duration::from_millis(1);
 
 /// Copies the data of a table, and returns a function that serialises it.
-type Gather = Box<dyn FnOnce(&Managers, Time) -> Box<dyn FnOnce() -> Bytes + Send> + Send>;
+type Gather = Box<dyn FnOnce(&Managers, Time) -> RenderJson + Send>;
+
+/// Where a table comes from.
+enum Source {
+    Agent(Gather),
+    Stored(Listing),
+}
 
 /// A handle to the reading tasks.
 #[derive(Clone)]
@@ -50,19 +58,19 @@ pub(crate) struct Reader {
 
 /// A read request.
 enum ReadRequest {
-    Table { name: &'static str, gather: Gather, answer: oneshot::Sender<Bytes> },
+    Table { name: &'static str, source: Source, answer: oneshot::Sender<Bytes> },
     Intents(oneshot::Sender<Arc<Intents>>),
 }
 
 impl Reader {
     /// Starts the tasks; they end with the last handle, or with the agent.
-    pub(crate) fn start(agent: &AgentHandle) -> Self {
-        let start = || {
+    pub(crate) fn start(agent: &AgentHandle, listings: Option<StoredListings>) -> Self {
+        let start = |listings| {
             let (requests, inbox) = mpsc::channel(QUEUE);
-            tokio::spawn(ReadCache::new(agent.clone()).serve(inbox));
+            tokio::spawn(ReadCache::new(agent.clone(), listings).serve(inbox));
             requests
         };
-        Self { tables: start(), intents: start() }
+        Self { tables: start(listings), intents: start(None) }
     }
 
     /// Reads a table. The result includes all changes whose response was sent before this call. Calls with the same
@@ -75,12 +83,21 @@ impl Reader {
         name: &'static str,
         gather: impl FnOnce(&Managers, Time) -> Render<T> + Send + 'static,
     ) -> Result<Page<T>, NodeStopping> {
-        let (answer, page) = oneshot::channel();
         let gather: Gather = Box::new(move |managers, now| {
             let render = gather(managers, now);
             Box::new(move || render().into_bytes())
         });
-        self.tables.send(ReadRequest::Table { name, gather, answer }).await.map_err(|_| NodeStopping)?;
+        self.page(name, Source::Agent(gather)).await
+    }
+
+    /// Reads a listing, whose rows have the type `R`, with the same guarantee and errors as [`table`](Self::table).
+    pub(crate) async fn listing<R>(&self, listing: Listing) -> Result<Page<Vec<R>>, NodeStopping> {
+        self.page(listing.name(), Source::Stored(listing)).await
+    }
+
+    async fn page<T>(&self, name: &'static str, source: Source) -> Result<Page<T>, NodeStopping> {
+        let (answer, page) = oneshot::channel();
+        self.tables.send(ReadRequest::Table { name, source, answer }).await.map_err(|_| NodeStopping)?;
         page.await.map(Page::from_bytes).map_err(|_| NodeStopping)
     }
 
@@ -158,6 +175,7 @@ impl Intents {
 /// The results of the latest reads.
 struct ReadCache {
     agent: AgentHandle,
+    listings: Option<StoredListings>,
     tables: BTreeMap<&'static str, Table>,
     intents: Arc<Intents>,
     /// The agent's change counter when the intents were read; `None` before the first read.
@@ -173,8 +191,15 @@ struct Table {
 }
 
 impl ReadCache {
-    fn new(agent: AgentHandle) -> Self {
-        Self { agent, tables: BTreeMap::new(), intents: Arc::default(), intents_at: None, busy: Duration::ZERO }
+    fn new(agent: AgentHandle, listings: Option<StoredListings>) -> Self {
+        Self {
+            agent,
+            listings,
+            tables: BTreeMap::new(),
+            intents: Arc::default(),
+            intents_at: None,
+            busy: Duration::ZERO,
+        }
     }
 
     async fn serve(mut self, mut inbox: mpsc::Receiver<ReadRequest>) {
@@ -200,25 +225,61 @@ impl ReadCache {
         // Skips requests whose caller has disconnected.
         match request {
             ReadRequest::Table { answer, .. } if answer.is_closed() => {}
-            ReadRequest::Table { name, gather, answer } => drop(answer.send(self.table(arrived, name, gather).await?)),
+            ReadRequest::Table { name, source, answer } => drop(answer.send(self.table(arrived, name, source).await?)),
             ReadRequest::Intents(answer) => drop(answer.send(self.intents(arrived).await?)),
         }
         Ok(())
     }
 
-    async fn table(&mut self, arrived: u64, name: &'static str, gather: Gather) -> Result<Bytes, NodeStopping> {
+    async fn table(&mut self, arrived: u64, name: &'static str, source: Source) -> Result<Bytes, NodeStopping> {
         if let Some(table) = self.tables.get(name)
             && table.at >= arrived
             && table.age.elapsed() < FRESH
         {
             return Ok(table.page.clone());
         }
-        let (render, at) = self.read_tables(gather).await?;
-        let rendering = Stopwatch::start();
-        let page = render();
-        self.busy += Some(rendering.elapsed()).filter(|took| *took >= SLOW_TABLE).unwrap_or_default();
+        let at = self.agent.changes();
+        let page = match source {
+            Source::Agent(gather) => self.render(gather).await?,
+            Source::Stored(listing) => self.listing(listing).await?,
+        };
         self.tables.insert(name, Table { page: page.clone(), at, age: Stopwatch::start() });
         Ok(page)
+    }
+
+    async fn listing(&mut self, listing: Listing) -> Result<Bytes, NodeStopping> {
+        let reading = Stopwatch::start();
+        if let Some(listings) = &self.listings
+            && let Some(page) = listings.read(listing).await
+        {
+            self.note_work(reading.elapsed());
+            return Ok(page);
+        }
+        // A node also runs without sled, such as on a full disk.
+        self.render(Box::new(move |managers, now| listing.gather(managers, now))).await
+    }
+
+    /// Copies a table from the agent, and serialises it on another thread: the agent wakes this task on its own thread, where its
+    /// next events and the messages for them would have to wait.
+    async fn render(&mut self, gather: Gather) -> Result<Bytes, NodeStopping> {
+        let render = self.agent.read(gather).await?;
+        let rendering = tokio::task::spawn_blocking(move || {
+            let rendering = Stopwatch::start();
+            (render(), rendering.elapsed())
+        });
+        let (page, took) = match rendering.await {
+            Ok(rendered) => rendered,
+            Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+            Err(_) => return Err(NodeStopping),
+        };
+        self.note_work(took);
+        Ok(page)
+    }
+
+    fn note_work(&mut self, took: Duration) {
+        if took >= SLOW_TABLE {
+            self.busy += took;
+        }
     }
 
     async fn intents(&mut self, arrived: u64) -> Result<Arc<Intents>, NodeStopping> {

@@ -14,7 +14,7 @@ use daemon_http::{
     body::{Json, Path, Raw, UrlQuery},
     problem::Problem,
 };
-use daemon_views::{page::Page, tables as view};
+use daemon_views::{listings::Listing, page::Page, tables as view};
 use kernel::{Digest, Key, NodeId, Quantity, Resources, Span};
 use rear::offer::Offer;
 use rear_proto::{Code, Mode, Refusal, Selector, library, membership::Role};
@@ -96,11 +96,11 @@ pub(crate) async fn names(state: State) -> Result<Page<BTreeMap<NodeId, String>>
 }
 
 pub(crate) async fn flavours(state: State) -> Result<Page<Vec<schema::Flavour>>, Problem> {
-    Ok(state.0.reader.table("flavours", view::flavours).await?)
+    Ok(state.0.reader.listing(Listing::Flavours).await?)
 }
 
 pub(crate) async fn candidates(state: State) -> Result<Page<Vec<schema::Candidate>>, Problem> {
-    Ok(state.0.reader.table("candidates", view::candidates).await?)
+    Ok(state.0.reader.listing(Listing::Candidates).await?)
 }
 
 pub(crate) async fn reservations(state: State) -> Result<Page<Vec<schema::Reservation>>, Problem> {
@@ -112,7 +112,7 @@ pub(crate) async fn contracts(state: State) -> Result<Page<Vec<schema::Contract>
 }
 
 pub(crate) async fn allocations(state: State) -> Result<Page<Vec<schema::Allocation>>, Problem> {
-    Ok(state.0.reader.table("allocations", view::allocations).await?)
+    Ok(state.0.reader.listing(Listing::Allocations).await?)
 }
 
 pub(crate) async fn routers(state: State) -> Result<Page<Vec<schema::Router>>, Problem> {

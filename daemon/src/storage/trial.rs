@@ -1,7 +1,8 @@
 //! Reads the tables in a process of their own before the daemon opens them.
 //!
 //! With damaged files, their library may abort, allocate without end or never return, and no thread can survive that. The process
-//! reports their checksums, so the daemon reads only those that differ from the ledger.
+//! reports their checksums, so the daemon reads only those that differ from the ledger. For a stopped node, it reports a listing
+//! instead.
 
 use std::{
     fs,
@@ -12,7 +13,9 @@ use std::{
     time::Duration,
 };
 
-use ledger::store::{Checksums, Store, TABLES};
+use daemon_host::clock;
+use daemon_views::listings::Listing;
+use ledger::store::{Store, TABLES};
 use system::process;
 
 /// The command with which this program runs [`read_tables`].
@@ -30,13 +33,13 @@ const MEMORY: u64 = 1 << 30;
 pub(super) struct Trial(Child);
 
 impl Trial {
-    /// Starts the process; `None` without tables, or if the system refuses. The caller must have locked the data directory.
-    pub(super) fn start(dir: &Path) -> Option<Self> {
+    /// Starts the process; `None` without tables, or if the system refuses. Nobody else may use the directory.
+    pub(super) fn start(dir: &Path, listing: Option<Listing>) -> Option<Self> {
         if !dir.join(TABLES).is_dir() {
             return None;
         }
         let mut command = Command::new(system::program::running());
-        command.arg(READ_TABLES).arg(std::path::absolute(dir).ok()?);
+        command.arg(READ_TABLES).arg(std::path::absolute(dir).ok()?).args(listing.map(Listing::name));
         // In the daemon's group, the signals of a terminal would end it like a crash.
         command.process_group(0);
         let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
@@ -46,18 +49,18 @@ impl Trial {
             .map(Self)
     }
 
-    /// Waits for the process, and returns the checksums that it has found.
+    /// Waits for the process, and returns the checksums or the listing that it has found, if any.
     ///
     /// # Errors
     /// The problem with the tables.
-    pub(super) fn finish(mut self) -> Result<Checksums, &'static str> {
+    pub(super) fn output(mut self) -> Result<Vec<u8>, &'static str> {
         let mut bytes = Vec::new();
         // Without checksums, the daemon reads all tables.
         let _ = self.0.stdout.take().map(|mut output| output.read_to_end(&mut bytes));
         match self.0.wait().map(|status| status.code()) {
             Ok(None) => Err("the process that checks the tables crashed"),
             Ok(Some(code)) if code == i32::from(DAMAGED) => Err("the tables cannot be read"),
-            _ => Ok(Checksums::from_bytes(&bytes)),
+            _ => Ok(bytes),
         }
     }
 }
@@ -68,8 +71,8 @@ impl Drop for Trial {
     }
 }
 
-/// Reads all tables of a data directory, within limits of time and memory that apply to this whole process.
-pub fn read_tables(dir: &Path) -> ExitCode {
+/// Reads all tables of a data directory, or the listing with a name, within limits of time and memory that apply to this whole process.
+pub fn read_tables(dir: &Path, name: Option<&str>) -> ExitCode {
     let files = fs::read_dir(dir.join(TABLES)).into_iter().flatten().flatten();
     let bytes: u64 = files.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum();
     let _ = process::limit_memory(MEMORY.saturating_add(bytes));
@@ -81,10 +84,15 @@ pub fn read_tables(dir: &Path) -> ExitCode {
         std::thread::sleep(timeout);
         std::process::exit(DAMAGED.into());
     });
-    match Store::open(dir).and_then(|store| store.checksums()) {
+    let listing = Listing::ALL.into_iter().find(|listing| Some(listing.name()) == name);
+    let found = Store::open(dir).and_then(|store| match listing {
+        Some(listing) => Ok(listing.read(&store, clock::wall())?.unwrap_or_default().to_vec()),
+        None => Ok(store.checksums()?.to_bytes()),
+    });
+    match found {
         Err(error) if error.damage().is_some() => ExitCode::from(DAMAGED),
         // The daemon meets the other errors itself.
         Err(_) => ExitCode::SUCCESS,
-        Ok(sums) => io::stdout().write_all(&sums.to_bytes()).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS),
+        Ok(bytes) => io::stdout().write_all(&bytes).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS),
     }
 }

@@ -3,6 +3,7 @@
 //! | subject | files |
 //! |---|---|
 //! | tables as JSON | `tables.rs`, `jobs.rs`, `ps.rs`, `federations.rs`, `gpus.rs`, `volumes.rs`, `page.rs` |
+//! | the tables that sled holds | `listings.rs`, `stored_listings.rs` |
 //! | events of intents | `events.rs` |
 //! | warnings | `warnings.rs`, `kept.rs`, `lost_access.rs` |
 //! | capacity | `capacity.rs`, `survey.rs`, `lending.rs` |
@@ -18,11 +19,13 @@ pub mod gpus;
 pub mod jobs;
 mod kept;
 pub mod lending;
+pub mod listings;
 pub mod lost_access;
 pub mod page;
 pub mod ports;
 pub mod providers;
 pub mod ps;
+pub mod stored_listings;
 pub mod survey;
 pub mod tables;
 pub mod volumes;

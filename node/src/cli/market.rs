@@ -103,7 +103,9 @@ pub(crate) struct ReserveArgs {
 /// Runs `tombolo flavours …`.
 pub(crate) async fn flavours(global: &Global, args: FlavoursArgs) -> anyhow::Result<()> {
     match args {
-        FlavoursArgs { table, command: None } => tables::show(global, &tables::FLAVOURS, &table).await,
+        FlavoursArgs { table, command: None } => {
+            tables::show_listing(global, &tables::FLAVOURS, daemon::Listing::Flavours, &table).await
+        }
         FlavoursArgs { command: Some(FlavoursCommand::Offer { file }), .. } => offer(global, &file).await,
         FlavoursArgs { command: Some(FlavoursCommand::Withdraw { id }), .. } => withdraw(global, &id).await,
     }

@@ -13,6 +13,7 @@ mod volumes;
 
 use std::{pin::pin, time::Duration};
 
+use daemon::{Listing, api::schema::Row};
 use kernel::Time;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -42,9 +43,11 @@ use super::{
     response,
     terminal::{self, Narrowing},
 };
+use crate::exit::NoDaemon;
 
 /// Refresh interval of a watched table.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+const NO_MATCH: &str = "nothing matches this --state";
 
 /// A heading, and the function that formats a row's cell below it.
 type Column<T> = (&'static str, fn(&T) -> String);
@@ -105,6 +108,38 @@ pub(crate) async fn show<T: DeserializeOwned + 'static>(
     show_some(global, table, args, |_| true).await
 }
 
+/// Prints a table from the daemon or, if that is stopped, from the data directory.
+pub(crate) async fn show_listing<T: Row + DeserializeOwned + 'static>(
+    global: &Global,
+    table: &Table<T>,
+    listing: Listing,
+    args: &TableArgs,
+) -> anyhow::Result<()> {
+    let no_daemon = match show(global, table, args).await {
+        // Stored rows don't change, and `--api` may name the daemon of another data directory.
+        Err(error) if error.is::<NoDaemon>() && !args.watch && global.api().is_none() => error,
+        result => return result,
+    };
+    let data = global.data_dir();
+    if !data.has_node().unwrap_or(false) {
+        return Err(no_daemon);
+    }
+    let json = daemon::stored_listing(data.path(), listing).ok_or(no_daemon)?;
+    let rows = daemon::api::part_of_list::<T>(&json, args.state.clone(), args.limit.map(usize::from))
+        .map_err(|refusal| anyhow::anyhow!(refusal.text()))?;
+    terminal::eprint_line("note: the daemon isn't running, so this is the state that it last stored");
+    if global.json() {
+        terminal::print_line(&serde_json::to_string_pretty(&rows)?)?;
+    } else if !rows.is_empty() {
+        print(table, &response::read::<Vec<T>>(&Value::Array(rows))?)?;
+    } else if args.state.is_some() {
+        terminal::print_line(NO_MATCH)?;
+    } else {
+        terminal::print_line(table.empty.text)?;
+    }
+    Ok(())
+}
+
 /// Prints the rows of a table that it `keeps`.
 pub(crate) async fn show_some<T: DeserializeOwned + 'static>(
     global: &Global,
@@ -134,7 +169,7 @@ async fn show_rows(
         path = path.with_query("limit", &limit.to_string())?;
     }
     let print = async |rows: &Value| match rows.as_array().map(Vec::as_slice) {
-        Some([]) if state.is_some() => Ok(terminal::print_line("nothing matches this --state")?),
+        Some([]) if state.is_some() => Ok(terminal::print_line(NO_MATCH)?),
         Some([]) => Ok(terminal::print_line(&empty.message(global, &client).await?)?),
         _ => print_rows(rows),
     };
