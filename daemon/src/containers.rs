@@ -8,6 +8,7 @@ use daemon_files::{
     data_dir::DataDir,
 };
 use daemon_host::{clock::Clock, host::AgentHandle};
+use driver::backend::Backend;
 use orchestrator::intent::{ALL_PORTS, CLUSTER_PORTS, UDP};
 use rear_proto::{
     Signer,
@@ -17,8 +18,8 @@ use rear_proto::{
     tasks::{WORKERS, WORKERS_2},
 };
 use runtime::{
-    ClusterError, Containers, ContainersConfig, DiskFloor, Driver, Drivers, Event, Isolation, Kubernetes,
-    KubernetesConfig, Library, Network, OutsideMeter, RelayConfig, TrialFailure, Verdict,
+    ClusterError, Containers, ContainersConfig, DiskFloor, Event, Isolation, Kubernetes, KubernetesConfig, Library,
+    Network, OutsideMeter, RelayConfig, TrialFailure, Verdict,
 };
 use tokio::sync::{mpsc, watch};
 use vfabric::messages::{EngineState, RuntimeEvent};
@@ -67,9 +68,10 @@ pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernete
     config.offer.iter_mut().for_each(|offer| add_runtimes(offer, words));
 }
 
-/// The drivers of a node.
-pub(crate) struct Runtimes {
-    pub(crate) driver: Arc<dyn Driver>,
+/// The driver for pods, if a node has one, with what it tells about the machine or the cluster.
+#[derive(Default)]
+pub(crate) struct PodRuntime {
+    pub(crate) driver: Option<Arc<dyn Backend>>,
     /// The cluster, if containers run there.
     pub(crate) cluster: Option<Arc<Kubernetes>>,
     /// The GPUs of this machine, if containers run here.
@@ -144,21 +146,20 @@ pub(crate) async fn report_gpus(mut gpus: watch::Receiver<Vec<Device>>, agent: A
     }
 }
 
-/// Returns the driver for components alone, or with one for containers, if the configuration lists [`RUNTIME`].
+/// Opens the driver for pods, if the configuration lists [`RUNTIME`].
 ///
 /// # Errors
 /// If there is no working cluster. Docker or Podman may come later.
-pub(crate) async fn add_driver(
-    components: Arc<dyn Driver>,
+pub(crate) async fn open(
     config: &Config,
     data: &DataDir,
     signer: &Signer,
     clock: &Arc<Clock>,
     events: mpsc::Sender<Event>,
     Environment { network, library }: Environment,
-) -> anyhow::Result<Runtimes> {
+) -> anyhow::Result<PodRuntime> {
     if !config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME) {
-        return Ok(Runtimes { driver: components, cluster: None, gpus: None, engine: None });
+        return Ok(PodRuntime::default());
     }
     let (owner, clock) = (signer.id().to_string(), Arc::clone(clock));
     let clock: runtime::Clock = Arc::new(move || clock.read().0);
@@ -172,8 +173,8 @@ pub(crate) async fn add_driver(
         let images = Some(config.runtime.kube_image_port).filter(|port| *port > 0);
         let containers = containers.await.context(unusable)?.with_longest_grace(grace);
         let containers = Arc::new(containers.with_library(library).with_images(images));
-        let driver = Arc::new(Drivers { components, containers: Arc::clone(&containers) as _ });
-        return Ok(Runtimes { driver, cluster: Some(containers), gpus: None, engine: None });
+        let driver = Some(Arc::clone(&containers) as _);
+        return Ok(PodRuntime { driver, cluster: Some(containers), gpus: None, engine: None });
     }
     let settings = ContainersConfig {
         owner,
@@ -197,8 +198,7 @@ pub(crate) async fn add_driver(
     let containers = containers.with_gpus(cdi_dirs.clone(), check_gpus_every.to_std().max(LEAST_GPU_INTERVAL)).await;
     let gpus = Some(containers.gpus());
     let engine = Some(EngineReports { has_room: containers.has_room(), verdict, meter: containers.outside_meter() });
-    let driver = Arc::new(Drivers { components, containers: Arc::new(containers) });
-    Ok(Runtimes { driver, cluster: None, gpus, engine })
+    Ok(PodRuntime { driver: Some(Arc::new(containers)), cluster: None, gpus, engine })
 }
 
 /// Connects to a Kubernetes cluster.

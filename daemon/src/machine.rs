@@ -75,8 +75,8 @@ pub(crate) async fn open(
     let components = components.with_network(Arc::new(network.clone())).with_customers(Arc::new(buyers.clone()));
     let components = Arc::new(components.with_library(Arc::new(workload_library.clone())));
     let environment = Environment { network: Arc::new(network.clone()), library: Arc::new(workload_library.clone()) };
-    let containers::Runtimes { driver, cluster, gpus, engine } =
-        containers::add_driver(components, config, data, &signer, &run.clock, events, environment).await?;
+    let containers::PodRuntime { driver: pods, cluster, gpus, engine } =
+        containers::open(config, data, &signer, &run.clock, events, environment).await?;
     config.rear.gpus = Some(gpus.as_ref().map(|gpus| gpus.borrow().clone()).unwrap_or_default());
     config.rear.engine = engine.as_ref().map(EngineReports::state);
     config.rear.drained = std::fs::remove_file(data.drained()).is_ok();
@@ -112,7 +112,8 @@ pub(crate) async fn open(
         durable,
         external,
         transport,
-        driver,
+        components,
+        pods,
         cluster,
         reports,
         modules: Arc::new(Arc::clone(&machine.cache)),

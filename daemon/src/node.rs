@@ -7,7 +7,8 @@ use std::{path::PathBuf, sync::Arc};
 use agent::{Agent, Event, Identity, Output};
 use anyhow::{anyhow, bail};
 use daemon_channels::{
-    accounts::{AccountDriver, Accounts, SoldServices},
+    accounts::{Accounts, SoldServices},
+    backends::Backends,
     bundles::{Bundles, Stored},
     expose::{Expose, PortBinder, PublicPorts},
     modules::Modules,
@@ -26,11 +27,11 @@ use daemon_host::{
 use daemon_http::partners::tls::GatewayIdentity;
 use daemon_jobs::Jobs;
 use daemon_library::Library;
-use futures::future::BoxFuture;
+use driver::backend::Backend;
+use futures::future::{BoxFuture, join_all};
 use kernel::{NodeId, Rng, Time};
 use ledger::{commit::CommitLog, row::Tables};
 use rear_proto::{Row, Signer, Table, flavour::Domain, membership::Role};
-use runtime::Driver;
 use tokio::sync::{mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -59,11 +60,13 @@ pub struct Platform {
     pub external: watch::Receiver<Vec<String>>,
     /// The node's transport, already listening.
     pub transport: (transport::Handle, transport::Events),
-    /// Runs workloads.
-    pub driver: Arc<dyn Driver>,
-    /// The cluster in which `driver` runs containers, if there is one.
+    /// The driver for WebAssembly components.
+    pub components: Arc<dyn Backend>,
+    /// The driver for pods, if the node runs containers.
+    pub pods: Option<Arc<dyn Backend>>,
+    /// The cluster in which `pods` runs them, if there is one.
     pub cluster: Option<Connected>,
-    /// Status reports of `driver`.
+    /// Status reports of the drivers.
     pub reports: mpsc::Receiver<runtime::Event>,
     /// Stores Wasm components.
     pub modules: Arc<dyn Modules>,
@@ -77,7 +80,7 @@ pub struct Platform {
     pub results: PathBuf,
     /// Stores the blobs of the library, if the node has one.
     pub library: Option<blob_store::Store>,
-    /// Connects workloads to each other; `driver` uses it.
+    /// Connects workloads to each other; the drivers use it.
     pub network: WorkloadNetwork,
     /// Opens local ports for workloads.
     pub port_binder: Arc<dyn PortBinder>,
@@ -124,7 +127,7 @@ pub struct RunningNode {
     /// The host's result, if it ended before [`RunningNode::end`].
     ended: Option<Result<Result<Box<Agent>, HostError>, tokio::task::JoinError>>,
     transport: transport::Handle,
-    driver: Arc<dyn Driver>,
+    backends: Arc<Backends>,
     expose: Expose,
 }
 
@@ -135,7 +138,7 @@ impl RunningNode {
     /// When the stored rows can't be read, or contradict the configured role.
     pub fn start<'a>(platform: Platform, config: &'a Config) -> BoxFuture<'a, anyhow::Result<Self>> {
         Box::pin(async move {
-            let Platform { signer, run, mut rows, commit_log, durable, transport, driver, reports, .. } = platform;
+            let Platform { signer, run, mut rows, commit_log, durable, transport, reports, .. } = platform;
             let id = signer.id();
             let (domain, role, promotion) = membership(config, &signer, &rows, run.clock.now())?;
             let identity = Identity { signer: signer.clone(), domain: domain.key, role };
@@ -163,9 +166,7 @@ impl RunningNode {
             let (handle, events) = transport;
             let accounts = Accounts::new(agent_handle.clone());
             let sold = SoldServices::new(platform.folder, sold_accounts, agent_handle.clone(), tasks.clone());
-            let with_accounts =
-                AccountDriver { workloads: driver, accounts: Arc::clone(&accounts), sold: Arc::clone(&sold) };
-            let driver: Arc<dyn Driver> = Arc::new(with_accounts);
+            let backends = Backends::new(platform.components, platform.pods, Arc::clone(&sold), Arc::clone(&accounts));
             let net = Net::new(
                 handle.clone(),
                 agent_handle.clone(),
@@ -186,7 +187,7 @@ impl RunningNode {
             let names = Names { node: id, domain: domain.name.clone() };
             let workloads = WorkloadExecutor::new(
                 names,
-                Arc::clone(&driver),
+                Arc::clone(&backends),
                 agent_handle.clone(),
                 tasks.clone(),
                 policy,
@@ -196,7 +197,7 @@ impl RunningNode {
             let tunnels = Tunnels::new(
                 handle.clone(),
                 agent_handle.clone(),
-                Arc::clone(&driver),
+                Arc::clone(&backends),
                 Arc::new(Stored { components: platform.modules, bundles: Arc::clone(&platform.bundles) }),
                 Arc::clone(&accounts),
                 tasks.clone(),
@@ -204,7 +205,7 @@ impl RunningNode {
                 epoch,
             );
             tunnels.join_networks(agent_handle.clone(), id);
-            platform.network.0.connect(agent_handle.clone(), tunnels.clone(), Arc::clone(&driver), saved_services);
+            platform.network.0.connect(agent_handle.clone(), tunnels.clone(), Arc::clone(&backends), saved_services);
             let expose = Expose::new(
                 platform.port_binder,
                 public_ports.clone(),
@@ -275,7 +276,7 @@ impl RunningNode {
             }
             tasks.spawn(WorkloadExecutor::listen(
                 agent_handle.clone(),
-                Arc::downgrade(&driver),
+                Arc::downgrade(&backends),
                 reports,
                 stop.child_token(),
             ));
@@ -306,7 +307,7 @@ impl RunningNode {
                 host,
                 ended: None,
                 transport: handle,
-                driver,
+                backends,
                 expose,
             })
         })
@@ -337,7 +338,7 @@ impl RunningNode {
     /// The failure that ended the node.
     pub fn end(self) -> BoxFuture<'static, anyhow::Result<Box<Agent>>> {
         Box::pin(async move {
-            let Self { tunnels, tasks, stop, host, ended, transport, driver, expose, .. } = self;
+            let Self { tunnels, tasks, stop, host, ended, transport, backends, expose, .. } = self;
             stop.cancel();
             tunnels.close();
             // Stop this before the host releases the data directory: the next run would mistake a node that still answers
@@ -349,7 +350,7 @@ impl RunningNode {
             };
             expose.close();
             // Stop the workloads after the host: otherwise the agent would record that they ended by themselves.
-            driver.shutdown().await;
+            join_all(backends.all().map(|backend| backend.shutdown())).await;
             tasks.close();
             // Tasks that take longer are waiting for a disconnected client.
             let _ = tokio::time::timeout(std::time::Duration::from_secs(3), tasks.wait()).await;

@@ -11,18 +11,19 @@ use std::{
 };
 
 use agent::{Event, Managers};
-use daemon_channels::bundles::Bundles;
+use daemon_channels::{backends::Backends, bundles::Bundles};
 use daemon_host::host::AgentHandle;
+use driver::backend::Start;
 use futures::{
     FutureExt as _,
-    future::{BoxFuture, Shared},
+    future::{BoxFuture, Shared, join_all},
 };
 use kernel::{Key, NodeId, Resources, Span, Time};
 use rear_proto::{
     pod::Bundle,
     workload::{Cause, Image, LogLine, Reason, Status, Workload},
 };
-use runtime::{DataOptions, Driver, Place, PodOptions, PodSpec, StartError};
+use runtime::{DataOptions, Place, PodOptions, PodSpec, StartError};
 use tokio::sync::mpsc;
 use tokio_util::{
     sync::{CancellationToken, DropGuard},
@@ -48,7 +49,7 @@ const QUEUES: usize = 1024;
 /// of them wait for the sweep that was ordered before them.
 pub struct WorkloadExecutor {
     names: Names,
-    driver: Arc<dyn Driver>,
+    backends: Arc<Backends>,
     agent: AgentHandle,
     tasks: TaskTracker,
     policy: Policy,
@@ -76,10 +77,10 @@ pub struct Names {
 }
 
 impl WorkloadExecutor {
-    /// Creates the executor on a driver.
+    /// Creates the executor on the drivers of a node.
     pub fn new(
         names: Names,
-        driver: Arc<dyn Driver>,
+        backends: Arc<Backends>,
         agent: AgentHandle,
         tasks: TaskTracker,
         policy: Policy,
@@ -89,7 +90,7 @@ impl WorkloadExecutor {
         let swept = async {}.boxed().shared();
         Self {
             names,
-            driver,
+            backends,
             agent,
             tasks,
             policy,
@@ -104,11 +105,11 @@ impl WorkloadExecutor {
     /// Passes the driver's reports to the agent, until the driver has ended or `stop` is cancelled.
     pub async fn listen(
         agent: AgentHandle,
-        driver: Weak<dyn Driver>,
+        backends: Weak<Backends>,
         mut events: mpsc::Receiver<runtime::Event>,
         stop: CancellationToken,
     ) {
-        let mut reports = data::Reports::new(driver, agent.clone());
+        let mut reports = data::Reports::new(backends, agent.clone());
         loop {
             let event = tokio::select! {
                 biased;
@@ -148,8 +149,8 @@ impl WorkloadExecutor {
                 };
                 workload.env.insert(NODE_VARIABLE.to_owned(), host_name);
                 let spec = self.spec(&instance, workload, within, digest);
-                self.start_with(instance, Some(digest), async move |driver| {
-                    driver.start_mounted(spec, mounts).await?;
+                self.start_with(instance, Some(digest), async move |backends| {
+                    backends.start(Start::Component { spec, mounts }).await?;
                     line.write(line.owner().await.as_deref());
                     Ok(())
                 });
@@ -159,7 +160,7 @@ impl WorkloadExecutor {
                     Ok(mut pod) => {
                         let (bundles, places) = (Arc::clone(&self.bundles), self.places.clone());
                         let (agent, allocation) = (self.agent.clone(), instance.allocation);
-                        self.start_with(instance, needed, async move |driver| {
+                        self.start_with(instance, needed, async move |backends| {
                             if let Some(places) = places {
                                 places.check_isolation(abroad).await.map_err(StartError::Invalid)?;
                                 pod.place = Place { gpus: pod.place.gpus, ..places.of(allocation, &agent).await };
@@ -171,7 +172,7 @@ impl WorkloadExecutor {
                             }
                             let owner = line.owner().await;
                             options.owner.clone_from(&owner);
-                            start_pod(&*driver, pod, options, &bundles).await?;
+                            start_pod(&backends, pod, options, &bundles).await?;
                             line.write(owner.as_deref());
                             Ok(())
                         });
@@ -193,13 +194,13 @@ impl WorkloadExecutor {
         &mut self,
         instance: Instance,
         module: Option<kernel::Digest>,
-        start: impl FnOnce(Arc<dyn Driver>) -> F + Send + 'static,
+        start: impl FnOnce(Arc<Backends>) -> F + Send + 'static,
     ) where
         F: Future<Output = Result<(), StartError>> + Send,
     {
-        let (driver, agent) = (Arc::clone(&self.driver), self.agent.clone());
+        let (backends, agent) = (Arc::clone(&self.backends), self.agent.clone());
         self.enqueue(instance.clone(), async move {
-            let event = match (start(driver).await, module) {
+            let event = match (start(backends).await, module) {
                 (Ok(()), _) => return,
                 // Either a repeated order for a running instance, or the node is shutting down: an instance that never
                 // started has not ended.
@@ -220,21 +221,23 @@ impl WorkloadExecutor {
     pub fn reconnect(&mut self, instance: Instance, workload: Workload, options: PodOptions) {
         let within = workload.resources;
         if let Ok(pod) = pod::pod(&instance, workload, within, true, &self.policy, self.names.domain.clone()) {
-            self.start_with(instance, None, async move |driver| driver.start_pod_with(pod, options).await);
+            self.start_with(instance, None, async move |backends| {
+                backends.start(Start::Pod { spec: pod, options }).await
+            });
         }
     }
 
     /// Changes the options of an instance.
     pub fn adjust(&mut self, instance: Instance, options: DataOptions) {
-        let (driver, id) = (Arc::clone(&self.driver), instance.to_string());
-        self.enqueue(instance, async move { driver.adjust(&id, options).await });
+        let (backends, id) = (Arc::clone(&self.backends), instance.to_string());
+        self.enqueue(instance, async move { backends.for_pods().adjust(&id, options).await });
     }
 
     /// Keeps a worker from starting tasks.
     pub fn hold(&mut self, instance: Instance, key: Key, grace: Span) {
         let end = CancellationToken::new();
         self.holds.insert(instance.clone(), end.clone().drop_guard());
-        let hold = daemon_jobs::hold_worker(Arc::clone(&self.driver), self.agent.clone(), instance, key, grace);
+        let hold = daemon_jobs::hold_worker(Arc::clone(&self.backends), self.agent.clone(), instance, key, grace);
         self.tasks.spawn(end.run_until_cancelled_owned(hold));
     }
 
@@ -243,15 +246,15 @@ impl WorkloadExecutor {
     }
 
     pub fn restore_priority(&self, instance: &Instance) {
-        self.driver.restore_priority(&instance.to_string());
+        self.backends.for_pods().restore_priority(&instance.to_string());
     }
 
     /// Stops an instance, and reports when only the parts in `keep` are left.
     pub fn stop(&mut self, instance: Instance, grace: Span, keep: Keep) {
-        let (driver, agent) = (Arc::clone(&self.driver), self.agent.clone());
+        let (backends, agent) = (Arc::clone(&self.backends), self.agent.clone());
         let hold = self.holds.remove(&instance);
         self.enqueue(instance.clone(), async move {
-            let Some(halted) = data::stop(&*driver, &agent, &instance, grace, keep).await else { return };
+            let Some(halted) = data::stop(&backends, &agent, &instance, grace, keep).await else { return };
             drop(hold);
             if keep == Keep::All {
                 let (instance, lines) = (instance.clone(), halted.log.into_iter().map(line_of).collect());
@@ -263,23 +266,23 @@ impl WorkloadExecutor {
 
     /// Reads lines of a log; waits a while for the first one if there is none yet.
     pub fn read_logs(&self, inquiry: u64, instance: Instance, from: u64, wait: Span) {
-        let (driver, agent) = (Arc::clone(&self.driver), self.agent.clone());
+        let (backends, agent) = (Arc::clone(&self.backends), self.agent.clone());
         self.tasks.spawn(async move {
             let id = instance.to_string();
-            let mut chunk = driver.logs(&id, from).await;
+            let mut chunk = backends.read_log(&id, from);
             // A log that ends before `from` has begun again. The reader must learn that before it grows beyond `from`.
             if chunk.lines.is_empty()
                 && chunk.next >= from
-                && let Some(mut next_line) = driver.follow(&id)
+                && let Some(mut next_line) = backends.follow_log(&id)
             {
                 let first_line = tokio::time::timeout(wait.to_std(), next_line.wait_for(|next| *next > from));
                 // No line in time, or the workload has ended: the response is empty.
                 let _ = first_line.await;
-                chunk = driver.logs(&id, from).await;
+                chunk = backends.read_log(&id, from);
             }
             // The driver has no line numbers for a removed workload. Without `from` the reader would start at the first
             // line again.
-            let next = if driver.follow(&id).is_some() { chunk.next } else { chunk.next.max(from) };
+            let next = if backends.follow_log(&id).is_some() { chunk.next } else { chunk.next.max(from) };
             let lines = chunk.lines.into_iter().map(line_of).collect();
             let _ = agent.send_event(Event::Runtime(RuntimeEvent::LogsRead { inquiry, lines, next })).await;
         });
@@ -288,15 +291,15 @@ impl WorkloadExecutor {
     /// Stops all instances that are not in `keep`; later orders wait for this.
     pub fn sweep(&mut self, keep: &[Instance]) {
         let keep = keep.iter().map(ToString::to_string).collect();
-        let (driver, agent) = (Arc::clone(&self.driver), self.agent.clone());
+        let (backends, agent) = (Arc::clone(&self.backends), self.agent.clone());
         let before: Vec<_> = std::mem::take(&mut self.last).into_values().chain([self.swept.clone()]).collect();
-        self.tasks.spawn(data::report_stored(Arc::clone(&driver), agent.clone()));
+        self.tasks.spawn(data::report_stored(Arc::clone(&backends), agent.clone()));
         self.swept = self.spawn(async move {
-            futures::future::join_all(before).await;
-            driver.sweep(&keep).await;
-            remove_leftovers(&*driver, &agent).await;
+            join_all(before).await;
+            join_all(backends.all().map(|backend| backend.sweep(&keep))).await;
+            remove_leftovers(&backends, &agent).await;
         });
-        let (driver, agent, swept) = (Arc::clone(&self.driver), self.agent.clone(), self.swept.clone());
+        let (backends, agent, swept) = (Arc::clone(&self.backends), self.agent.clone(), self.swept.clone());
         self.tasks.spawn(async move {
             swept.await;
             loop {
@@ -304,7 +307,7 @@ impl WorkloadExecutor {
                     () = tokio::time::sleep(CLEAN_INTERVAL) => {}
                     () = agent.closed() => return,
                 }
-                remove_leftovers(&*driver, &agent).await;
+                remove_leftovers(&backends, &agent).await;
             }
         });
     }
@@ -359,20 +362,20 @@ impl WorkloadExecutor {
 }
 
 /// Removes leftovers of earlier runs from workloads whose allocation has ended. Their persistent data stays.
-async fn remove_leftovers(driver: &dyn Driver, agent: &AgentHandle) {
+async fn remove_leftovers(backends: &Backends, agent: &AgentHandle) {
     let query = |managers: &Managers, _: Time| {
         let live = managers.rear.allocations().filter(|it| it.status != rear::Status::Released);
         let stored = managers.vfabric.stored().map(|instance| instance.allocation);
         live.map(|it| it.id).chain(stored).collect::<BTreeSet<_>>()
     };
     if let Ok(live) = agent.read(query).await {
-        driver.remove_leftovers(&move |id| Instance::parse(id).is_none_or(|it| !live.contains(&it.allocation))).await;
+        backends.remove_leftovers(&move |id| Instance::parse(id).is_none_or(|it| !live.contains(&it.allocation))).await;
     }
 }
 
 /// Starts a pod with the bundle that it needs.
 async fn start_pod(
-    driver: &dyn Driver,
+    backends: &Backends,
     mut pod: PodSpec,
     options: PodOptions,
     bundles: &Bundles,
@@ -382,7 +385,7 @@ async fn start_pod(
         let bundle = Bundle::decode(&bytes).map_err(|refusal| StartError::Invalid(refusal.text()))?;
         pod.bundle = Some(Arc::new(bundle));
     }
-    driver.start_pod_with(pod, options).await
+    backends.start(Start::Pod { spec: pod, options }).await
 }
 
 fn line_of(line: runtime::LogLine) -> LogLine {

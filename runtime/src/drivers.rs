@@ -1,4 +1,6 @@
 //! Several drivers as one: each workload goes to the driver for its kind of program.
+//!
+//! This is for other programs, whose own drivers may override any method, so it passes on each one. The daemon doesn't use it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //!
 //! | crate | contents |
 //! |---|---|
-//! | `driver` | the trait, its types, and the code that the implementations share |
+//! | `driver` | the trait, the smaller inner one on which it is implemented, their types, and the code that the implementations share |
 //! | `wasm` | [`Wasm`] needs no installed software: it runs WebAssembly components for WASI 0.2, and limits each one to the memory, processor time, files and network of its [`Spec`]. [`Cache`] stores modules by digest. |
 //! | `containers` | [`Containers`] runs pods with Docker or Podman |
 //! | `gpus` | finds the GPUs of this machine, for `containers` |

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  seller            buyer                      provider of a workload
-//!  sold.rs ─account──► fetch ─► own ──Deploy──► received ──► driver.rs ─► variables and files
+//!  sold.rs ─account──► fetch ─► own ──Deploy──► received ──► bindings.rs ─► variables and files
 //! ```
 //! Accounts are in memory only. After a restart, the buyer gets them from the seller again, and each provider from the buyer.
 //!
@@ -10,10 +10,10 @@
 //! |---|---|
 //! | `sold.rs` | at the seller: creates and removes accounts, and connects buyers to the service |
 //! | `commands.rs` | runs the commands of the operator |
-//! | `driver.rs` | gives workloads their accounts when they start |
+//! | `bindings.rs` | gives workloads their accounts when they start |
 
+mod bindings;
 mod commands;
-mod driver;
 mod sold;
 
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
@@ -32,9 +32,9 @@ use rear_proto::{
 use tokio::{io::AsyncReadExt as _, time::timeout};
 use vfabric::messages::{Instance, Target};
 
+pub(crate) use self::bindings::bind;
 pub use self::{
     commands::check,
-    driver::AccountDriver,
     sold::{SoldServices, StoredAccount},
 };
 use crate::{expose::Opener as _, tunnel::Tunnels};
@@ -154,7 +154,7 @@ impl Accounts {
     ///
     /// # Errors
     /// If one is missing for now.
-    async fn of_instance(&self, instance: Instance) -> Result<Vec<NamedAccount>, Refusal> {
+    pub(crate) async fn of_instance(&self, instance: Instance) -> Result<Vec<NamedAccount>, Refusal> {
         let of = instance.clone();
         let contract = self.agent.read(move |managers, _| managers.vfabric.contract_of(&of)).await;
         let Instance { allocation, workload } = instance;

@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `net.rs` | messages to and from other nodes |
 //! | `tunnel.rs` | the encrypted channels of contracts |
+//! | `backends.rs` | leads to the driver of a workload on this node, or to a service that it has sold |
 //! | `expose.rs` | local ports of workloads |
 //! | `services.rs` | connects workloads to the services of their intent |
 //! | `accounts.rs` | accounts at offered services, for sellers, buyers and workloads |
 //! | `modules.rs`, `bundles.rs` | store Wasm components, and the contents of ConfigMaps and Secrets, for the tunnel |
 
 pub mod accounts;
+pub mod backends;
 pub mod bundles;
 mod copy;
 pub mod expose;

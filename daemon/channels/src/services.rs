@@ -11,21 +11,25 @@ use std::{
 };
 
 use daemon_host::{host::AgentHandle, stored::StoredMap};
+use driver::backend::Connection;
 use futures::{FutureExt as _, future::BoxFuture};
 use kernel::{ContractId, Key};
 use orchestrator::{intent::Protocol, services::Backend};
 use parking_lot::Mutex;
 use rear_proto::local::Placement;
-use runtime::{Driver, MorePorts, Name, NamedPort, Names, Neighbours, Network, Replicas, Route, Stream};
+use runtime::{MorePorts, Name, NamedPort, Names, Neighbours, Network, Replicas, Route, Stream};
 use tokio::sync::watch;
 use vfabric::messages::Instance;
 
 pub use self::saved::SavedServices;
-use crate::tunnel::{
-    Tunnels,
-    more_ports::{ListedMore, MoreList},
-    service_list::{ListedBackend, ListedPort, ServiceList},
-    services::Rotation,
+use crate::{
+    backends::Backends,
+    tunnel::{
+        Tunnels,
+        more_ports::{ListedMore, MoreList},
+        service_list::{ListedBackend, ListedPort, ServiceList},
+        services::Rotation,
+    },
 };
 
 /// The ending of services' full names in Kubernetes.
@@ -49,7 +53,7 @@ pub struct ServiceNetwork {
 struct Parts {
     agent: AgentHandle,
     tunnels: Tunnels,
-    driver: Arc<dyn Driver>,
+    backends: Arc<Backends>,
     saved: StoredMap<String, SavedServices>,
 }
 
@@ -86,10 +90,10 @@ impl ServiceNetwork {
         &self,
         agent: AgentHandle,
         tunnels: Tunnels,
-        driver: Arc<dyn Driver>,
+        backends: Arc<Backends>,
         saved: StoredMap<String, SavedServices>,
     ) {
-        let _ = self.parts.set(Parts { agent, tunnels, driver, saved });
+        let _ = self.parts.set(Parts { agent, tunnels, backends, saved });
     }
 
     fn known(&self, id: &str) -> Option<Arc<KnownServices>> {
@@ -200,10 +204,11 @@ impl Parts {
     }
 
     async fn connect(&self, protocol: Protocol, instance: &str, port: u16) -> Option<Box<dyn Stream>> {
-        match protocol {
-            Protocol::Tcp => self.driver.forward(instance, port).await.ok(),
-            Protocol::Udp => self.driver.connect_udp(instance, port).await.ok(),
-        }
+        let kind = match protocol {
+            Protocol::Tcp => Connection::Forwarded,
+            Protocol::Udp => Connection::Udp,
+        };
+        self.backends.connect(instance, port, kind).await.ok()
     }
 
     async fn user_of(&self, id: &str) -> Option<User> {

@@ -3,11 +3,12 @@
 use std::{convert::Infallible, io, sync::Arc, time::Duration};
 
 use agent::Event;
+use daemon_channels::backends::Backends;
 use daemon_host::host::AgentHandle;
+use driver::backend::Connection;
 use futures::future::BoxFuture;
 use kernel::{Key, Span};
 use rear_proto::tasks::WORKER_PORT;
-use runtime::Driver;
 use tokio::io::AsyncWriteExt as _;
 use vfabric::messages::{Instance, RuntimeEvent};
 use worker::messages::{Call, Opening, encode};
@@ -19,7 +20,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Holds a worker until the future is dropped or the agent stops, and tells the agent when the worker is idle.
 pub fn hold_worker(
-    driver: Arc<dyn Driver>,
+    backends: Arc<Backends>,
     agent: AgentHandle,
     instance: Instance,
     key: Key,
@@ -29,7 +30,7 @@ pub fn hold_worker(
         let opening = Opening { key, call: Call::Hold { grace } };
         loop {
             tokio::select! {
-                Err(error) = connect(&*driver, &agent, &instance, &opening) => {
+                Err(error) = connect(&backends, &agent, &instance, &opening) => {
                     tracing::debug!(%instance, %error, "lost the connection to a worker that is being drained");
                 }
                 () = agent.closed() => return,
@@ -40,12 +41,13 @@ pub fn hold_worker(
 }
 
 async fn connect(
-    driver: &dyn Driver,
+    backends: &Backends,
     agent: &AgentHandle,
     instance: &Instance,
     opening: &Opening,
 ) -> io::Result<Infallible> {
-    let mut stream = driver.connect(&instance.to_string(), WORKER_PORT).await.map_err(io::Error::other)?;
+    let mut stream =
+        backends.connect(&instance.to_string(), WORKER_PORT, Connection::Tcp).await.map_err(io::Error::other)?;
     stream.write_all(&encode(opening)).await?;
     stream.flush().await?;
     read::<bool>(&mut stream).await?;

@@ -7,9 +7,10 @@ use std::{
 };
 
 use agent::Event;
+use daemon_channels::backends::Backends;
 use daemon_host::host::AgentHandle;
 use kernel::Span;
-use runtime::{BackendError, ContainerFiles, DataReport, Driver, Halted};
+use runtime::{BackendError, ContainerFiles, DataReport, Halted};
 use tokio::time::{Interval, MissedTickBehavior};
 use vfabric::messages::{Instance, Keep, RuntimeEvent};
 
@@ -21,17 +22,17 @@ const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::fr
 /// Sends the driver's reports on the data of its pods to the agent.
 pub(super) struct Reports {
     /// Weak, because the driver's queue of events closes only when the driver is dropped.
-    driver: Weak<dyn Driver>,
+    backends: Weak<Backends>,
     agent: AgentHandle,
     sent: BTreeMap<Instance, DataReport>,
     interval: Interval,
 }
 
 impl Reports {
-    pub(super) fn new(driver: Weak<dyn Driver>, agent: AgentHandle) -> Self {
+    pub(super) fn new(backends: Weak<Backends>, agent: AgentHandle) -> Self {
         let mut interval = tokio::time::interval(REPORT_INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Self { driver, agent, sent: BTreeMap::new(), interval }
+        Self { backends, agent, sent: BTreeMap::new(), interval }
     }
 
     /// Completes when it is time to look for changes; never while there are no pods.
@@ -59,13 +60,13 @@ impl Reports {
     }
 
     fn latest(&self, instance: &Instance) -> Option<DataReport> {
-        self.driver.upgrade()?.data(&instance.to_string())
+        self.backends.upgrade()?.for_pods().data(&instance.to_string())
     }
 }
 
 /// Tells the agent which instances have data, so that it can keep those that it doesn't know.
-pub(super) async fn report_stored(driver: Arc<dyn Driver>, agent: AgentHandle) {
-    if let Some(ids) = retry(&agent, "list the data of workloads", || driver.with_data()).await {
+pub(super) async fn report_stored(backends: Arc<Backends>, agent: AgentHandle) {
+    if let Some(ids) = retry(&agent, "list the data of workloads", || backends.with_data()).await {
         let instances = ids.iter().filter_map(|id| Instance::parse(id)).collect();
         let _ = agent.send_event(Event::Runtime(RuntimeEvent::Stored { instances })).await;
     }
@@ -73,7 +74,7 @@ pub(super) async fn report_stored(driver: Arc<dyn Driver>, agent: AgentHandle) {
 
 /// Stops an instance, and deletes its data if `keep` has a reason for that. Returns `None` if the node shuts down first.
 pub(super) async fn stop(
-    driver: &dyn Driver,
+    backends: &Backends,
     agent: &AgentHandle,
     instance: &Instance,
     grace: Span,
@@ -81,11 +82,13 @@ pub(super) async fn stop(
 ) -> Option<Halted> {
     let id = instance.to_string();
     let files = if keep >= Keep::Wanted { ContainerFiles::Keep } else { ContainerFiles::Remove };
-    let mut halted = retry(agent, &format!("stop workload {id}"), || driver.halt(&id, grace.to_std(), files)).await?;
+    let mut halted =
+        retry(agent, &format!("stop workload {id}"), || backends.of(&id).stop(&id, grace.to_std(), files)).await?;
     if let Some(reason) = keep.deletion()
         && halted.data.take().is_some()
     {
-        retry(agent, &format!("delete the data of workload {id}"), || driver.delete_data(&id, reason)).await?;
+        retry(agent, &format!("delete the data of workload {id}"), || backends.for_pods().delete_data(&id, reason))
+            .await?;
     }
     Some(halted)
 }

@@ -5,7 +5,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `operations.rs`, `workload.rs` | the implementation of `Driver`; the state of a pod |
+//! | `operations.rs`, `workload.rs` | the implementation of `Backend`; the state of a pod |
 //! | `task.rs`, `supervisor.rs`, `stopping.rs` | the task of one pod, and of one of its containers; their shutdown |
 //! | `planning.rs`, `digests.rs`, `reuse.rs` | the containers that a pod needs; those of its last run that can start again |
 //! | `saved_files.rs`, `numbering.rs` | keeps the files of a container that is replaced or absent; the numbers of containers |

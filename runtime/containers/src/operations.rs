@@ -1,4 +1,4 @@
-//! The operations of the [`Driver`] trait, carried out on pods.
+//! The trait [`Backend`] for Docker and Podman.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bollard::errors::Error;
-use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, PodOptions, VolumeAccess};
+use driver::backend::{Backend, Connection, Description, IsGone, Start};
+use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, VolumeAccess};
 use driver::lifecycle::{Backoff, Lifecycle, stop_all};
-use driver::logs::{LogChunk, Logs};
+use driver::logs::Logs;
 use driver::pod::{LEAST_DISK, PodSpec};
 use driver::pod_data::PodData;
-use driver::spec::Spec;
-use driver::{CallError, ConnectError, Driver, StartError, Status, Stream, Usage};
+use driver::{CallError, ConnectError, StartError, Status, Stream};
 use futures::FutureExt as _;
-use rear_proto::pod::{PodAction, PodAnswer, PodCall, PodRequest};
+use rear_proto::pod::{PodAction, PodAnswer, PodRequest};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -28,20 +28,15 @@ use super::workload::Workload;
 use super::{Containers, access, disk, errors, requests, sockets};
 
 #[async_trait]
-impl Driver for Containers {
-    fn name(&self) -> &'static str {
-        "containers"
+impl Backend for Containers {
+    fn description(&self) -> Description {
+        Description { name: "containers", runs_pods: true }
     }
 
-    async fn start(&self, _spec: Spec) -> Result<(), StartError> {
-        Err(StartError::Invalid("the container runtime cannot run WebAssembly components".to_owned()))
-    }
-
-    async fn start_pod(&self, pod: PodSpec) -> Result<(), StartError> {
-        self.start_pod_with(pod, PodOptions::default()).await
-    }
-
-    async fn start_pod_with(&self, pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
+    async fn start(&self, start: Start) -> Result<(), StartError> {
+        let Start::Pod { spec: pod, options } = start else {
+            return Err(StartError::Invalid("the container runtime cannot run WebAssembly components".to_owned()));
+        };
         let id = pod.id.clone();
         let only_reconnects = options.only_reconnects;
         let workload = Arc::new(Workload {
@@ -124,7 +119,7 @@ impl Driver for Containers {
         self.workloads.get(id)?.data.report()
     }
 
-    async fn halt(&self, id: &str, grace: Duration, files: ContainerFiles) -> Result<Halted, BackendError> {
+    async fn stop(&self, id: &str, grace: Duration, files: ContainerFiles) -> Result<Halted, BackendError> {
         let workload = self.workloads.get(id);
         let halting = async {
             stop_all(workload.iter().cloned().collect(), |workload| &workload.lifecycle, grace).await;
@@ -154,35 +149,21 @@ impl Driver for Containers {
         access::Session::open(self, id, access)
     }
 
-    async fn stop(&self, id: &str, grace: Duration) {
-        driver::stops::stop(self, id, grace).await;
+    async fn connect(&self, id: &str, port: u16, kind: Connection) -> Result<Box<dyn Stream>, ConnectError> {
+        match kind {
+            Connection::Tcp => Ok(Box::new(self.dial(id, port).await?)),
+            Connection::Forwarded => Ok(Box::new(proxying::Socket::from(self.dial(id, port).await?))),
+            Connection::Udp => {
+                // A pod that asks for all ports means those of TCP.
+                let workload = self.serving(id, port, |spec| spec.ports.contains(&port))?;
+                let socket = sockets::dial_udp(&workload.folder, port).await;
+                Ok(driver::datagrams::stream_of(socket.map_err(|error| not_serving(id, port, &error))?))
+            }
+        }
     }
 
-    async fn stop_and_keep(&self, id: &str, grace: Duration) -> Option<u64> {
-        driver::stops::stop_and_keep(self, id, grace).await
-    }
-
-    async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
-        Ok(Box::new(self.dial(id, port).await?))
-    }
-
-    async fn forward(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
-        Ok(Box::new(proxying::Socket::from(self.dial(id, port).await?)))
-    }
-
-    async fn connect_udp(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
-        // A pod that asks for all ports means those of TCP.
-        let workload = self.serving(id, port, |spec| spec.ports.contains(&port))?;
-        let socket = sockets::dial_udp(&workload.folder, port).await.map_err(|error| not_serving(id, port, &error))?;
-        Ok(driver::datagrams::stream_of(socket))
-    }
-
-    async fn logs(&self, id: &str, from: u64) -> LogChunk {
-        self.workloads.get(id).map(|workload| workload.logs.read(from)).unwrap_or_default()
-    }
-
-    fn follow(&self, id: &str) -> Option<watch::Receiver<u64>> {
-        Some(self.workloads.get(id)?.logs.follow())
+    fn log(&self, id: &str) -> Option<Arc<Logs>> {
+        Some(Arc::clone(&self.workloads.get(id)?.logs))
     }
 
     async fn sweep(&self, keep: &BTreeSet<String>) {
@@ -190,7 +171,7 @@ impl Driver for Containers {
         stop_all(swept, |workload| &workload.lifecycle, Duration::ZERO).await;
     }
 
-    async fn remove_leftovers(&self, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {
+    async fn remove_leftovers(&self, is_gone: &IsGone<'_>) {
         if *self.engine.admission.borrow() == Admission::None {
             return;
         }
@@ -205,22 +186,14 @@ impl Driver for Containers {
         self.workloads.running(|workload| &workload.lifecycle)
     }
 
-    fn usage(&self, _id: &str) -> Option<Usage> {
-        None
-    }
-
-    async fn call(&self, id: &str, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+    async fn call(&self, id: &str, request: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+        let PodRequest::Call(call) = request else {
+            return requests::answer(self.current.get(id), request);
+        };
         match self.workloads.get(id) {
             Some(workload) => workload.call(call, self.config.clock.as_ref()).await,
             None if matches!(call.action, PodAction::Usage) => self.engine.usage_of_leftover(id).await,
             None => Err(CallError::Unavailable),
-        }
-    }
-
-    async fn request(&self, id: &str, request: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
-        match request {
-            PodRequest::Call(call) => self.call(id, call).await,
-            request => requests::answer(self.current.get(id), request),
         }
     }
 

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bollard::errors::Error;
-use driver::Driver as _;
+use driver::backend::Backend as _;
 use driver::data::ContainerFiles;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -160,7 +160,7 @@ impl Trial {
 
 /// Removes the pod of this trial, and those of trials that were killed.
 async fn clean(driver: &Containers, workspace: &Workspace) -> Result<(), Error> {
-    let _ = driver.halt(&workspace.id, Duration::ZERO, ContainerFiles::Remove).await;
+    let _ = driver.stop(&workspace.id, Duration::ZERO, ContainerFiles::Remove).await;
     let abandoned = workspace.abandoned();
     let is_over = |id: &str| id == workspace.id || abandoned.iter().any(|it| it.id == id) || workspace.has_outlived(id);
     driver.engine.remove_leftovers(is_over).await?;

@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `operations.rs` | the trait [`Driver`](driver::Driver) |
+//! | `operations.rs` | the trait [`Backend`](driver::backend::Backend) |
 //! | `holding.rs` | the capacity of contracts that no workload uses |
 //! | `leftovers.rs` | pods of earlier runs, which have no task |
 

@@ -39,16 +39,17 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use driver::backend::{Backend, Connection, Description, Start};
 use driver::clock::now;
 use driver::data::{BackendError, ContainerFiles, Halted};
 use driver::library::{Library, NoLibrary};
 use driver::lifecycle::{Backoff, Registry, Reports, stop_all};
-use driver::logs::{Clock, LogChunk, Logs};
+use driver::logs::{Clock, Logs};
 use driver::network::{Isolated, Network};
 use driver::spec::Spec;
 use driver::tls::TlsClient;
-use driver::{ConnectError, Driver, Event, StartError, Stream, Usage};
-use tokio::sync::{Semaphore, mpsc, watch};
+use driver::{ConnectError, Event, StartError, Stream, Usage};
+use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -124,7 +125,7 @@ pub enum OpenError {
     Threads(#[source] std::io::Error),
 }
 
-/// The driver. Dropping it without [`shutdown`](Driver::shutdown) ends all workloads without events.
+/// The driver. Dropping it without [`shutdown`](driver::Driver::shutdown) ends all workloads without events.
 pub struct Wasm {
     config: Config,
     cache: Arc<Cache>,
@@ -142,7 +143,7 @@ pub struct Wasm {
 }
 
 impl Wasm {
-    /// Creates a driver that runs modules of `cache` and reports to `events`; see [`Driver`] for a full queue.
+    /// Creates a driver that runs modules of `cache` and reports to `events`; see [`driver::Driver`] for a full queue.
     ///
     /// It compiles components on threads of this process, where it can't limit or stop that work. For components of strangers,
     /// use [`with_compiler`](Self::with_compiler).
@@ -251,16 +252,13 @@ impl Wasm {
 }
 
 #[async_trait]
-impl Driver for Wasm {
-    fn name(&self) -> &'static str {
-        "wasm"
+impl Backend for Wasm {
+    fn description(&self) -> Description {
+        Description { name: "wasm", runs_pods: false }
     }
 
-    async fn start(&self, spec: Spec) -> Result<(), StartError> {
-        self.start_mounted(spec, BTreeMap::new()).await
-    }
-
-    async fn start_mounted(&self, spec: Spec, mounts: BTreeMap<String, String>) -> Result<(), StartError> {
+    async fn start(&self, start: Start) -> Result<(), StartError> {
+        let (spec, mounts) = start.into_component()?;
         let setup = self.setup(spec, mounts)?;
         let id = setup.spec.id.clone();
         let module = self.cache.hold(setup.spec.component).ok_or(StartError::UnknownModule(setup.spec.component))?;
@@ -300,17 +298,16 @@ impl Driver for Wasm {
         Ok(())
     }
 
-    async fn stop(&self, id: &str, grace: Duration) {
+    async fn stop(&self, id: &str, grace: Duration, _files: ContainerFiles) -> Result<Halted, BackendError> {
+        let log = self.log(id);
         stop_all(self.workloads.get(id).into_iter().collect(), |workload| &workload.lifecycle, grace).await;
+        Ok(Halted::new(None, log.map(|log| log.tail()).unwrap_or_default()))
     }
 
-    async fn halt(&self, id: &str, grace: Duration, _files: ContainerFiles) -> Result<Halted, BackendError> {
-        let logs = self.workloads.get(id).map(|workload| Arc::clone(&workload.setup.logs));
-        self.stop(id, grace).await;
-        Ok(Halted::new(None, logs.map(|logs| logs.tail()).unwrap_or_default()))
-    }
-
-    async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
+    async fn connect(&self, id: &str, port: u16, kind: Connection) -> Result<Box<dyn Stream>, ConnectError> {
+        if kind == Connection::Udp {
+            return Err(ConnectError::UnknownPort { id: id.into(), port });
+        }
         let workload = self.workloads.get(id).ok_or_else(|| ConnectError::UnknownWorkload(id.into()))?;
         if !workload.setup.spec.ports.contains(&port) {
             return Err(ConnectError::UnknownPort { id: id.into(), port });
@@ -322,12 +319,8 @@ impl Driver for Wasm {
         Ok(Box::new(stream))
     }
 
-    async fn logs(&self, id: &str, from: u64) -> LogChunk {
-        self.workloads.get(id).map(|workload| workload.setup.logs.read(from)).unwrap_or_default()
-    }
-
-    fn follow(&self, id: &str) -> Option<watch::Receiver<u64>> {
-        Some(self.workloads.get(id)?.setup.logs.follow())
+    fn log(&self, id: &str) -> Option<Arc<Logs>> {
+        Some(Arc::clone(&self.workloads.get(id)?.setup.logs))
     }
 
     async fn sweep(&self, keep: &BTreeSet<String>) {

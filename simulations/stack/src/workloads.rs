@@ -7,13 +7,17 @@ use std::{
 };
 
 use daemon::modules::Modules;
+use driver::{
+    backend::{Backend, Connection, Description, Start},
+    logs::Logs,
+};
 use kernel::Digest;
 use parking_lot::Mutex;
 use rear_proto::{Code, Refusal};
-use runtime::{ConnectError, Driver, Event, LogChunk, Spec, StartError, Status, Stream, Usage};
+use runtime::{BackendError, ConnectError, ContainerFiles, Event, Halted, Spec, StartError, Status, Stream, Usage};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream},
-    sync::{mpsc, watch},
+    sync::mpsc,
 };
 
 /// Time that a workload takes to start.
@@ -65,7 +69,7 @@ pub(crate) struct PageDriver {
 struct RunningWorkload {
     spec: Spec,
     serves: bool,
-    lines: watch::Sender<u64>,
+    log: Arc<Logs>,
 }
 
 impl PageDriver {
@@ -76,12 +80,13 @@ impl PageDriver {
 }
 
 #[async_trait::async_trait]
-impl Driver for PageDriver {
-    fn name(&self) -> &'static str {
-        "pages"
+impl Backend for PageDriver {
+    fn description(&self) -> Description {
+        Description { name: "pages", runs_pods: false }
     }
 
-    async fn start(&self, spec: Spec) -> Result<(), StartError> {
+    async fn start(&self, start: Start) -> Result<(), StartError> {
+        let (spec, _mounts) = start.into_component()?;
         if !self.components.0.lock().contains_key(&Digest(spec.component.0)) {
             return Err(StartError::UnknownModule(spec.component));
         }
@@ -91,7 +96,7 @@ impl Driver for PageDriver {
             if running.contains_key(&id) {
                 return Err(StartError::AlreadyExists(id));
             }
-            running.insert(id.clone(), RunningWorkload { spec, serves: false, lines: watch::Sender::new(0) });
+            running.insert(id.clone(), RunningWorkload { spec, serves: false, log: Arc::new(Logs::new(0, None)) });
         }
         let (reports, running) = (self.reports.clone(), Arc::clone(&self.running));
         tokio::spawn(async move {
@@ -105,13 +110,17 @@ impl Driver for PageDriver {
         Ok(())
     }
 
-    async fn stop(&self, id: &str, _: Duration) {
+    async fn stop(&self, id: &str, _: Duration, _: ContainerFiles) -> Result<Halted, BackendError> {
         if self.running.lock().remove(id).is_some() {
             let _ = self.reports.send(Event { id: id.to_owned(), status: Status::Stopped }).await;
         }
+        Ok(Halted::default())
     }
 
-    async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
+    async fn connect(&self, id: &str, port: u16, kind: Connection) -> Result<Box<dyn Stream>, ConnectError> {
+        if kind == Connection::Udp {
+            return Err(ConnectError::UnknownPort { id: id.to_owned(), port });
+        }
         let page = match self.running.lock().get(id) {
             None => return Err(ConnectError::UnknownWorkload(id.to_owned())),
             Some(workload) if !workload.spec.ports.contains(&port) => {
@@ -127,18 +136,14 @@ impl Driver for PageDriver {
         Ok(Box::new(local))
     }
 
-    async fn logs(&self, _: &str, from: u64) -> LogChunk {
-        LogChunk { lines: Vec::new(), next: from }
-    }
-
-    fn follow(&self, id: &str) -> Option<watch::Receiver<u64>> {
-        self.running.lock().get(id).map(|workload| workload.lines.subscribe())
+    fn log(&self, id: &str) -> Option<Arc<Logs>> {
+        self.running.lock().get(id).map(|workload| Arc::clone(&workload.log))
     }
 
     async fn sweep(&self, keep: &BTreeSet<String>) {
         let unneeded: Vec<_> = self.running.lock().keys().filter(|id| !keep.contains(*id)).cloned().collect();
         for id in unneeded {
-            self.stop(&id, Duration::ZERO).await;
+            let _ = self.stop(&id, Duration::ZERO, ContainerFiles::Remove).await;
         }
     }
 

@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc, time::Duration};
 
 use agent::Event;
 use daemon_host::{host::AgentHandle, stored::StoredMap};
+use driver::backend::IsGone;
 use kernel::{AllocationId, ContractId, Key};
 use parking_lot::Mutex;
 use rear::offer::{Access, AccountSource, Offer};
@@ -76,7 +77,7 @@ impl SoldServices {
     }
 
     /// Returns whether an allocation is for a service that buyers can use.
-    pub(super) async fn is_service(&self, allocation: AllocationId) -> bool {
+    pub(crate) async fn is_service(&self, allocation: AllocationId) -> bool {
         let query = move |managers: &agent::Managers, _| {
             let sold = managers.rear.sold(&allocation);
             sold.and_then(|(_, offer)| offer).is_some_and(|offer| offer.access.is_some())
@@ -221,12 +222,12 @@ impl SoldServices {
     }
 
     /// Returns the instances whose accounts hold data of their buyers.
-    pub(super) fn with_data(&self) -> impl Iterator<Item = Instance> {
+    pub(crate) fn with_data(&self) -> impl Iterator<Item = Instance> {
         self.stored().filter(|instance| self.has_own_account(instance.allocation))
     }
 
     /// Removes the shared and the unfinished accounts of contracts that ended while the node was down.
-    pub(super) fn remove_leftovers(self: &Arc<Self>, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {
+    pub(crate) fn remove_leftovers(self: &Arc<Self>, is_gone: &IsGone<'_>) {
         for instance in self.stored().filter(|it| is_gone(&it.to_string()) && !self.has_own_account(it.allocation)) {
             // One that is here already is closed by the agent's order.
             let is_new = {
@@ -272,7 +273,7 @@ impl SoldServices {
     // -- connections ------------------------------------------------------------------------------------
 
     /// Opens a port of a sold service; `None` if the instance is none.
-    pub(super) async fn connect(&self, id: &str, port: u16) -> Option<Result<Box<dyn Stream>, ConnectError>> {
+    pub(crate) async fn connect(&self, id: &str, port: u16) -> Option<Result<Box<dyn Stream>, ConnectError>> {
         let instance = Instance::parse(id)?;
         let open = self.sales.lock().get(&instance)?.open.clone();
         let not_serving = || ConnectError::NotServing(id.to_owned());

@@ -1,9 +1,10 @@
-//! The tunnel in a daemon: on the node's transport, agent, driver and component storage.
+//! The tunnel in a daemon: on the node's transport, agent, drivers and component storage.
 
 use std::{io, sync::Arc, time::Duration};
 
 use agent::Event;
 use daemon_host::host::AgentHandle;
+use driver::backend::Connection;
 use kernel::{ContractId, Digest, NodeId};
 use orchestrator::intent::Protocol;
 use rear_proto::{
@@ -14,7 +15,7 @@ use rear_proto::{
     local::Placement,
     pod::{Bundle, LogLines, PodAction, PodAnswer, PodReport, PodRequest, Volume},
 };
-use runtime::{CallError, ConnectError, Driver, Stream};
+use runtime::{CallError, ConnectError, Stream};
 use tokio::{
     io::{AsyncWriteExt as _, DuplexStream},
     sync::watch,
@@ -33,16 +34,16 @@ use super::{
     retry::retry,
     standby::SPARE_LIFETIME,
 };
-use crate::{accounts::Accounts, expose::Opener, modules::Modules, net::TunnelAcceptor};
+use crate::{accounts::Accounts, backends::Backends, expose::Opener, modules::Modules, net::TunnelAcceptor};
 
 /// Buffer between a log and its reader.
 const LOG_BUFFER: usize = 16 << 10;
 
 /// Writes the stored output of a workload, and all further lines if the reader follows it.
-async fn write_log(driver: Arc<dyn Driver>, instance: String, lines: LogLines, mut writer: DuplexStream) {
+async fn write_log(backends: Arc<Backends>, instance: String, lines: LogLines, mut writer: DuplexStream) {
     let (mut known, mut next) = (Vec::new(), 0);
     loop {
-        let chunk = driver.logs(&instance, next).await;
+        let chunk = backends.read_log(&instance, next);
         if chunk.lines.is_empty() {
             break;
         }
@@ -57,11 +58,11 @@ async fn write_log(driver: Arc<dyn Driver>, instance: String, lines: LogLines, m
                 return;
             }
         }
-        let Some(mut changes) = driver.follow(&instance).filter(|_| lines.follow) else { return };
+        let Some(mut changes) = backends.follow_log(&instance).filter(|_| lines.follow) else { return };
         if changes.wait_for(|latest| *latest > next).await.is_err() {
             return;
         }
-        let chunk = driver.logs(&instance, next).await;
+        let chunk = backends.read_log(&instance, next);
         (known, next) = (chunk.lines, chunk.next);
     }
 }
@@ -79,7 +80,7 @@ fn refusal_of(error: &ConnectError) -> Refusal {
 struct Daemon {
     handle: Handle,
     agent: AgentHandle,
-    driver: Arc<dyn Driver>,
+    backends: Arc<Backends>,
     modules: Arc<dyn Modules>,
     accounts: Arc<Accounts>,
     largest_module: u64,
@@ -93,7 +94,7 @@ impl Tunnels {
     pub fn new(
         handle: Handle,
         agent: AgentHandle,
-        driver: Arc<dyn Driver>,
+        backends: Arc<Backends>,
         modules: Arc<dyn Modules>,
         accounts: Arc<Accounts>,
         tasks: TaskTracker,
@@ -102,7 +103,7 @@ impl Tunnels {
     ) -> Self {
         let run_number = RunNumber(run_number);
         Self::over(
-            Arc::new(Daemon { handle, agent, driver, modules, accounts, largest_module, run_number }),
+            Arc::new(Daemon { handle, agent, backends, modules, accounts, largest_module, run_number }),
             tasks,
             Timeouts { spare: SPARE_LIFETIME, ..Timeouts::default() },
         )
@@ -194,19 +195,19 @@ impl Environment for Daemon {
     }
 
     async fn connect(&self, instance: &str, port: u16) -> Result<Box<dyn Stream>, Refusal> {
-        self.driver.forward(instance, port).await.map_err(|error| refusal_of(&error))
+        self.backends.connect(instance, port, Connection::Forwarded).await.map_err(|error| refusal_of(&error))
     }
 
     async fn connect_udp(&self, instance: &str, port: u16) -> Result<Box<dyn Stream>, Refusal> {
-        self.driver.connect_udp(instance, port).await.map_err(|error| refusal_of(&error))
+        self.backends.connect(instance, port, Connection::Udp).await.map_err(|error| refusal_of(&error))
     }
 
     fn containers(&self, instance: &str) -> Option<watch::Receiver<PodReport>> {
-        self.driver.containers(instance)
+        self.backends.for_pods().containers(instance)
     }
 
     async fn refresh(&self, instance: &str, volumes: Vec<Volume>, bundle: Option<Bundle>) -> Result<(), Refusal> {
-        self.driver.refresh(instance, volumes, bundle).await.map_err(|error| match error {
+        self.backends.for_pods().refresh(instance, volumes, bundle).await.map_err(|error| match error {
             CallError::Invalid | CallError::Unsupported => {
                 Refusal::new(Code::Malformed, "the changed files can't be updated while the pod is running")
             }
@@ -216,24 +217,24 @@ impl Environment for Daemon {
 
     async fn call(&self, instance: &str, call: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
         let PodRequest::Call(call) = call else {
-            return self.driver.request(instance, call).await.map_err(|error| {
+            return self.backends.for_pods().call(instance, call).await.map_err(|error| {
                 let code = if error == CallError::Unsupported { Code::UnsupportedVersion } else { Code::Unavailable };
                 Refusal::new(code, error.to_string())
             });
         };
         // The driver of components measures them without a call.
         if matches!(call.action, PodAction::Usage)
-            && let Some(used) = self.driver.usage(instance)
+            && let Some(used) = self.backends.of(instance).usage(instance)
         {
             return Ok(super::usage::answer(used));
         }
         let lines = if let PodAction::Logs { lines, .. } = &call.action { Some(lines.clone()) } else { None };
-        match (self.driver.call(instance, call).await, lines) {
+        match (self.backends.for_pods().call(instance, PodRequest::Call(call)).await, lines) {
             (Ok((answer, stream)), _) => Ok((answer, Box::new(stream))),
             // Each driver keeps the output of the whole pod.
             (Err(CallError::Unsupported), Some(lines)) => {
                 let (reader, writer) = tokio::io::duplex(LOG_BUFFER);
-                tokio::spawn(write_log(Arc::clone(&self.driver), instance.to_owned(), lines, writer));
+                tokio::spawn(write_log(Arc::clone(&self.backends), instance.to_owned(), lines, writer));
                 Ok((PodAnswer { status: 200, headers: Vec::new() }, Box::new(reader)))
             }
             (Err(error), _) => Err(Refusal::new(Code::Unavailable, error.to_string())),
@@ -241,7 +242,7 @@ impl Environment for Daemon {
     }
 
     async fn volumes(&self, on: Placement, workload: String, write: bool) -> Result<Box<dyn Stream>, Refusal> {
-        super::volumes::open_here(self.agent.clone(), Arc::clone(&self.driver), on, workload, write).await
+        super::volumes::open_here(self.agent.clone(), Arc::clone(self.backends.for_pods()), on, workload, write).await
     }
 
     async fn lacks_volume_streams(&self, contract: ContractId) -> bool {

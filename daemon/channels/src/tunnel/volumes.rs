@@ -4,8 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use agent::Event;
 use daemon_host::host::AgentHandle;
+use driver::backend::Backend;
 use rear_proto::{Code, Refusal, local::Placement};
-use runtime::{CallError, Driver, Stream, VolumeAccess};
+use runtime::{CallError, Stream, VolumeAccess};
 use tokio::{
     io::{copy_bidirectional_with_sizes, duplex},
     sync::oneshot,
@@ -82,7 +83,7 @@ pub(super) async fn serve(
 /// Opens a stream to this node's driver.
 pub(super) async fn open_here(
     agent: AgentHandle,
-    driver: Arc<dyn Driver>,
+    driver: Arc<dyn Backend>,
     on: Placement,
     workload: String,
     write: bool,

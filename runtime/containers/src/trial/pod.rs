@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bollard::errors::Error;
+use driver::backend::{Backend as _, Connection, Start};
+use driver::data::PodOptions;
 use driver::logs::LogStream;
 use driver::network::{Name, NamedPort, Names, Network};
 use driver::pod::{PodSpec, sample};
 use driver::spec::{Limits, Restart};
-use driver::{Driver as _, Event, Status, Stream};
+use driver::{Event, Status, Stream};
 use rear_proto::pod::{Container, File, Mount, Pod, Value, Volume, VolumeSource};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{mpsc, watch};
@@ -60,7 +62,8 @@ pub(super) async fn check(
     runtime: Option<&str>,
 ) -> Result<Report, Failed> {
     driver.engine.create_empty_image().await.map_err(refused)?;
-    driver.start_pod(spec(id, runtime)).await.map_err(|error| (TrialStep::Start, error.to_string()))?;
+    let start = Start::Pod { spec: spec(id, runtime), options: PodOptions::default() };
+    driver.start(start).await.map_err(|error| (TrialStep::Start, error.to_string()))?;
     let mut checking = std::pin::pin!(check_running(driver, id));
     let reason = loop {
         tokio::select! {
@@ -72,7 +75,8 @@ pub(super) async fn check(
     };
     // The reason is meant for customers, so it omits the details.
     let cause = driver.engine.last_failure().unwrap_or_else(|| reason.to_string());
-    let output = driver.logs(id, 0).await.lines.into_iter().filter(|line| line.stream == LogStream::Stderr);
+    let lines = driver.log(id).map(|log| log.read(0).lines).unwrap_or_default();
+    let output = lines.into_iter().filter(|line| line.stream == LogStream::Stderr);
     Err((TrialStep::Start, output.fold(cause, |text, line| format!("{text}; {}", line.text))))
 }
 
@@ -105,9 +109,11 @@ async fn check_running(driver: &Containers, id: &str) -> Result<Report, Failed> 
 }
 
 async fn read_report(driver: &Containers, id: &str) -> Option<Report> {
-    let mut lines = driver.follow(id)?;
+    let mut lines = driver.log(id)?.follow();
     loop {
-        if let Some(report) = driver.logs(id, 0).await.lines.iter().find_map(|it| serde_json::from_str(&it.text).ok()) {
+        if let Some(report) =
+            driver.log(id)?.read(0).lines.iter().find_map(|line| serde_json::from_str(&line.text).ok())
+        {
             return Some(report);
         }
         lines.changed().await.ok()?;
@@ -116,7 +122,7 @@ async fn read_report(driver: &Containers, id: &str) -> Option<Report> {
 
 async fn call(driver: &Containers, id: &str) -> io::Result<()> {
     let mut content = [0; GREETING.len()];
-    driver.connect(id, PORT).await.map_err(io::Error::other)?.read_exact(&mut content).await?;
+    driver.connect(id, PORT, Connection::Tcp).await.map_err(io::Error::other)?.read_exact(&mut content).await?;
     expect_greeting(&content)
 }
 

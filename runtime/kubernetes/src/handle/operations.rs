@@ -1,19 +1,19 @@
-//! The trait [`Driver`] for a cluster.
+//! The trait [`Backend`] for a cluster.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, PodOptions, VolumeAccess};
+use driver::backend::{Backend, Connection, Description, IsGone, Start};
+use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, VolumeAccess};
 use driver::lifecycle::{Backoff, Lifecycle, stop_all};
-use driver::logs::{LogChunk, Logs};
+use driver::logs::Logs;
 use driver::pod::PodSpec;
 use driver::pod_data::PodData;
-use driver::spec::Spec;
-use driver::{CallError, ConnectError, Driver, StartError, Status, Stream, Usage};
+use driver::{CallError, ConnectError, StartError, Status, Stream};
 use k8s_openapi::api::core::v1::{Pod, Secret};
-use rear_proto::pod::{Bundle, PodAnswer, PodCall, PodReport, Volume};
+use rear_proto::pod::{Bundle, PodAnswer, PodReport, PodRequest, Volume};
 use tokio::sync::watch;
 
 use super::Kubernetes;
@@ -70,20 +70,15 @@ impl Kubernetes {
 }
 
 #[async_trait]
-impl Driver for Kubernetes {
-    fn name(&self) -> &'static str {
-        "kubernetes"
+impl Backend for Kubernetes {
+    fn description(&self) -> Description {
+        Description { name: "kubernetes", runs_pods: true }
     }
 
-    async fn start(&self, _spec: Spec) -> Result<(), StartError> {
-        Err(StartError::Invalid("the Kubernetes runtime cannot run WebAssembly components".to_owned()))
-    }
-
-    async fn start_pod(&self, pod: PodSpec) -> Result<(), StartError> {
-        self.start_pod_with(pod, PodOptions::default()).await
-    }
-
-    async fn start_pod_with(&self, pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
+    async fn start(&self, start: Start) -> Result<(), StartError> {
+        let Start::Pod { spec: pod, options } = start else {
+            return Err(StartError::Invalid("the Kubernetes runtime cannot run WebAssembly components".to_owned()));
+        };
         if options.only_reconnects {
             return Err(StartError::Invalid(
                 "the Kubernetes runtime doesn't support reconnecting to a pod without also starting the pod".to_owned(),
@@ -162,7 +157,7 @@ impl Driver for Kubernetes {
         Some(report)
     }
 
-    async fn halt(&self, id: &str, grace: Duration, _files: ContainerFiles) -> Result<Halted, BackendError> {
+    async fn stop(&self, id: &str, grace: Duration, _files: ContainerFiles) -> Result<Halted, BackendError> {
         let workload = self.workloads.get(id);
         stop_all(workload.iter().cloned().collect(), |workload| &workload.lifecycle, grace).await;
         let ending = async {
@@ -197,42 +192,30 @@ impl Driver for Kubernetes {
         Ok(stream)
     }
 
-    async fn stop(&self, id: &str, grace: Duration) {
-        driver::stops::stop(self, id, grace).await;
+    async fn connect(&self, id: &str, port: u16, kind: Connection) -> Result<Box<dyn Stream>, ConnectError> {
+        match kind {
+            Connection::Tcp => self.dial::<tokio::net::TcpStream>(id, port).await,
+            Connection::Forwarded => self.dial::<proxying::Socket>(id, port).await,
+            Connection::Udp => {
+                let workload =
+                    self.serving(id, port, |spec| self.cluster.carries_udp() && spec.ports.contains(&port))?;
+                let refused = || ConnectError::NotServing(id.to_owned());
+                let address = self.cluster.pods.address(&workload.key).ok_or_else(refused)?;
+                self.cluster.send_to(address, port).await.map_err(|_| refused())
+            }
+        }
     }
 
-    async fn stop_and_keep(&self, id: &str, grace: Duration) -> Option<u64> {
-        driver::stops::stop_and_keep(self, id, grace).await
-    }
-
-    async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
-        self.dial::<tokio::net::TcpStream>(id, port).await
-    }
-
-    async fn forward(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
-        self.dial::<proxying::Socket>(id, port).await
-    }
-
-    async fn connect_udp(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
-        let workload = self.serving(id, port, |spec| self.cluster.carries_udp() && spec.ports.contains(&port))?;
-        let refused = || ConnectError::NotServing(id.to_owned());
-        let address = self.cluster.pods.address(&workload.key).ok_or_else(refused)?;
-        self.cluster.send_to(address, port).await.map_err(|_| refused())
-    }
-
-    async fn logs(&self, id: &str, from: u64) -> LogChunk {
-        self.workloads.get(id).map(|workload| workload.logs.read(from)).unwrap_or_default()
-    }
-
-    fn follow(&self, id: &str) -> Option<watch::Receiver<u64>> {
-        Some(self.workloads.get(id)?.logs.follow())
+    fn log(&self, id: &str) -> Option<Arc<Logs>> {
+        Some(Arc::clone(&self.workloads.get(id)?.logs))
     }
 
     fn containers(&self, id: &str) -> Option<watch::Receiver<PodReport>> {
         Some(self.workloads.get(id)?.report.subscribe())
     }
 
-    async fn call(&self, id: &str, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+    async fn call(&self, id: &str, request: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+        let PodRequest::Call(call) = request else { return Err(CallError::Unsupported) };
         let workload = self.workloads.get(id).ok_or(CallError::Unavailable)?;
         Box::pin(workload.call(call)).await
     }
@@ -260,7 +243,7 @@ impl Driver for Kubernetes {
         stop_all(swept, |workload| &workload.lifecycle, Duration::ZERO).await;
     }
 
-    async fn remove_leftovers(&self, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {
+    async fn remove_leftovers(&self, is_gone: &IsGone<'_>) {
         if let Err(error) = self.cluster.remove_old_helpers().await {
             tracing::warn!(
                 error = message(&error),
@@ -277,10 +260,6 @@ impl Driver for Kubernetes {
 
     fn running(&self) -> Vec<String> {
         self.workloads.running(|workload| &workload.lifecycle)
-    }
-
-    fn usage(&self, _id: &str) -> Option<Usage> {
-        None
     }
 
     /// Leaves the pods running: the node's next run continues them.
