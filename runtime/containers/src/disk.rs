@@ -6,7 +6,6 @@
 //! | `floor.rs` | the space that must stay free, and the stages of a shortage |
 //! | `accounts.rs` | decides which pod must stop |
 //! | `budgets.rs`, `charging.rs` | decides on a partner's storage limit across its contracts; applies that to a pod |
-//! | `overrun.rs` | how long a job's worker may be over its limit |
 //! | `meter.rs`, `stopped.rs` | measures a running pod; a stopped one |
 //! | `volume_use.rs` | the bytes in each volume |
 
@@ -16,7 +15,6 @@ mod charging;
 mod facts;
 mod floor;
 mod meter;
-mod overrun;
 mod stopped;
 mod volume_use;
 

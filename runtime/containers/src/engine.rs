@@ -1,7 +1,7 @@
 //! Calls to the container engine, Docker or Podman.
 #![allow(clippy::disallowed_types, reason = "the engine's client takes hash maps, and their order doesn't matter")]
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -19,10 +19,9 @@ use futures::StreamExt as _;
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::access_locks::AccessLocks;
-use super::cpu_changes::Changes;
 use super::disk::{Disk, EngineFacts};
 use super::errors::{NO_DEVICES, is_missing, message, unless_missing};
 use super::finding;
@@ -44,7 +43,7 @@ pub(super) struct Engine {
     pub(super) images: Images,
     pub(super) disk: Arc<Disk>,
     pub(super) locks: AccessLocks,
-    pub(super) bursts: Changes,
+    pub(super) bursts: CpuChanges,
     pub(super) owner: String,
     /// The folder with the folders of all pods.
     pub(super) folder: PathBuf,
@@ -99,7 +98,7 @@ impl Engine {
     fn with_client(docker: Docker, socket: Arc<OnceLock<PathBuf>>, owner: String, folder: &Path) -> Self {
         let disk = Arc::new(Disk::new(EngineFacts::default()));
         Self {
-            bursts: Changes::default(),
+            bursts: CpuChanges::default(),
             images: Images::open(docker.clone(), Arc::clone(&disk), folder),
             docker,
             disk,
@@ -359,4 +358,23 @@ pub(super) fn time(text: Option<&str>) -> Option<Timestamp> {
 /// Returns a label of a container.
 pub(super) fn label<'a>(container: &'a ContainerInspectResponse, name: &str) -> Option<&'a str> {
     container.config.as_ref()?.labels.as_ref()?.get(name).map(String::as_str)
+}
+
+/// The events that call for a new division of [spare CPU](super::bursting).
+#[derive(Default)]
+pub(super) struct CpuChanges {
+    /// The names of the containers that have started since the last division.
+    pub(super) started: Mutex<BTreeSet<String>>,
+    pub(super) any: Notify,
+}
+
+impl CpuChanges {
+    pub(super) fn note_start(&self, name: &str) {
+        self.started.lock().insert(name.to_owned());
+        self.note();
+    }
+
+    pub(super) fn note(&self) {
+        self.any.notify_one();
+    }
 }

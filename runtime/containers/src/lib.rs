@@ -23,7 +23,7 @@
 //! | `library_images.rs`, `copying.rs` | loads images from the libraries of customers; the progress of copies from there |
 //! | `settings.rs`, `volumes.rs`, `variables.rs` | the settings that isolate a container; its volumes and variables |
 //! | `processors.rs`, `throttling.rs` | its limit on processor time; lowers that after its start |
-//! | `bursting.rs`, `cpu_changes.rs` | divides spare CPU among containers without a limit; the events that repeat this |
+//! | `bursting.rs` | divides spare CPU among containers without a limit |
 //! | `priority.rs`, `weights.rs` | when a guest yields to other programs; the settings for that |
 //! | `outside_use.rs`, `totals.rs` | what other programs use; the counters of the whole machine |
 //! | `gpu_watch.rs`, `devices.rs` | the GPUs that the engine can give; those of each pod |
@@ -51,7 +51,6 @@ mod bursting;
 mod calls;
 mod cgroups;
 mod copying;
-mod cpu_changes;
 mod current;
 mod devices;
 mod digests;

@@ -3,7 +3,6 @@
 //! That isn't possible for an image that was loaded into the cluster's machines by hand, or if only they reach its registry.
 
 mod fetching;
-mod name;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,7 +1,5 @@
 //! The task of one workload: creates its pod, follows it, and replaces it if the cluster ends it.
 
-mod addresses;
-mod disk;
 mod follow;
 mod inspections;
 mod like_docker;
@@ -12,21 +10,25 @@ mod volumes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use driver::data::Lifetimes;
 use driver::library::{self, Library};
 use driver::lifecycle::{Backoff, Ended, Restarts, backing_off};
 use driver::network::Network;
+use driver::pod::LEAST_DISK;
 use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::{Pod, PodSpec, Secret};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Error, ResourceExt as _};
 use parking_lot::Mutex;
 
 use self::room::Search;
 use self::volumes::PodVolumes;
+use super::amount::quantity;
 use super::cluster::{Cluster, POD, contract_of};
 use super::errors::{code, message};
 use super::files;
@@ -46,6 +48,10 @@ use super::workload::Workload;
 pub(super) const LOST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause after a failed call.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// Longer than a program may remember an answer, so that one which reconnects has asked again.
+const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// The resource for the files that a pod writes outside its volumes.
+const DISK: &str = "ephemeral-storage";
 
 /// The task of one workload.
 pub(super) struct PodTask {
@@ -276,6 +282,53 @@ impl PodTask {
             // The quota still counts an ended pod for a moment, and a namespace may still be ending.
             403 => Ended::Failure(Reason::new(Cause::NotStarted, reason)),
             _ => Ended::Failure(Reason::new(Cause::NotStarted, "the provider's cluster does not respond as expected")),
+        }
+    }
+
+    /// Warns the customer if the pod may still be using the address of another pod that has been replaced. Runs for ever.
+    async fn watch_addresses(&self, neighbours: &Neighbours) {
+        let Workload { logs, address_warnings, .. } = &*self.workload;
+        let warning = |name: &String| {
+            format!(
+                "'{name}' has a new address: if a service that connects to it only resolves host names at startup, as \
+                 nginx does, run `tombolo restart` for the connecting service"
+            )
+        };
+        let mut earlier = Vec::new();
+        loop {
+            let outdated = neighbours.outdated().await;
+            let warnings: Vec<_> = outdated.iter().filter(|name| earlier.contains(*name)).map(warning).collect();
+            let known = std::mem::replace(&mut *address_warnings.lock(), warnings.clone());
+            warnings.iter().filter(|text| !known.contains(text)).for_each(|text| logs.note(text));
+            earlier = outdated;
+            tokio::time::sleep(ADDRESS_CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Reduces the share of a pod without a request to the storage that the other pods of its contract have left, and adds its
+    /// allowance. The scheduler only reserves the share.
+    fn limit_disk(&self, pod: &mut PodSpec) {
+        let Workload { spec, cluster, key, data, logs, noted_disk, .. } = &*self.workload;
+        let Some(amounts) = pod.containers.first_mut().and_then(|it| it.resources.as_mut()) else { return };
+        let Some(limit) = amounts.limits.as_mut().and_then(|limits| limits.get_mut(DISK)) else { return };
+        let mut share = spec.storage_share();
+        let program = quantity(limit).to_units().saturating_sub(share.max(LEAST_DISK));
+        if spec.limits.storage_bytes == 0 {
+            let others = cluster.pods.reserved_disk(&key.0).into_iter();
+            share = share.min(others.fold(spec.within.storage.to_units(), u64::saturating_sub));
+        }
+        let (reserved, most) =
+            (share.max(LEAST_DISK), share.saturating_add(cluster.allowances.of(key)).max(LEAST_DISK));
+        let with_program = |bytes: u64| Quantity(bytes.saturating_add(program).to_string());
+        *limit = with_program(most);
+        if most > reserved {
+            amounts.requests.get_or_insert_default().insert(DISK.to_owned(), with_program(reserved));
+        }
+        if data.options().lifetimes == Lifetimes::Docker && noted_disk.swap(most, Ordering::Relaxed) != most {
+            logs.note(&format!(
+                "in this Kubernetes cluster, files outside of volumes are limited to {} MiB, and are lost at each restart",
+                most >> 20
+            ));
         }
     }
 }

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use driver::clock::now;
 use driver::lifecycle::Ended;
+use driver::pod::LEAST_DISK;
 use driver::{Cause, Reason};
 use kernel::Quantity;
 
 use super::accounts::{Excess, NOTABLE};
 use super::floor::Level;
-use super::overrun::Overrun;
 use crate::volumes::PlannedVolume;
 use crate::workload::Workload;
 
@@ -22,6 +22,10 @@ const LEAST_PAUSE: Duration = Duration::from_secs(1);
 const REST: u32 = 4;
 /// The bytes of kept volumes that can't be measured: beyond every limit, but other writes must still raise the sum.
 const UNMEASURABLE: u64 = 1 << 62;
+/// The time in which the task of a worker that is over its limit must have stopped writing.
+const OVERRUN_STOPPING: Duration = Duration::from_secs(10);
+/// The time in which the worker must be within its limit again.
+const OVERRUN_HANDING_OVER: Duration = Duration::from_secs(600);
 
 impl Excess {
     /// Returns the reason for the pod's owner.
@@ -191,5 +195,44 @@ impl Workload {
     async fn end_task(&self) -> bool {
         let Some(worker) = self.spec.pod.all_containers().find(|container| container.worker) else { return false };
         self.engine.signal(&self.name_of(worker), "SIGXFSZ").await.is_ok()
+    }
+}
+
+/// The time since a job's worker was last within its limit. It may end its task and hand over the result, instead of being killed.
+#[derive(Debug, Clone, Copy)]
+struct Overrun {
+    since: Duration,
+    /// Its most bytes while the task was stopping.
+    peak: u64,
+    is_stopping: bool,
+}
+
+impl Overrun {
+    const fn new(since: Duration) -> Self {
+        Self { since, peak: 0, is_stopping: true }
+    }
+
+    /// Records a measurement, and returns whether the worker can keep running.
+    fn tolerates(&mut self, bytes: u64, now: Duration) -> bool {
+        let age = now.saturating_sub(self.since);
+        if std::mem::replace(&mut self.is_stopping, age < OVERRUN_STOPPING) {
+            self.peak = self.peak.max(bytes);
+        }
+        // The headers of the result's archive come on top.
+        age < OVERRUN_HANDING_OVER && bytes <= self.peak.saturating_add(LEAST_DISK)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn worker_may_neither_keep_growing_nor_stay_over_its_limit() {
+        let mut overrun = Overrun::new(Duration::ZERO);
+        assert!(overrun.tolerates(1 << 30, Duration::ZERO) && overrun.tolerates(2 << 30, OVERRUN_STOPPING));
+        assert!(overrun.tolerates(2 << 30, OVERRUN_STOPPING * 2));
+        assert!(!overrun.tolerates(3 << 30, OVERRUN_STOPPING * 2));
+        assert!(!overrun.tolerates(1 << 30, OVERRUN_HANDING_OVER));
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use driver::Stream;
-use driver::image::Login;
+use driver::image::{DEFAULT_REGISTRY, Login, registry_of};
 use driver::tls::TlsClient;
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::body::Bytes;
@@ -17,8 +17,6 @@ use hyper_util::rt::TokioIo;
 use serde::Deserialize;
 use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
-
-use super::name::ImageName;
 
 /// The media types of manifests and of their lists.
 const MANIFESTS: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
@@ -215,6 +213,31 @@ async fn connect(url: &Uri) -> std::io::Result<Box<dyn Stream>> {
     if is_plain { Ok(stream) } else { TLS.start(host, stream).await }
 }
 
+/// The place of an image in its registry.
+#[derive(Debug, PartialEq, Eq)]
+struct ImageName<'a> {
+    /// The host of the registry's API, with its port if it has one.
+    host: &'a str,
+    repository: String,
+    /// Its digest, or else its tag.
+    version: &'a str,
+}
+
+impl<'a> ImageName<'a> {
+    fn parse(reference: &'a str) -> Self {
+        let registry = registry_of(reference);
+        let rest = reference.strip_prefix(registry).and_then(|rest| rest.strip_prefix('/')).unwrap_or(reference);
+        let (name, digest) = rest.split_once('@').map_or((rest, None), |(name, digest)| (name, Some(digest)));
+        let (name, tag) = name.split_once(':').unwrap_or((name, "latest"));
+        let is_hub = matches!(registry, DEFAULT_REGISTRY | "index.docker.io");
+        Self {
+            host: if is_hub { "registry-1.docker.io" } else { registry },
+            repository: if is_hub && !name.contains('/') { format!("library/{name}") } else { name.to_owned() },
+            version: digest.unwrap_or(tag),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
@@ -277,5 +300,16 @@ mod tests {
     fn only_registries_without_a_public_name_may_lack_tls() {
         let hosts = ["10.0.0.5:5000", "localhost", "registry.tools.svc", "ghcr.io", "registry.example.org:5000"];
         assert_eq!(hosts.map(is_local), [true, true, true, false, false]);
+    }
+
+    #[test]
+    fn references_have_the_defaults_of_docker() {
+        for (reference, host, repository, version) in [
+            ("nginx", "registry-1.docker.io", "library/nginx", "latest"),
+            ("docker.io/grafana/loki:3", "registry-1.docker.io", "grafana/loki", "3"),
+            ("lan:5000/web:1@sha256:00", "lan:5000", "web", "sha256:00"),
+        ] {
+            assert_eq!(ImageName::parse(reference), ImageName { host, repository: repository.to_owned(), version });
+        }
     }
 }
