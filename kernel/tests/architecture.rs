@@ -325,7 +325,7 @@ const ALLOWED_IN: &[(&str, &[&str])] = &[
     ("sled", &["storage/ledger/src/store.rs", "storage/ledger/src/store/"]),
     ("bincode", &["rear-proto/src/wire/codec.rs"]),
     ("libp2p", &["transport/"]),
-    ("target_os", &["system/", "runtime/containers/src/rules.rs"]),
+    ("target_os", &["system/", "runtime/containers/src/namespace/rules.rs"]),
     ("os::linux", &["system/"]),
     // The others measure how long guests, simulations and benchmarks run; no decision depends on it.
     (

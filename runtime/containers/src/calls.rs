@@ -1,4 +1,13 @@
 //! Calls of the pod's owner to its containers: commands, connections to ports, and logs.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `commands.rs`, `one_off.rs` | commands with options, and restarts; one-off containers |
+//! | `files.rs` | copies files from and into containers |
+
+pub(crate) mod commands;
+mod files;
+mod one_off;
 
 use std::io;
 use std::path::Path;
@@ -24,10 +33,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::net::UnixStream;
 use tokio_util::io::{ReaderStream, StreamReader};
 
-use super::engine::Engine;
-use super::errors::{message, public_message};
-use super::sockets;
-use super::workload::Workload;
+use crate::engine::Engine;
+use crate::engine::errors::{message, public_message};
+use crate::namespace::sockets;
+use crate::pod::Workload;
 
 /// Buffer between a client and the engine.
 const BUFFER: usize = 64 << 10;

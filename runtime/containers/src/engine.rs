@@ -1,5 +1,25 @@
 //! Calls to the container engine, Docker or Podman.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `finding.rs`, `profile.rs` | finds the engine of this machine; the facts that it reports |
+//! | `errors.rs`, `responses.rs` | its errors; its responses with unknown values |
+//! | `podman.rs` | the calls that only Podman has |
+//! | `parts.rs`, `labels.rs`, `removal.rs` | the containers and volumes of pods in the engine; their labels; their removal |
+//! | `leftovers.rs` | removes those of earlier runs, or of deleted nodes |
+//! | `footprint.rs` | lists and removes everything that a node has created |
 #![allow(clippy::disallowed_types, reason = "the engine's client takes hash maps, and their order doesn't matter")]
+
+pub(crate) mod errors;
+pub(crate) mod finding;
+pub(crate) mod footprint;
+pub(crate) mod labels;
+pub(crate) mod leftovers;
+pub(crate) mod parts;
+mod podman;
+mod profile;
+mod removal;
+pub(crate) mod responses;
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
@@ -21,14 +41,13 @@ use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{Notify, watch};
 
-use super::access_locks::AccessLocks;
-use super::disk::{Disk, EngineFacts};
-use super::errors::{NO_DEVICES, is_missing, message, unless_missing};
-use super::finding;
-use super::images::Images;
-use super::labels::{GPUS, OWNER, SPEC, WORKLOAD};
-use super::profile::Profile;
-use super::responses::read;
+use self::errors::{NO_DEVICES, is_missing, message, unless_missing};
+use self::labels::{GPUS, OWNER, SPEC, WORKLOAD};
+use self::profile::Profile;
+use self::responses::read;
+use crate::disk::{Disk, EngineFacts};
+use crate::images::Images;
+use crate::volumes::access_locks::AccessLocks;
 
 /// The start of the names of all containers, volumes and folders of pods.
 pub(super) const NAME_PREFIX: &str = "tombolo-";
@@ -178,7 +197,7 @@ impl Engine {
         format!("{NAME_PREFIX}{}", &digest[..24])
     }
 
-    /// Returns the name of a pod's container by its [number](super::numbering).
+    /// Returns the name of a pod's container by its [number](crate::pod::numbering).
     pub(super) fn container(&self, id: &str, number: usize) -> String {
         format!("{}-{number}", self.name(id))
     }
@@ -360,7 +379,7 @@ pub(super) fn label<'a>(container: &'a ContainerInspectResponse, name: &str) -> 
     container.config.as_ref()?.labels.as_ref()?.get(name).map(String::as_str)
 }
 
-/// The events that call for a new division of [spare CPU](super::bursting).
+/// The events that call for a new division of [spare CPU](crate::cpu::bursting).
 #[derive(Default)]
 pub(super) struct CpuChanges {
     /// The names of the containers that have started since the last division.

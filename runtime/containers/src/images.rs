@@ -1,7 +1,22 @@
 //! Images: gets them from registries, and removes those that this node has pulled a while after their last use.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `from_library.rs`, `copy_progress.rs` | loads images from the libraries of customers; the progress of copies from there |
+//! | `recent_pulls.rs` | lets replicas share one pull |
+//! | `platforms.rs` | whether this machine can run an image's architecture |
+//! | `reservations.rs`, `charges.rs` | disk space for images that are arriving; the storage budgets for which they count |
+//! | `retention.rs` | how long images stay after their last workload |
+//! | `own_image.rs` | images that consist of this program |
 
 mod charges;
-mod claims;
+pub(crate) mod copy_progress;
+mod from_library;
+pub(crate) mod own_image;
+pub(crate) mod platforms;
+mod recent_pulls;
+mod reservations;
+mod retention;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -25,14 +40,14 @@ use rear_proto::pod::Probe;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio_util::task::TaskTracker;
 
-use self::claims::Claims;
-use super::copying::without_digest;
-use super::disk::{Disk, LOOK_INTERVAL};
-use super::errors::{NO_ROOM, OVER_BUDGET, PullFailure, TOO_LARGE, is_missing};
-use super::finding::{client, find_engine};
-use super::library_images::{self, name_in_engine};
-use super::pulled::{self, List, Pulled};
-use super::recent_pulls::RecentPulls;
+use self::copy_progress::without_digest;
+use self::from_library::name_in_engine;
+use self::recent_pulls::RecentPulls;
+use self::reservations::Claims;
+use self::retention::{List, Pulled};
+use crate::disk::{Disk, LOOK_INTERVAL};
+use crate::engine::errors::{NO_ROOM, OVER_BUDGET, PullFailure, TOO_LARGE, is_missing};
+use crate::engine::finding::{client, find_engine};
 
 /// Three times the largest usual images, those for CUDA and servers of models.
 const DEFAULT_LIMIT: u64 = 64 << 30;
@@ -96,8 +111,8 @@ impl Images {
     /// Reads the images that earlier runs have pulled.
     pub(super) fn open(docker: Docker, disk: Arc<Disk>, folder: &Path) -> Self {
         let file = SmallFile::new(folder.join(FILE));
-        let stored = file.read(pulled::parse).ok().flatten().unwrap_or_default();
-        disk.budgets().charges = pulled::charges(&stored);
+        let stored = file.read(retention::parse).ok().flatten().unwrap_or_default();
+        disk.budgets().charges = retention::charges(&stored);
         let pulled = Mutex::new(stored.into_iter().map(|(image, known)| (listed_name(&image), known)).collect());
         let (limit, is_unsaved) = (AtomicU64::new(DEFAULT_LIMIT), AtomicBool::new(false));
         let (turns, recent, claims, work) = Default::default();
@@ -148,10 +163,10 @@ impl Images {
     /// Removes the images that no workload has used for a while, also those of earlier runs. `now` is in milliseconds.
     pub(super) async fn remove_unused(&self, now: u64) {
         let mut pulled = self.pulled.lock().await;
-        if pulled::mark_unused(&mut pulled, now) || self.is_unsaved.load(Ordering::Relaxed) {
+        if retention::mark_unused(&mut pulled, now) || self.is_unsaved.load(Ordering::Relaxed) {
             self.save(&pulled);
         }
-        let expired = pulled::expired(&pulled, now);
+        let expired = retention::expired(&pulled, now);
         drop(pulled);
         for image in expired {
             self.remove(&image).await;
@@ -167,7 +182,7 @@ impl Images {
         if has_room() {
             return Ok(());
         }
-        let unused = pulled::unused(&*self.pulled.lock().await);
+        let unused = retention::unused(&*self.pulled.lock().await);
         for image in unused {
             self.remove(&image).await;
             if has_room() {
@@ -276,8 +291,8 @@ impl Images {
     }
 
     fn save(&self, pulled: &List) {
-        self.disk.budgets().charges = pulled::charges(pulled);
-        let saved = self.file.update(pulled::write(pulled).as_bytes());
+        self.disk.budgets().charges = retention::charges(pulled);
+        let saved = self.file.update(retention::write(pulled).as_bytes());
         let has_warned = self.is_unsaved.swap(saved.is_err(), Ordering::Relaxed);
         if let (Err(error), false) = (saved, has_warned) {
             tracing::warn!(
@@ -324,7 +339,7 @@ impl Images {
             self.make_room(bytes).await
         };
         tokio::select! {
-            loaded = library_images::load(&self.docker, &name, image, approval) => loaded?,
+            loaded = from_library::load(&self.docker, &name, image, approval) => loaded?,
             refusal = self.shortage() => return Err(refusal),
         }
         let image = self.accept(&name, true, None).await?;
@@ -341,7 +356,7 @@ impl Images {
         let is_arriving = customer.is_none() && self.turn_of(image).await.try_lock().is_err();
         let pulled = self.pulled.lock().await;
         let is_stale = pulled.get(&listed_name(image)).is_some_and(|it| it.is_stale && it.ids.contains(&found.id));
-        Ok((!is_arriving && !is_stale && pulled::permits(&pulled, &found.id, customer)).then_some(found))
+        Ok((!is_arriving && !is_stale && retention::permits(&pulled, &found.id, customer)).then_some(found))
     }
 
     /// Makes sure that an image is there, and that the customer may use it. It downloads no more than `budget` bytes.

@@ -3,121 +3,39 @@
 //! A pod reaches nothing but itself and the names that it is given: its network namespace has only loopback, so neither
 //! the provider's network nor other workloads are there. The driver passes connections into and out of the namespace.
 //!
-//! | file | contents |
+//! Each module with a folder lists its files.
+//!
+//! | module | contents |
 //! |---|---|
-//! | `operations.rs`, `workload.rs` | the implementation of `Backend`; the state of a pod |
-//! | `task.rs`, `supervisor.rs`, `stopping.rs` | the task of one pod, and of one of its containers; their shutdown |
-//! | `planning.rs`, `digests.rs`, `reuse.rs` | the containers that a pod needs; those of its last run that can start again |
-//! | `saved_files.rs`, `numbering.rs` | keeps the files of a container that is replaced or absent; the numbers of containers |
-//! | `seeds.rs` | the submitted files of writable volumes |
-//! | `single_files.rs` | notices when a single mounted file becomes data |
-//! | `interruptions.rs`, `output.rs`, `log_position.rs` | stops by somebody else; the output of a container; how far it has been read |
-//! | `parts.rs`, `labels.rs`, `removal.rs` | the containers and volumes of pods in the engine; their labels; their removal |
-//! | `setup.rs`, `member.rs` | the start of a pod's namespace, and of one of its containers |
-//! | `board.rs`, `probes.rs` | the states of containers; their probes |
-//! | `finding.rs`, `engine.rs` | the engine of this machine; calls to it |
-//! | `profile.rs`, `responses.rs` | the facts that it reports; its responses with unknown values |
-//! | `trial.rs`, `engine_watch.rs`, `admission.rs` | tests it with a pod; repeats that after changes; holds pods back meanwhile |
-//! | `images.rs` | images |
-//! | `pulled.rs` | how long images stay after their last workload |
-//! | `library_images.rs`, `copying.rs` | loads images from the libraries of customers; the progress of copies from there |
-//! | `settings.rs`, `volumes.rs`, `variables.rs` | the settings that isolate a container; its volumes and variables |
-//! | `processors.rs`, `throttling.rs` | its limit on processor time; lowers that after its start |
-//! | `bursting.rs` | divides spare CPU among containers without a limit |
-//! | `priority.rs`, `weights.rs` | when a guest yields to other programs; the settings for that |
-//! | `outside_use.rs`, `totals.rs` | what other programs use; the counters of the whole machine |
-//! | `gpu_watch.rs`, `devices.rs` | the GPUs that the engine can give; those of each pod |
-//! | `names.rs` | the names in a pod's namespace, and the connections to them |
-//! | `handshakes.rs`, `packet_queue.rs` | lets such a connection succeed only if its target accepts it |
-//! | `neighbours.rs`, `namespace/routes.rs` | direct routes to the pods of the same intent; their ends in a namespace |
-//! | `more_ports.rs` | UDP to these names, and connections to any of their ports |
-//! | `namespace.rs`, `rules.rs` | the program in the namespace, with its packet rules |
-//! | `sockets.rs`, `program.rs` | requests to that program; the files that it needs |
-//! | `pod_folder.rs` | the folder that the node shares with that program |
-//! | `calls.rs` | commands, connections and logs for the pod's owner |
-//! | `requests.rs`, `one_off.rs`, `current.rs` | commands with options, and restarts; one-off containers; the runs that these use |
-//! | `files.rs` | copies files from and into containers |
-//! | `access.rs`, `access_locks.rs`, `volume_notes.rs` | streams to whole volumes; their locks; what is stored about volumes |
-//! | `disk.rs`, `disk/` | the engine's disk, and the limits of pods on it |
-//! | `usage.rs`, `cgroups.rs`, `memory_kills.rs` | the processor time and memory that a pod uses; kills for lack of memory |
-//! | `own_image.rs` | images that consist of this program |
-//! | `leftovers.rs` | removes the containers and volumes of earlier runs, or of deleted nodes |
+//! | `backend` | the implementation of `Backend`: start here |
+//! | `pod` | the state of one pod, and the task that runs it |
+//! | `container` | one container of a pod: its settings, start, probes and output |
+//! | `engine` | finds Docker or Podman, calls it, and lists and removes what pods have there |
+//! | `trial` | tests the engine with a pod |
+//! | `images` | gets images, and removes unused ones |
+//! | `volumes` | the volumes of a pod, and their owner's access to them |
+//! | `disk` | the engine's disk, and the limits of pods on it |
+//! | `cpu` | limits, spare CPU, and the low priority of guests |
+//! | `gpu` | the GPUs that the engine can give, and those of each pod |
+//! | `usage` | measures the processor time and memory of pods and of other programs |
+//! | `network` | the daemon's side of a pod's connections to names |
+//! | `namespace` | the helper program in a pod's network namespace, and requests to it |
+//! | `calls` | what the owner does with a running pod: commands, copies of files, logs |
 
-mod access;
-mod access_locks;
-mod admission;
-mod board;
-mod bursting;
+mod backend;
 mod calls;
-mod cgroups;
-mod copying;
-mod current;
-mod devices;
-mod digests;
+mod container;
+mod cpu;
 mod disk;
 mod engine;
-mod engine_watch;
-mod errors;
-mod files;
-mod finding;
-mod footprint;
-mod gpu_watch;
-mod handshakes;
+mod gpu;
 mod images;
-mod interruptions;
-mod labels;
-mod leftovers;
-mod library_images;
-mod log_position;
-mod member;
-mod memory_kills;
-mod more_ports;
-mod names;
 mod namespace;
-mod neighbours;
-mod numbering;
-mod one_off;
-mod operations;
-mod output;
-mod outside_use;
-mod own_image;
-mod packet_queue;
-mod parts;
-mod planning;
-mod platforms;
-mod pod_folder;
-mod podman;
-mod pressure;
-mod priority;
-mod probes;
-mod processors;
-mod profile;
-mod program;
-mod pulled;
-mod recent_pulls;
-mod removal;
-mod requests;
-mod responses;
-mod reuse;
-mod rules;
-mod saved_files;
-mod seeds;
-mod settings;
-mod setup;
-mod single_files;
-mod sockets;
-mod stopping;
-mod supervisor;
-mod task;
-mod throttling;
-mod totals;
+mod network;
+mod pod;
 mod trial;
 mod usage;
-mod variables;
-mod volume_notes;
 mod volumes;
-mod weights;
-mod workload;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -137,26 +55,26 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
-use self::current::CurrentRuns;
-use self::devices::Claims;
 use self::engine::{Admission, Engine};
-use self::gpu_watch::GpuWatch;
-use self::program::Program;
-use self::workload::Workload;
+use self::gpu::assignment::Claims;
+use self::gpu::checks::GpuWatch;
+use self::namespace::program::Program;
+use self::pod::Workload;
+use self::pod::current_runs::CurrentRuns;
 
 pub use pod_streams::client as command_client;
 
 pub use self::disk::{DiskFloor, DiskSpace, EngineFacts, describe_engine};
-pub use self::engine_watch::Verdict;
-pub use self::finding::{EngineProblem, check_engine, find_engine, judge_engine, open_engine, start_remedy};
-pub use self::footprint::Footprint;
-pub use self::gpu_watch::find_gpus;
+pub use self::engine::finding::{EngineProblem, check_engine, find_engine, judge_engine, open_engine, start_remedy};
+pub use self::engine::footprint::Footprint;
+pub use self::engine::leftovers::remove_containers;
+pub use self::gpu::checks::find_gpus;
 pub use self::images::image_ids;
-pub use self::leftovers::remove_containers;
-pub use self::outside_use::{OutsideMeter, OutsideReading};
-pub use self::own_image::{create_image, remove_image};
-pub use self::platforms::native_hosts;
+pub use self::images::own_image::{create_image, remove_image};
+pub use self::images::platforms::native_hosts;
+pub use self::trial::engine_watch::Verdict;
 pub use self::trial::{Isolation, TRIAL_ARGS, TrialFailure, TrialStep, serve_trial, try_engine};
+pub use self::usage::outside_use::{OutsideMeter, OutsideReading};
 
 /// Settings of the driver.
 #[derive(Clone)]
@@ -237,8 +155,8 @@ impl Containers {
             let unusable = |reason| EngineError::Unusable { path: path.clone(), reason };
             open_engine(&path).map_err(|problem| unusable(problem.to_string()))?;
             let driver = Self::disconnected(config, events).await?;
-            driver.engine.connect(&path).await.map_err(|error| unusable(errors::message(&error)))?;
-            if let Some(problem) = finding::judge(&driver.engine.profile().info) {
+            driver.engine.connect(&path).await.map_err(|error| unusable(engine::errors::message(&error)))?;
+            if let Some(problem) = engine::finding::judge(&driver.engine.profile().info) {
                 return Err(unusable(problem.to_string()));
             }
             driver.engine.prepare().await;
@@ -261,9 +179,9 @@ impl Containers {
 
     fn assemble(config: ContainersConfig, engine: Engine, program: Arc<Program>, events: mpsc::Sender<Event>) -> Self {
         let engine = Arc::new(engine);
-        driver::tasks::spawn(engine_watch::watch_disk(Arc::downgrade(&engine)));
+        driver::tasks::spawn(trial::engine_watch::watch_disk(Arc::downgrade(&engine)));
         let current = Arc::default();
-        let bursting = driver::tasks::spawn(bursting::run(Arc::clone(&engine), Arc::clone(&current)));
+        let bursting = driver::tasks::spawn(cpu::bursting::run(Arc::clone(&engine), Arc::clone(&current)));
         Self {
             config,
             engine,
@@ -353,8 +271,8 @@ impl Containers {
 /// # Errors
 /// If the Unix socket can't be created in `folder`.
 pub fn serve_sockets(folder: &Path) -> io::Result<()> {
-    match std::env::var(access::guard::VARIABLE) {
-        Ok(pod) => access::guard::run(folder, &pod),
+    match std::env::var(volumes::access::guard::VARIABLE) {
+        Ok(pod) => volumes::access::guard::run(folder, &pod),
         Err(_) => namespace::serve(folder),
     }
 }

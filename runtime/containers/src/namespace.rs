@@ -1,13 +1,26 @@
 //! The program in a pod's network namespace.
 //!
 //! The namespace has no link to the machine, and the daemon can't enter it. So this program runs there, in a container of
-//! its own, and serves the daemon's requests ([`sockets`](super::sockets)). Names of other workloads have addresses of
+//! its own, and serves the daemon's requests ([`sockets`]). Names of other workloads have addresses of
 //! their own; packet rules lead connections to them to sockets that the daemon holds. The program also fills and measures
 //! the pod's volumes, whose files may belong to any user.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `sockets.rs` | the daemon's requests to this program |
+//! | `program.rs`, `pod_folder.rs` | mounts this program in containers; the folder that the daemon shares with it |
+//! | `rules.rs`, `packet_queue.rs` | the packet rules; holds back the first packet of each connection |
+//! | `routes.rs`, `idle.rs`, `tcp_table.rs` | the ends of direct routes; keeps idle connections working; the kernel's list of sockets |
+//! | `disk_use.rs` | measures folders |
 
 mod disk_use;
 mod idle;
+pub(crate) mod packet_queue;
+pub(crate) mod pod_folder;
+pub(crate) mod program;
 mod routes;
+pub(crate) mod rules;
+pub(crate) mod sockets;
 mod tcp_table;
 
 use std::collections::btree_map::{BTreeMap, Entry};
@@ -30,11 +43,8 @@ use rustix::process::{Resource, Rlimit, WaitOptions, setrlimit};
 
 pub(super) use self::disk_use::measure;
 use self::routes::Routes;
-use super::packet_queue;
-use super::rules::{self, Protocol, REFUSED_MARK, Redirect};
-use super::sockets::{
-    self, ALL_PORTS, Command, Listed, MISSED_NAMES, MorePublished, Preparation, Published, Reply, SOCKET,
-};
+use self::rules::{Protocol, REFUSED_MARK, Redirect};
+use self::sockets::{ALL_PORTS, Command, Listed, MISSED_NAMES, MorePublished, Preparation, Published, Reply, SOCKET};
 
 /// The address of the name server.
 pub(super) const NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);

@@ -9,7 +9,9 @@
 //! | `inside.rs` | the program in the pod |
 //! | `verdict.rs` | the results, with their remedies |
 //! | `workspace.rs` | the folder of a trial, which shows whether the trial is still running |
+//! | `engine_watch.rs` | repeats the trial when the engine appears or changes |
 
+pub(crate) mod engine_watch;
 mod inside;
 mod pod;
 mod verdict;
@@ -31,11 +33,11 @@ use tokio_util::sync::CancellationToken;
 pub use self::inside::{TRIAL_ARGS, serve_trial};
 pub use self::verdict::{Isolation, TrialFailure, TrialStep};
 use self::workspace::Workspace;
+use crate::engine::errors::message;
+use crate::engine::finding::{client, find_engine, is_podman, open_engine};
 use crate::engine::{Admission, Engine};
-use crate::errors::message;
-use crate::finding::{client, find_engine, is_podman, open_engine};
-use crate::program::Program;
-use crate::task::CLOSING_TIMEOUT;
+use crate::namespace::program::Program;
+use crate::pod::task::CLOSING_TIMEOUT;
 use crate::{Containers, ContainersConfig};
 
 /// Time between two checks that the engine responds, which cost it almost nothing.

@@ -1,4 +1,16 @@
 //! The usage of a pod's containers, from the counters of the engine, or else of the kernel.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `cgroups.rs` | reads the control groups of containers |
+//! | `memory_kills.rs`, `memory_pressure.rs` | reports kills for lack of memory; whether the machine has run out of it |
+//! | `outside_use.rs`, `totals.rs` | what other programs use; the counters of the whole machine |
+
+pub(crate) mod cgroups;
+pub(crate) mod memory_kills;
+mod memory_pressure;
+pub(crate) mod outside_use;
+mod totals;
 
 use bollard::models::ContainerStatsResponse;
 use bollard::query_parameters::StatsOptionsBuilder;
@@ -7,9 +19,9 @@ use futures::TryStreamExt as _;
 use futures::future::join_all;
 use rear_proto::pod::{ContainerUsage, PodAnswer, PodUsage, UsedGpu};
 
-use super::engine::Engine;
-use super::workload::Workload;
-use super::{cgroups, devices};
+use crate::engine::Engine;
+use crate::gpu::assignment;
+use crate::pod::Workload;
 
 impl Engine {
     /// Returns the usage of a container; `None` if it doesn't run.
@@ -45,7 +57,7 @@ impl Workload {
         // Older engines take a second for each answer.
         let found = join_all(names.iter().map(|name| self.engine.usage(name))).await;
         for (number, (container, found)) in self.spec.pod.all_containers().zip(found).enumerate() {
-            let own = devices::of_container(&self.spec, &of_pod, number);
+            let own = assignment::of_container(&self.spec, &of_pod, number);
             let gpus = self.gpus.borrow().iter().filter(|gpu| gpu.is_among(&own)).map(UsedGpu::from).collect();
             usage.containers.extend(found.map(|found| ContainerUsage { name: container.name.clone(), gpus, ..found }));
         }

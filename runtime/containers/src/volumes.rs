@@ -1,6 +1,19 @@
 //! The volumes of a pod, as volumes of the engine.
 //!
 //! The container that holds the pod's namespace mounts all of them, so that its program can fill and measure them.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `seeds.rs` | the submitted files of writable volumes |
+//! | `single_files.rs` | notices when a single mounted file becomes data |
+//! | `notes.rs` | what the node stores about persistent volumes |
+//! | `access.rs`, `access_locks.rs` | the owner's streams to whole volumes; their locks |
+
+pub(crate) mod access;
+pub(crate) mod access_locks;
+pub(crate) mod notes;
+mod seeds;
+pub(crate) mod single_files;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -17,11 +30,11 @@ use rear_proto::pod::{Container, File, Pod, SeedSource, Volume, VolumeSource};
 use rustix::param::page_size;
 use volume_sync::VolumeId;
 
-use super::engine::Engine;
-use super::images::Image;
-use super::labels::KEPT;
-use super::parts::Parts;
-use super::sockets::Preparation;
+use crate::engine::Engine;
+use crate::engine::labels::KEPT;
+use crate::engine::parts::Parts;
+use crate::images::Image;
+use crate::namespace::sockets::Preparation;
 
 /// Size limit of the memory for all files of ConfigMaps and Secrets.
 const FILES_BYTES: u64 = 16 << 20;

@@ -7,7 +7,7 @@ use kernel::Quantity;
 
 use super::budgets::{Inputs, Overuse};
 use crate::namespace::measure;
-use crate::workload::Workload;
+use crate::pod::Workload;
 
 /// What a pod already has on this machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bollard::models::SystemInfo;
 use futures::future::BoxFuture;
 
-use crate::cgroups;
-use crate::finding::{find_engine, info, is_docker};
+use crate::engine::finding::{find_engine, info, is_docker};
+use crate::usage::cgroups;
 
 /// The folder with the layers of a Docker that stores images in containerd, which its description doesn't name.
 const CONTAINERD: &str = "/var/lib/containerd";

@@ -12,8 +12,8 @@ use kernel::Quantity;
 
 use super::accounts::{Excess, NOTABLE};
 use super::floor::Level;
+use crate::pod::Workload;
 use crate::volumes::PlannedVolume;
-use crate::workload::Workload;
 
 /// Longest and shortest time between two measurements.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(10);

@@ -5,11 +5,12 @@ use std::io;
 
 use bollard::models::ContainerCreateBody;
 
+use crate::container::settings;
 use crate::engine::Engine;
-use crate::program::Program;
-use crate::sockets::{self, Command};
-use crate::volume_notes::Note;
-use crate::{pod_folder, settings};
+use crate::namespace::pod_folder;
+use crate::namespace::program::Program;
+use crate::namespace::sockets::{self, Command};
+use crate::volumes::notes::Note;
 
 impl Engine {
     /// Returns the bytes that containers have written outside of volumes.

@@ -2,8 +2,8 @@
 
 use std::io;
 
-use crate::sockets::{self, Command};
-use crate::workload::Workload;
+use crate::namespace::sockets::{self, Command};
+use crate::pod::Workload;
 
 impl Workload {
     /// Measures the mounted volumes with these numbers, and returns their sum.

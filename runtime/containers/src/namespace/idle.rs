@@ -6,8 +6,8 @@
 use std::time::Duration;
 use std::{io, thread};
 
+use super::rules::{self, tracking};
 use super::tcp_table::TcpTable;
-use crate::rules::{self, tracking};
 
 /// The pause between renewals with long timeouts.
 const LONG_PAUSE: Duration = Duration::from_hours(1);
@@ -42,7 +42,7 @@ mod tests {
     use system::sockets::original_destination;
 
     use super::*;
-    use crate::rules::{Protocol, Redirect, links};
+    use crate::namespace::rules::{Protocol, Redirect, links};
 
     /// Returns whether the test has its own network namespace. If not, this runs it again in one.
     fn is_isolated() -> bool {

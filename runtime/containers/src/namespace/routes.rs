@@ -1,13 +1,13 @@
-//! The ends of the [direct routes](crate::neighbours) in one namespace.
+//! The ends of the [direct routes](crate::network::neighbours) in one namespace.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 
+use super::rules::{self, links};
+use super::sockets::DirectRoute;
 use super::tcp_table::TcpTable;
-use crate::rules::{self, links};
-use crate::sockets::DirectRoute;
 
 /// The most routes from and to one pod. The rules for all of them must fit into one message to the kernel.
 const MAX_ROUTES: usize = 512;

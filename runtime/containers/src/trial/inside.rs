@@ -9,7 +9,7 @@ use std::time::Duration;
 use driver::program::WORKER_ARGS;
 use serde::{Deserialize, Serialize};
 
-use crate::cgroups::{self, AppliedLimits};
+use crate::usage::cgroups::{self, AppliedLimits};
 
 /// The arguments for which this program must call [`serve_trial`].
 pub const TRIAL_ARGS: [&str; 3] = [WORKER_ARGS[0], WORKER_ARGS[1], COMMAND];

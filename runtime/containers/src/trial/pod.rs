@@ -19,9 +19,10 @@ use tokio::sync::{mpsc, watch};
 
 use super::inside::{COMMAND, GREETING, MOUNTED_FILE, NEIGHBOUR, PORT, Report, WRITTEN_BYTES, expect_greeting};
 use super::verdict::TrialStep;
-use crate::errors::message;
-use crate::settings::EMPTY_IMAGE;
-use crate::{Containers, cgroups};
+use crate::Containers;
+use crate::container::settings::EMPTY_IMAGE;
+use crate::engine::errors::message;
+use crate::usage::cgroups;
 
 /// Less than any machine has, but enough for a quick start, even in a sandbox.
 const LIMITS: Limits = Limits { memory_bytes: 192 << 20, cpu_millis: 900, storage_bytes: 0, wall: None };

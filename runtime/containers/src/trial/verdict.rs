@@ -6,9 +6,10 @@ use std::path::Path;
 use bollard::models::SystemInfo;
 
 use super::inside::{Report, kernel};
+use crate::EngineError;
 use crate::disk::EngineFacts;
-use crate::finding::{self, EngineProblem, limits_remedy, start_remedy};
-use crate::{EngineError, cgroups};
+use crate::engine::finding::{self, EngineProblem, limits_remedy, start_remedy};
+use crate::usage::cgroups;
 
 const READ_LOG: &str = "read the engine's log (`journalctl -u docker`, or `journalctl --user -u podman`)";
 const GVISOR_ARGS: &str = r#"gVisor needs version 20240729 or later, with "runtimeArgs": ["--network=host", "--overlay2=none", "--file-access=shared"] in the engine's daemon.json"#;

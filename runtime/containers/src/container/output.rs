@@ -1,0 +1,139 @@
+//! Copies the output of one run of a container to the log of its pod.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bollard::container::LogOutput;
+use bollard::query_parameters::LogsOptionsBuilder;
+use driver::logs::{Lines, LogStream};
+use futures::{FutureExt as _, Stream, StreamExt as _, future};
+use rear_proto::workload::LogLine;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::log_position::{LogPosition, Reading};
+use crate::pod::Workload;
+
+/// How long the output of an ended container may still arrive.
+const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(5);
+/// Pause before the output is read again from an engine that has closed the stream.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// How much of a container's log to request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    Stored,
+    StoredAndFuture,
+}
+
+impl Workload {
+    /// Returns the start of a container's lines in the log. Only the services of a compose file resume.
+    pub(crate) fn log_prefix(&self, container: &str) -> String {
+        let is_shared = self.data.options().resumes && self.spec.pod.all_containers().count() > 1;
+        if is_shared { format!("{container}{}", LogLine::SERVICE_SEPARATOR) } else { String::new() }
+    }
+
+    /// Returns the position after everything that a container has written so far.
+    pub(crate) async fn end_of_output(&self, name: &str) -> LogPosition {
+        let mut end = LogPosition::default();
+        copy_new(self.read_log(name, Extent::Stored), &mut end, |_, _, _| {}).await;
+        end
+    }
+
+    /// Copies the output of a container, from a position until the container has `ended`.
+    pub(crate) async fn copy_output(&self, name: &str, prefix: &str, from: LogPosition, ended: &CancellationToken) {
+        let lines = |stream| Lines::with_prefix(Arc::clone(&self.logs), stream, prefix);
+        let (mut stdout, mut stderr) = (lines(LogStream::Stdout), lines(LogStream::Stderr));
+        let write = |stream, text: &[u8], position| {
+            if stream == LogStream::Stderr { &mut stderr } else { &mut stdout }.write(text);
+            self.log_positions.lock().insert(name.to_owned(), position);
+        };
+        follow(|extent| self.read_log(name, extent), from, ended, write).await;
+        self.log_positions.lock().remove(name);
+    }
+
+    /// Always starts at the beginning of the engine's log, which is short. Its filter by time would lose lines if the clock was set back.
+    fn read_log(&self, name: &str, extent: Extent) -> impl Stream<Item = LogOutput> {
+        let options = LogsOptionsBuilder::default().stdout(true).stderr(true).timestamps(true);
+        let options = options.follow(extent == Extent::StoredAndFuture).build();
+        self.engine.docker.logs(name, Some(options)).scan((), |(), entry| future::ready(entry.ok()))
+    }
+}
+
+/// Passes each entry of a log to `write` once. Engines may close a stream early, or never.
+async fn follow<S: Stream<Item = LogOutput>>(
+    open: impl Fn(Extent) -> S,
+    mut position: LogPosition,
+    ended: &CancellationToken,
+    mut write: impl FnMut(LogStream, &[u8], LogPosition),
+) {
+    let following = async {
+        loop {
+            copy_new(open(Extent::StoredAndFuture), &mut position, &mut write).await;
+            if timeout(RETRY_PAUSE, ended.cancelled()).await.is_ok() {
+                return;
+            }
+        }
+    };
+    tokio::select! {
+        () = following => {}
+        () = ended.cancelled().then(|()| sleep(LAST_LINES_TIMEOUT)) => {}
+    }
+    // A stream that was closed early looks like a complete one.
+    let _ = timeout(LAST_LINES_TIMEOUT, copy_new(open(Extent::Stored), &mut position, &mut write)).await;
+}
+
+/// Reads a log from its beginning, and passes on the entries after `position`.
+async fn copy_new(
+    log: impl Stream<Item = LogOutput>,
+    position: &mut LogPosition,
+    mut write: impl FnMut(LogStream, &[u8], LogPosition),
+) {
+    let (mut log, mut reading) = (pin!(log), Reading::after(*position));
+    while let Some(entry) = log.next().await {
+        if let Some((stream, text)) = reading.new_text(&entry) {
+            *position = reading.position();
+            write(stream, text, *position);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use futures::stream;
+
+    use super::*;
+
+    fn log(lines: usize) -> impl Stream<Item = LogOutput> {
+        let entry = |number| LogOutput::StdOut { message: format!("2026-01-02T03:04:0{number}Z {number}").into() };
+        stream::iter((1..=lines).map(entry))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lines_written_while_no_stream_is_open_are_copied() {
+        let (ended, requests, mut copied) = (CancellationToken::new(), Cell::new(0), Vec::new());
+        let open = |_| {
+            requests.set(requests.get() + 1);
+            if requests.get() == 2 {
+                ended.cancel();
+            }
+            log(2 * requests.get())
+        };
+        follow(open, LogPosition::default(), &ended, |_, text, _| copied.extend_from_slice(text)).await;
+        assert_eq!(copied, b"123456");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn copy_ends_even_if_the_engine_keeps_the_stream_open() {
+        let (ended, mut copied) = (CancellationToken::new(), Vec::new());
+        let open = |extent| {
+            ended.cancel();
+            log(if extent == Extent::Stored { 3 } else { 2 }).chain(stream::pending())
+        };
+        follow(open, LogPosition::default(), &ended, |_, text, _| copied.extend_from_slice(text)).await;
+        assert_eq!(copied, b"123");
+    }
+}
