@@ -1,5 +1,13 @@
 //! Calls of customers to the containers of their pods. This node builds each request to the API server itself, so that a
 //! customer reaches its own pod and nothing else. It joins the raw bytes only after the API server has agreed to the upgrade.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `files.rs` | copies files from and into containers |
+//! | `usage.rs` | the usage of a pod |
+
+mod files;
+mod usage;
 
 use std::io;
 
@@ -13,11 +21,11 @@ use kube::client::Body;
 use rear_proto::pod::{LogLines, PodAction, PodAnswer, PodCall, Streams, Upgrade};
 use tokio_util::io::StreamReader;
 
-use super::cluster::Cluster;
-use super::errors::message;
-use super::volumes::first_files::is_preparer;
-use super::watching::Key;
-use super::workload::Workload;
+use crate::cluster::Cluster;
+use crate::cluster::errors::message;
+use crate::cluster::own_pods::Key;
+use crate::pod::Workload;
+use crate::volumes::first_files::is_preparer;
 
 impl Workload {
     /// Carries out a call to its pod.

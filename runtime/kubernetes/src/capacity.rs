@@ -1,4 +1,18 @@
 //! The capacity that a cluster doesn't use itself, by machine.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `machine.rs`, `placement.rs` | a machine, and the requests of a pod; the machines on which a pod may run |
+//! | `placeholders.rs` | reserves the capacity of contracts that no pod uses yet |
+//! | `priority.rs`, `displacement.rs` | who preempts whom; sold capacity that has lost its room |
+//! | `disk_allowances.rs` | the disk space that pods may use beyond their contracts |
+
+pub(crate) mod disk_allowances;
+pub(crate) mod displacement;
+pub(crate) mod machine;
+pub(crate) mod placeholders;
+pub(crate) mod placement;
+pub(crate) mod priority;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,11 +25,11 @@ use kube::runtime::watcher::{self, Event};
 use kube::{Api, ResourceExt as _};
 use tokio::sync::watch;
 
-use super::cluster::Cluster;
-use super::gpus::claims::Devices;
-use super::liqo::ORIGIN;
-use super::machine::{Machine, machine, overhead, requested, requested_gpus};
-use super::status::nomination;
+use self::machine::{Machine, machine, overhead, requested, requested_gpus};
+use crate::cluster::Cluster;
+use crate::gpus::resource_claims::Devices;
+use crate::liqo::ORIGIN;
+use crate::pod::status::nomination;
 
 /// Selects the pods that use capacity: finished ones may stay by thousands.
 pub(super) const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";

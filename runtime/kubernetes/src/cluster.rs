@@ -1,4 +1,24 @@
 //! Calls to the API server for the objects of this node.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `access.rs`, `rights.rs`, `version.rs` | access to the API server; the rights of this program's account; the cluster's version |
+//! | `errors.rs`, `amount.rs` | the errors of calls; amounts in objects |
+//! | `watched.rs`, `own_pods.rs` | follows the objects of one kind; the states of this node's pods |
+//! | `namespaces.rs` | the namespaces of contracts and of this node |
+//! | `exec.rs` | this node's own commands in a customer's container |
+//! | `table_copies.rs` | copies of this node's tables, for `kubectl get` |
+
+pub(crate) mod access;
+pub(crate) mod amount;
+pub(crate) mod errors;
+pub(crate) mod exec;
+pub(crate) mod namespaces;
+pub(crate) mod own_pods;
+pub(crate) mod rights;
+pub(crate) mod table_copies;
+pub(crate) mod version;
+pub(crate) mod watched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -19,19 +39,19 @@ use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
-use super::access::ClusterAccess;
-use super::allowances::Allowances;
-use super::config::{KubernetesConfig, PriorityClasses};
-use super::displacement::Displacements;
-use super::endpoint::{Endpoint, OwnPod};
-use super::errors::{code, message, unless_missing, with_timeouts};
-use super::machine::{Machine, resources};
-use super::name_service::NameServices;
-use super::relay::Relay;
-use super::service_slots::ServiceSlots;
-use super::version::ClusterVersion;
-use super::volumes::locks::VolumeLocks;
-use super::watching::{Key, Pods};
+use self::access::ClusterAccess;
+use self::errors::{code, message, unless_missing, with_timeouts};
+use self::own_pods::{Key, Pods};
+use self::version::ClusterVersion;
+use crate::capacity::disk_allowances::Allowances;
+use crate::capacity::displacement::Displacements;
+use crate::capacity::machine::{Machine, resources};
+use crate::config::{KubernetesConfig, PriorityClasses};
+use crate::network::name_service::NameServices;
+use crate::network::node_endpoint::{Endpoint, OwnPod};
+use crate::network::relay::Relay;
+use crate::network::service_slots::ServiceSlots;
+use crate::volumes::locks::VolumeLocks;
 
 /// Label with the node that owns an object.
 const OWNER: &str = "tombolo.io/node";

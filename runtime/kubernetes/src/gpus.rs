@@ -1,8 +1,8 @@
 //! The GPUs of a machine, by the resources with which pods request them.
 
-pub(super) mod claims;
 pub(super) mod dynamic;
 mod labels;
+pub(crate) mod resource_claims;
 mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use rear_proto::gpu::{Description, Vendor, mig};
 
 use self::labels::Labels;
 pub use self::survey::GpuSurvey;
-use super::amount::quantity;
+use crate::cluster::amount::quantity;
 
 /// The GPUs of one kind in a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

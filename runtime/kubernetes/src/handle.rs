@@ -2,13 +2,13 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `operations.rs` | the trait [`Backend`](driver::backend::Backend) |
+//! | `backend.rs` | the trait [`Backend`](driver::backend::Backend) |
 //! | `holding.rs` | the capacity of contracts that no workload uses |
 //! | `leftovers.rs` | pods of earlier runs, which have no task |
 
+mod backend;
 mod holding;
 mod leftovers;
-mod operations;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,16 +24,17 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
-use super::access::ClusterAccess;
-use super::cluster::Cluster;
-use super::config::{ClusterError, KubernetesConfig, PriorityClasses};
-use super::copies::{self, CopiedRows};
-use super::displacement::Displacement;
-use super::images::{self, Images};
-use super::machine::Machine;
-use super::volumes::abilities::{self, VolumeLimits};
-use super::workload::Workload;
-use super::{addresses, capacity, gpus, isolation, relay_pod};
+use crate::capacity::displacement::Displacement;
+use crate::capacity::machine::Machine;
+use crate::cluster::Cluster;
+use crate::cluster::access::ClusterAccess;
+use crate::cluster::table_copies::{self, CopiedRows};
+use crate::config::{ClusterError, KubernetesConfig, PriorityClasses};
+use crate::images::{self, Images};
+use crate::network::{isolation, public_addresses, relay_pod};
+use crate::pod::Workload;
+use crate::volumes::abilities::{self, VolumeLimits};
+use crate::{capacity, gpus};
 
 /// The driver.
 pub struct Kubernetes {
@@ -192,7 +193,7 @@ impl Kubernetes {
         label: (&'static str, String),
         rows: watch::Receiver<CopiedRows>,
     ) -> BoxFuture<'a, ()> {
-        Box::pin(copies::run(self.cluster.client.clone(), kind, plural, label, rows))
+        Box::pin(table_copies::run(self.cluster.client.clone(), kind, plural, label, rows))
     }
 
     /// Returns a channel that changes when a workload starts or ends.
@@ -221,7 +222,7 @@ impl Kubernetes {
     pub fn addresses(&self, service: String) -> watch::Receiver<Vec<String>> {
         let (sender, addresses) = watch::channel(Vec::new());
         // The task ends when the caller drops the receiver, so `shutdown` doesn't wait for it.
-        driver::tasks::spawn(addresses::follow(Arc::clone(&self.cluster), service, sender));
+        driver::tasks::spawn(public_addresses::follow(Arc::clone(&self.cluster), service, sender));
         addresses
     }
 }

@@ -3,9 +3,18 @@
 //! ```text
 //! kubelet ── port on the loopback address of its machine ── pod of a DaemonSet ── Service without selector ── this node
 //! ```
-//! Container runtimes accept registries without TLS on the loopback address only. `registry.rs` has the registry.
+//! Container runtimes accept registries without TLS on the loopback address only.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `registry.rs` | that registry |
+//! | `image_config.rs` | reads the configuration of an image from the library or its registry |
+//! | `inspection.rs`, `users.rs` | a short-lived pod that looks into an image; the ids of its users |
 
+pub(crate) mod image_config;
+pub(crate) mod inspection;
 mod registry;
+pub(crate) mod users;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -31,12 +40,12 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use self::registry::Image;
-use super::cluster::Cluster;
-use super::endpoint::PROGRAM;
-use super::errors::message;
-use super::namespaces::{Security, helper_spec, open_policy};
-use super::placement::on_machines;
-use super::relay::{Protocol, on_all_addresses};
+use crate::capacity::placement::on_machines;
+use crate::cluster::Cluster;
+use crate::cluster::errors::message;
+use crate::cluster::namespaces::{Security, helper_spec, open_policy};
+use crate::network::node_endpoint::PROGRAM;
+use crate::network::relay::{Protocol, on_all_addresses};
 
 /// Purpose of the namespace.
 const PURPOSE: &str = "images";

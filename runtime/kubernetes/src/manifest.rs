@@ -20,13 +20,13 @@ use rear_proto::pod::{Container, Value};
 use self::container::container;
 pub(super) use self::volumes::changed_files;
 use self::volumes::{mount_claims, receiver};
-use super::docker_resolver;
-use super::image_config::ImageConfigs;
-use super::names::Resolution;
-use super::program;
-use super::version::ClusterVersion;
-use super::volumes::first_files;
-use super::volumes::layout::{Layout, MAX_SECRET};
+use crate::cluster::version::ClusterVersion;
+use crate::images::image_config::ImageConfigs;
+use crate::network::docker_resolver;
+use crate::network::names::Resolution;
+use crate::pod::program;
+use crate::volumes::first_files;
+use crate::volumes::layout::{Layout, MAX_SECRET};
 
 /// Resolvers wait for a minute with these options. The C library permits no more attempts.
 const PATIENT_RESOLVER: [(&str, &str); 2] = [("attempts", "5"), ("timeout", "12")];

@@ -1,7 +1,8 @@
-//! Persistent volumes that behave as they do with Docker, in the claims of `claims.rs`.
+//! Persistent volumes that behave as they do with Docker.
 //!
 //! | file | contents |
 //! |---|---|
+//! | `claims.rs` | the claims that hold them |
 //! | `layout.rs` | decides which claim and folder each volume of a pod gets |
 //! | `first_files.rs` | the init containers that fill volumes |
 //! | `report.rs`, `measuring.rs` | what the owner learns about volumes; how full they are |
@@ -15,6 +16,7 @@
 
 pub(crate) mod abilities;
 mod changes;
+pub(crate) mod claims;
 mod deleted;
 mod ending;
 pub(crate) mod first_files;

@@ -8,8 +8,8 @@ use kube::runtime::watcher;
 use kube::{Api, Client};
 use tokio::sync::{Notify, watch};
 
-use super::claims::Devices;
-use crate::errors::{message, unless_missing, with_timeout};
+use super::resource_claims::Devices;
+use crate::cluster::errors::{message, unless_missing, with_timeout};
 use crate::{ClusterAccess, ClusterVersion, Right, Watched};
 
 const GROUP: &str = "resource.k8s.io";

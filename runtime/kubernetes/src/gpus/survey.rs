@@ -8,12 +8,12 @@ use kernel::Resources;
 use kube::Api;
 use kube::api::ListParams;
 
-use super::claims::Devices;
 use super::dynamic::{self, Found};
-use crate::capacity::{UNFINISHED, free, requests_of};
+use super::resource_claims::Devices;
+use crate::capacity::{UNFINISHED, free, machine, requests_of};
 use crate::cluster::Cluster;
-use crate::errors::message;
-use crate::{ClusterAccess, Machine, machine};
+use crate::cluster::errors::message;
+use crate::{ClusterAccess, Machine};
 
 /// The machines of a cluster that have GPUs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

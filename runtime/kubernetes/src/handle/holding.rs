@@ -6,11 +6,11 @@ use futures::future::BoxFuture;
 use kernel::{Quantity, Resources};
 
 use super::Kubernetes;
+use crate::capacity::placeholders::{Contracts, Placeholder};
 use crate::cluster::contract_of;
+use crate::cluster::errors::message;
 use crate::config::ClusterError;
-use crate::errors::message;
-use crate::placeholders::{Contracts, Placeholder};
-use crate::workload::Workload;
+use crate::pod::Workload;
 
 impl Kubernetes {
     /// Reserves the capacity of these contracts that no workload uses. The list has all contracts that have not ended.

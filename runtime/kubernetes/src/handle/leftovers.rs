@@ -7,8 +7,8 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::DeleteParams;
 
 use super::Kubernetes;
-use crate::errors::{unless_missing, with_timeout};
-use crate::task;
+use crate::cluster::errors::{unless_missing, with_timeout};
+use crate::pod::task;
 
 impl Kubernetes {
     /// Stops a workload without a task, and returns its claims. Waits for its end: the next pod must not meet it on its volumes.

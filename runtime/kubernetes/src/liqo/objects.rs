@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tokio::sync::Notify;
 
 use super::agreement::ClusterId;
-use crate::watched::Watched;
+use crate::cluster::watched::Watched;
 
 /// Key of the taint of Liqo's nodes. Liqo adds the toleration to the pods of offloaded namespaces.
 pub const TAINT: &str = "virtual-node.liqo.io/not-allowed";

@@ -16,21 +16,17 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::sync::{Notify, watch};
 
-use super::{
-    agreement::{Answer, ClusterId, Obstacle},
-    bindings::{Bindings, BindingsFile, Consumers},
-    objects::{Kind, ORIGIN, own_cluster},
-    usage::measure,
-    verdict::{Bound, Change, Objects, Sale, decide, is_active},
-};
-use crate::{
-    ClusterError, Kubernetes,
-    capacity::UNFINISHED,
-    cluster::Cluster,
-    errors::{code, message},
-    machine::ARCHITECTURE,
-    watched::Watched,
-};
+use super::agreement::{Answer, ClusterId, Obstacle};
+use super::bindings::{Bindings, BindingsFile, Consumers};
+use super::objects::{Kind, ORIGIN, own_cluster};
+use super::usage::measure;
+use super::verdict::{Bound, Change, Objects, Sale, decide, is_active};
+use crate::capacity::UNFINISHED;
+use crate::capacity::machine::ARCHITECTURE;
+use crate::cluster::Cluster;
+use crate::cluster::errors::{code, message};
+use crate::cluster::watched::Watched;
+use crate::{ClusterError, Kubernetes};
 
 /// Selects the slices that Liqo has copied from consumers. It makes Quotas for no others.
 pub(super) const REPLICATED: &str = "liqo.io/replicated=true";

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::{Container, PodSpec};
 
-use crate::amount::quantity;
+use crate::cluster::amount::quantity;
 
 /// Returns the first container that Liqo's quota refuses: each must request CPU and memory, and have its requests as its limits.
 pub fn refused_container(pod: &PodSpec) -> Option<&Container> {

@@ -3,12 +3,11 @@
 use futures::future::BoxFuture;
 use kube::{ResourceExt as _, api::ListParams};
 
-use super::{
-    agreement::ClusterId,
-    objects::{CLASS, Kind, Slice, own_cluster, slice_of_user},
-    provider::REPLICATED,
-};
-use crate::{access::ClusterAccess, errors::message};
+use super::agreement::ClusterId;
+use super::objects::{CLASS, Kind, Slice, own_cluster, slice_of_user};
+use super::provider::REPLICATED;
+use crate::cluster::access::ClusterAccess;
+use crate::cluster::errors::message;
 
 /// The state of Liqo in a cluster.
 #[derive(Debug, Clone, Default)]

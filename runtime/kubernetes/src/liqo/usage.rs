@@ -9,12 +9,11 @@ use k8s_openapi::api::core::v1::Pod;
 use kernel::Resources;
 use kube::ResourceExt as _;
 
-use super::{objects::slice_of_pod, verdict::Bound};
-use crate::{
-    machine::{overhead, requested},
-    status::{has_ended, is_unschedulable},
-    watching::Key,
-};
+use super::objects::slice_of_pod;
+use super::verdict::Bound;
+use crate::capacity::machine::{overhead, requested};
+use crate::cluster::own_pods::Key;
+use crate::pod::status::{has_ended, is_unschedulable};
 
 /// The capacity of contracts that Liqo's pods use.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -7,11 +7,9 @@ use kernel::{ContractId, Resources};
 use kube::{ResourceExt as _, api::DynamicObject};
 use serde_json::{Value, json};
 
-use super::{
-    agreement::ClusterId,
-    bindings::Consumers,
-    objects::{CLASS, Condition, Slice, amounts, are_same, slice_name, slice_of_pod, slice_of_user},
-};
+use super::agreement::ClusterId;
+use super::bindings::Consumers;
+use super::objects::{CLASS, Condition, Slice, amounts, are_same, slice_name, slice_of_pod, slice_of_user};
 
 /// Annotation of a slice under which Liqo starts no more pods.
 const CORDON: &str = "liqo.io/cordon";

@@ -15,7 +15,7 @@ use rear_proto::pod::{Check, Container, PreStop, Probe, Value};
 
 use super::volumes::mount;
 use super::{bundled, literal, quantity, worker};
-use crate::version::ClusterVersion;
+use crate::cluster::version::ClusterVersion;
 
 /// Returns a container; `values` collects those that only a Secret may hold.
 pub(super) fn container(

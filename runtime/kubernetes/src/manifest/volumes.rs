@@ -12,7 +12,7 @@ use pod_files::keys::{SINGLE_FILE, file_key};
 use rear_proto::pod::{Bundle, Mount, Volume, VolumeSource};
 
 use super::{Objects, quantity, secret};
-use crate::files;
+use crate::pod::library_files;
 use crate::volumes::layout::{Layout, Origin};
 
 impl Objects {
@@ -140,7 +140,7 @@ pub(super) fn receiver(
     let mounts: Vec<_> = volumes
         .map(|volume| VolumeMount {
             name: volume.name.clone(),
-            mount_path: format!("{}/{}", files::FOLDER, volume.name),
+            mount_path: format!("{}/{}", library_files::FOLDER, volume.name),
             ..VolumeMount::default()
         })
         .collect();
@@ -150,7 +150,7 @@ pub(super) fn receiver(
     let program = program.ok_or(
         "this provider's cluster can't mount files from Tombolo libraries: its operator must set runtime.kube-image",
     )?;
-    Ok(Some(files::receiver(program, like, mounts)))
+    Ok(Some(library_files::receiver(program, like, mounts)))
 }
 
 const fn is_library(volume: &Volume) -> bool {

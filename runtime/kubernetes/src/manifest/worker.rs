@@ -7,7 +7,7 @@ use rear_proto::pod::Container;
 use rear_proto::tasks::SKIPPED_ENTRYPOINT_VARIABLE;
 
 use super::literal;
-use crate::program;
+use crate::pod::program;
 
 /// The group that may write to a worker's volume, whose root may belong to root. The user of the image is unknown.
 pub(super) const VOLUME_GROUP: u32 = 65_532;

@@ -13,8 +13,8 @@ use tokio::sync::watch;
 use super::helper;
 use super::quota::{is_passing, once_permitted};
 use crate::cluster::Cluster;
-use crate::errors::{code, message};
-use crate::namespaces::Security;
+use crate::cluster::errors::{code, message};
+use crate::cluster::namespaces::Security;
 
 /// The annotations of the class that claims get if they name none.
 const DEFAULT_CLASS: [&str; 2] =

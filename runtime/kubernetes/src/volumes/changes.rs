@@ -9,13 +9,13 @@ use k8s_openapi::api::core::v1::Pod;
 use rear_proto::limits::MAX_LABEL;
 use volume_sync::{Error, STAGING_FOLDER, VolumeId};
 
+use super::claims::{Claim, Claims};
 use super::first_files::is_preparer;
 use super::helper::{failed, path_in};
 use super::inside::REMOVE;
 use super::quota::once_permitted;
-use crate::claims::{Claim, Claims};
+use crate::cluster::own_pods::Key;
 use crate::cluster::{Cluster, contract_of};
-use crate::watching::Key;
 
 /// A file system takes some of a claim for itself, so a new one exceeds its data by at least one part in this many.
 const HEADROOM: u64 = 4;

@@ -9,8 +9,8 @@ use kube::api::DeleteParams;
 use volume_sync::VolumeId;
 
 use crate::cluster::Cluster;
-use crate::errors::unless_missing;
-use crate::watching::Key;
+use crate::cluster::errors::unless_missing;
+use crate::cluster::own_pods::Key;
 
 /// More than a pod has, so that made-up ids can't fill the cluster's database.
 const MAX_DELETED: usize = 256;

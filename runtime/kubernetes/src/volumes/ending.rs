@@ -6,12 +6,12 @@ use std::sync::Arc;
 use driver::data::{DataReport, Deletion};
 use kube::Error;
 
+use super::claims::{Claim, Claims};
 use super::helper::path_in;
 use super::inside::UNCHANGED;
 use super::report;
-use crate::claims::{Claim, Claims};
 use crate::cluster::Cluster;
-use crate::watching::Key;
+use crate::cluster::own_pods::Key;
 
 impl Cluster {
     /// Stores the sizes in the workload's `last` report, and removes the claims of mounted files that no container has changed.

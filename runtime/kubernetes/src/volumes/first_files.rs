@@ -18,8 +18,8 @@ use super::helper::as_root;
 use super::inside::preparing::{Action, INSTRUCTIONS, Step};
 use super::inside::{CLAIMS, COMMAND, PREPARE};
 use super::layout::{Layout, MAX_SECRET, Origin, PlannedVolume};
-use crate::image_config::ImageConfigs;
-use crate::program;
+use crate::images::image_config::ImageConfigs;
+use crate::pod::program;
 
 /// The start of the names of the init containers, and the name of the volume with their instructions.
 const PREPARER: &str = "tombolo-volumes";

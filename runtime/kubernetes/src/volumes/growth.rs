@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use volume_sync::Error;
 
+use super::claims::{Claim, Claims};
 use super::helper::{failed, path_in};
 use super::inside::COPY;
 use super::quota::{is_passing, once_permitted};
-use crate::claims::{Claim, Claims};
 use crate::cluster::Cluster;
-use crate::errors::{code, message};
-use crate::namespaces::repeat_while;
-use crate::watching::Key;
+use crate::cluster::errors::{code, message};
+use crate::cluster::namespaces::repeat_while;
+use crate::cluster::own_pods::Key;
 
 /// Pause between two attempts to create a copy. Together they last a minute, in which an earlier helper releases its claim.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);

@@ -19,16 +19,16 @@ use tokio::time::{sleep, timeout};
 use volume_sync::protocol::{Request, Response};
 use volume_sync::{Error, frames};
 
+use super::claims::Claim;
 use super::inside::{CLAIMS, COMMAND, PORT};
 use super::locks::{Locks, VolumeLocks};
 use super::quota::{HELPER, amount, is_passing, once_permitted};
-use crate::claims::Claim;
+use crate::capacity::placement::{on_machine, on_machines};
+use crate::cluster::errors::{code, message, unless_missing};
+use crate::cluster::namespaces::helper_spec;
+use crate::cluster::own_pods::Key;
 use crate::cluster::{Cluster, contract_of};
-use crate::errors::{code, message, unless_missing};
-use crate::namespaces::helper_spec;
-use crate::placement::{on_machine, on_machines};
-use crate::status;
-use crate::watching::Key;
+use crate::pod::status;
 
 /// Label of a helper with the name of its workload's pod.
 const HELPS: &str = "tombolo.io/volumes-of";

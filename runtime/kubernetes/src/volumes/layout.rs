@@ -9,8 +9,8 @@ use pod_files::keys::{file_key, image_key, written_files};
 use rear_proto::pod::{Container, File, MAX_VOLUMES, Volume, VolumeSource};
 use volume_sync::VolumeId;
 
-use crate::claims::Claim;
-use crate::image_config::ImageConfigs;
+use super::claims::Claim;
+use crate::images::image_config::ImageConfigs;
 
 /// Most bytes of all values in one Secret, as API servers accept them.
 pub(crate) const MAX_SECRET: usize = 1 << 20;

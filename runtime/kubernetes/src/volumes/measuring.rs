@@ -8,8 +8,8 @@ use rear_proto::pod::VolumeSource;
 use super::inside::{DIGEST, MEASURE};
 use super::layout::{Origin, PlannedVolume};
 use crate::cluster::Cluster;
-use crate::exec::{is_running, own_command};
-use crate::watching::Key;
+use crate::cluster::exec::{is_running, own_command};
+use crate::cluster::own_pods::Key;
 
 impl Cluster {
     /// Returns the bytes in a volume, by this program or by the image's `du`. This program also tells the free bytes.

@@ -11,10 +11,10 @@ use kube::Error;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
-use crate::amount::quantity;
 use crate::cluster::Cluster;
-use crate::errors::{code, message};
-use crate::namespaces::{RULES, repeat_while};
+use crate::cluster::amount::quantity;
+use crate::cluster::errors::{code, message};
+use crate::cluster::namespaces::{RULES, repeat_while};
 
 /// The limits of a helper. Its memory suffices for the most files that a copy may have.
 pub(super) const HELPER: [(&str, Quantity); 3] = [

@@ -3,7 +3,7 @@
 use driver::data::DataReport;
 use rear_proto::data::VolumeUsage;
 
-use crate::claims::Claim;
+use super::claims::Claim;
 
 /// The size of a folder. The last measurement may be older than the first file, and an owner doesn't miss an empty volume.
 const LEAST_USE: u64 = 4096;

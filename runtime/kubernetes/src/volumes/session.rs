@@ -17,12 +17,12 @@ use volume_sync::protocol::{IDLE_TIMEOUT, Reply, Request, Response};
 use volume_sync::{Error, Folders, Listing, VolumeId, VolumeInfo, frames};
 
 use super::changes::{Declared, claims_for, is_mounted};
+use super::claims::{Claim, Claims, StoredVolume};
 use super::helper::{Helper, failed, path_in};
 use super::inside::SERVE;
 use super::locks::Locks;
-use crate::claims::{Claim, Claims, StoredVolume};
 use crate::cluster::Cluster;
-use crate::watching::Key;
+use crate::cluster::own_pods::Key;
 
 /// Room for one request with blocks, which arrives while the helper works on the last.
 const BUFFER: usize = 1 << 20;
