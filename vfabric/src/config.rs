@@ -1,11 +1,8 @@
 //! The settings of the Virtual Fabric Manager.
 
 use kernel::Span;
-use rear_proto::{
-    data::Lifetimes,
-    pod::Pod,
-    workload::{Image, Workload},
-};
+use manager_messages::{Deployment, Program};
+use rear_proto::data::Lifetimes;
 use serde::{Deserialize, Serialize};
 
 /// The default of [`Config::grace`].
@@ -107,9 +104,13 @@ impl Config {
     }
 
     /// Returns the grace period of a workload, before its provider's limit applies.
-    pub(crate) fn grace_of(&self, workload: &Workload, lifetimes: Lifetimes) -> Span {
-        let Image::Pod(text) = &workload.image else { return self.usual_grace() };
-        match Pod::from_json(text).ok().and_then(|pod| pod.grace()) {
+    pub(crate) fn grace_of(&self, workload: &Deployment, lifetimes: Lifetimes) -> Span {
+        let stated = match workload.program() {
+            Program::Pod(pod) => pod.grace(),
+            Program::InvalidPod(_) => None,
+            Program::Component { .. } | Program::Container(_) | Program::Account { .. } => return self.usual_grace(),
+        };
+        match stated {
             Some(grace) => grace,
             None if lifetimes == Lifetimes::Docker => self.usual_grace().min(POD_GRACE),
             None => POD_GRACE,

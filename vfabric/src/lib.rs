@@ -18,40 +18,40 @@
 //! counts is the use of a single partition. After a restart nothing runs here, because the runtime removes all
 //! instances, and other components restore almost all of the manager's state: Contract the contracts, REAR the
 //! peerings, the orchestrator the replicas. At a provider, the consumers request their peerings and workloads again
-//! as soon as they see the node again or receive its notice (`manager/restart_notice.rs`). The manager stores rows
+//! as soon as they see the node again or receive its notice (`provider/restart_notices.rs`). The manager stores rows
 //! for one purpose: a workload that has ended, or that may run only once, must not start again after a restart
-//! (`record.rs`, `manager/ended.rs`).
+//! (`provider/record.rs`, `provider/ended.rs`).
 //!
-//! | subject | files |
+//! | file | contents |
 //! |---|---|
-//! | peerings and replicas at the consumer | `manager/peering.rs`, `manager/replica.rs` |
-//! | hosted workloads at the provider | `manager/serve.rs`, `manager/hosting.rs` |
-//! | workloads that must not run again | `manager/ended.rs` |
-//! | stopped workloads whose data is kept | `manager/dormant.rs` |
-//! | streams that copy or delete volumes | `manager/volume_streams.rs` |
+//! | `manager.rs` | passes each input to one of the two parts |
+//! | `consumer.rs` | the part that opens peerings, and deploys and stops this node's replicas |
+//! | `provider.rs` | the part that runs workloads, for customers and for the consumer on this node |
+//! | `replicas.rs` | the consumer's replicas, to which both parts report |
+//! | `wire.rs` | the requests and responses between two nodes, and their encoding |
 
-mod check;
 pub mod config;
+mod consumer;
+mod context;
 mod data_status;
-mod hosted_allocation;
-mod hosted_data;
-mod images;
 mod last_lines;
 mod manager;
 pub mod messages;
-mod peerings;
 mod pending_requests;
-mod programs;
-mod record;
+mod provider;
 mod replicas;
-mod responses;
 mod shutdown;
 mod timers;
 mod version_clock;
 mod view;
+mod wire;
 
 pub use config::Config;
+pub use consumer::Consumer;
 pub use manager::Manager;
+pub use manager_messages::{Deployment, Program};
 pub use messages::{Effect, Input};
-pub use programs::{Occupant, Program, ProgramState};
-pub use view::{HostedVolume, PeeringState, PeeringView, UnclearedView, WorkloadView};
+pub use provider::Provider;
+pub use view::{
+    HostedProgram, HostedVolume, Occupant, PeeringState, PeeringView, ProgramState, UnclearedView, WorkloadView,
+};

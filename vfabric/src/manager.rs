@@ -1,114 +1,48 @@
-//! The manager: its state, and the dispatch of each input to the part that handles it.
-//!
-//! At the consumer, `peering` opens peerings, `replica` deploys replicas, and `stopping` stops them. At the provider,
-//! `serve` handles the customers' requests, `hosting` runs workloads (this node's own too), `status_reports` reports
-//! their status to the customers, and `restart_notice` reports a restart. `data` follows the data of running workloads, and
-//! `dormant` has that of the others. `vacating` stops workloads before their contracts end, and `turns` holds back tasks.
-//! `stop_order` makes dependencies stop last. At both, `ended` stores ended workloads, and `logs` reads logs.
+//! The manager, which passes each input to the consumer or to the provider.
 
-mod data;
-mod dormant;
-mod ended;
-mod evictions;
-mod hosting;
-mod logs;
-mod peering;
-mod replica;
-mod restart_notice;
-mod serve;
-mod status_reports;
-mod stop_order;
-mod stopping;
-mod turns;
-mod vacating;
-mod volume_streams;
+use kernel::{AllocationId, ClockCorrection, ContractId, NodeId, Rebase as _, Rng, Ticket, Time, Timers, Wake};
+use manager_messages::{DataTerms, Keep, ToVfabric};
+use rear_proto::{Code, RecordError, Refusal, Table, Trace, local::Placement};
 
-use std::collections::BTreeMap;
-
-use kernel::{AllocationId, ClockCorrection, ContractId, NodeId, Rebase as _, RequestId, Rng, Time, Timers, Wake};
-use manager_messages::{DataTerms, Notice, ToVfabric};
-use rear_proto::{
-    Code, RecordError, Refusal, Table,
-    fabric::{FabricResponse, FabricResponseMessage},
-};
-
-use self::{
-    dormant::Dormant, logs::Reader, restart_notice::RestartNotice, serve::ContractLookup, stop_order::QueuedStop,
-    stopping::StoppingReplica, volume_streams::VolumeStreams,
-};
 use crate::{
     config::Config,
-    hosted_allocation::HostedAllocation,
-    messages::{Context, Effect, Input, Instance, RuntimeCommand, RuntimeEvent},
-    peerings::Peering,
+    consumer::Consumer,
+    context::Context,
+    messages::{Effect, Input, Instance, RuntimeCommand, RuntimeEvent},
     pending_requests::{PendingRequests, Purpose, RequestResult},
-    record,
-    replicas::Replicas,
-    responses::{plain, response},
+    provider::{Provider, report_vacated},
     timers::Timer,
     version_clock::VersionClock,
+    view::PeeringView,
+    wire::{Request, Response},
 };
 
 /// Manages peerings and the lifecycle of workloads.
 #[derive(Debug)]
 pub struct Manager {
-    pub(crate) config: Config,
-    pub(crate) me: NodeId,
-    pub(crate) rng: Rng,
-    pub(crate) versions: VersionClock,
-    pub(crate) timers: Timers<Timer>,
-    /// Requests to remote parties that wait for a response.
-    pending_requests: PendingRequests,
-    /// Log requests that wait for the runtime.
-    pub(crate) log_readers: BTreeMap<u64, Reader>,
-    /// Customers' peering requests that wait for Contract.
-    pub(crate) inquiries: BTreeMap<u64, ContractLookup>,
-    /// At the consumer: the peerings, by contract.
-    pub(crate) peerings: BTreeMap<ContractId, Peering>,
-    /// Replicas that the orchestrator wants to run, here or at a remote party.
-    pub(crate) replicas: Replicas,
-    /// Replicas that are being stopped for the orchestrator.
-    pub(crate) stopping_replicas: BTreeMap<RequestId, StoppingReplica>,
-    /// The hosted allocations: everything that runs on this node.
-    pub(crate) hosted_allocations: BTreeMap<AllocationId, HostedAllocation>,
-    /// At the provider: the allocation of each contract that was looked up.
-    pub(crate) allocations: BTreeMap<ContractId, AllocationId>,
-    /// At the provider: contracts whose customers have yet to learn that this node restarted.
-    pub(crate) restart_notices: BTreeMap<ContractId, RestartNotice>,
-    /// At the provider: the allocations whose guests have to leave.
-    notices: BTreeMap<AllocationId, Notice>,
-    /// At the provider: the allocations that evictions concern.
-    bars: BTreeMap<AllocationId, evictions::Bars>,
-    /// The instances that stop once their dependents have ended.
-    queued_stops: BTreeMap<Instance, QueuedStop>,
-    /// Stored workloads that this node does not run.
-    pub(crate) dormant: BTreeMap<Instance, Dormant>,
-    volume_streams: BTreeMap<Instance, VolumeStreams>,
+    parts: Parts,
+    rng: Rng,
+    versions: VersionClock,
+    timers: Timers<Timer>,
+    requests: PendingRequests,
+}
+
+/// The state that the context doesn't borrow.
+#[derive(Debug)]
+struct Parts {
+    consumer: Consumer,
+    provider: Provider,
 }
 
 impl Manager {
     /// Makes a manager with empty state.
     pub fn new(config: Config, me: NodeId, rng: Rng) -> Self {
         Self {
-            config,
-            me,
+            parts: Parts { consumer: Consumer::new(config.clone()), provider: Provider::new(config, me) },
             rng,
             versions: VersionClock::default(),
             timers: Timers::default(),
-            pending_requests: PendingRequests::default(),
-            log_readers: BTreeMap::new(),
-            inquiries: BTreeMap::new(),
-            peerings: BTreeMap::new(),
-            replicas: Replicas::default(),
-            stopping_replicas: BTreeMap::new(),
-            hosted_allocations: BTreeMap::new(),
-            allocations: BTreeMap::new(),
-            restart_notices: BTreeMap::new(),
-            notices: BTreeMap::new(),
-            bars: BTreeMap::new(),
-            queued_stops: BTreeMap::new(),
-            dormant: BTreeMap::new(),
-            volume_streams: BTreeMap::new(),
+            requests: PendingRequests::default(),
         }
     }
 
@@ -118,9 +52,7 @@ impl Manager {
     /// When the row can't be read, or is in a table that this program does not write.
     pub fn restore(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
         if table == Table::Workloads {
-            let dormant = Dormant::restored(rear_proto::record::decode(table, value)?);
-            self.dormant.insert(record::instance_of(key)?, dormant);
-            return Ok(());
+            return self.parts.provider.restore(key, value);
         }
         let why = "this version of tombolo does not use this table; a newer one may have written it".to_owned();
         Err(RecordError { table: table.name(), why })
@@ -132,86 +64,31 @@ impl Manager {
         out.push(Effect::Runtime(RuntimeCommand::Sweep { keep: Vec::new() }));
     }
 
-    /// Handles the response of a remote party, or the lack of one. Ignores a response that nobody waits for any more.
-    fn handle_response(&mut self, cx: &mut Context<'_>, id: u64, response: Result<FabricResponseMessage, Refusal>) {
-        let Some(purpose) = self.pending_requests.take_purpose(id) else { return };
-        let result = RequestResult::from(response);
-        match purpose {
-            Purpose::Peering(contract) => self.handle_peering_response(cx, contract, result),
-            Purpose::Deploying(request) => self.handle_deploy_response(cx, request, result),
-            Purpose::SendingComponent(request) => self.handle_component_response(cx, request, result),
-            Purpose::Undeploying(request) => self.handle_undeploy_response(cx, request, &result),
-            Purpose::Push(instance) => self.handle_status_response(cx.now, &instance, id, result),
-            Purpose::RestartNotice(contract) => self.handle_notice_response(cx.now, contract, &result),
-            Purpose::Logs(ticket) => self.handle_logs_response(cx, id, ticket, result),
-            Purpose::LastLines(request) => self.handle_last_lines_response(cx, request, result),
-        }
+    pub const fn consumer(&self) -> &Consumer {
+        &self.parts.consumer
     }
 
-    /// Retries everything that waits for a node, because the node can be reached again.
-    fn peer_up(&mut self, cx: &mut Context<'_>, node: NodeId) {
-        let provided: Vec<_> = self.peerings.iter().filter(|(_, it)| it.provider == node).map(|(id, _)| *id).collect();
-        for contract in provided {
-            self.reopen(cx, contract);
-        }
-        let serving = |hosted_allocation: &HostedAllocation| hosted_allocation.customer() == Some(node);
-        let served: Vec<_> = self.hosted_allocations.iter().filter(|(_, it)| serving(it)).map(|(id, _)| *id).collect();
-        for allocation in served {
-            self.push_all(cx, allocation);
-        }
-        self.repeat_notices(cx.now, node);
+    pub const fn provider(&self) -> &Provider {
+        &self.parts.provider
     }
 
-    fn due(&mut self, cx: &mut Context<'_>, due: Timer) {
-        match due {
-            Timer::Peering(contract) => self.peering_due(cx, contract),
-            Timer::Replica(request) => self.replica_due(cx, request),
-            Timer::RetryUndeploy(request) => self.undeploy_due(cx, request),
-            Timer::Push(instance) => self.push_due(cx, &instance),
-            Timer::RestartNotice(contract) => self.notice_due(cx, contract),
-            Timer::Logs(id) => self.handle_response(cx, id, Err(Code::Timeout.into())),
-            Timer::EmptyLog { inquiry, next } => self.logs_read(cx, inquiry, Vec::new(), next),
-            Timer::Vacate(allocation) => self.report_vacated(cx, allocation),
-            Timer::Notice(allocation) => self.continue_vacating(cx, allocation),
-            Timer::QueuedStop(instance) => self.continue_stop(cx, &instance),
-            Timer::Stuck(allocation) => self.stuck_due(cx, allocation),
-        }
+    /// Returns the peerings: first those that this node consumes, then those that it provides.
+    pub fn peerings(&self) -> impl Iterator<Item = PeeringView> {
+        self.consumer().peerings().chain(self.provider().peerings())
     }
 
-    /// Handles a message from another manager of this node.
-    fn handle_message(&mut self, cx: &mut Context<'_>, message: ToVfabric) {
-        match message {
-            ToVfabric::Peer { allocation, contract, provider, trace } => {
-                self.peer(cx, allocation, contract, provider, trace);
-            }
-            ToVfabric::PeerAgain { allocation, contract, provider } => {
-                self.peer_again(cx, allocation, contract, provider);
-            }
-            ToVfabric::Activated { allocation, kept_for, becomes_overdue, trace: _ } => {
-                self.activated(cx, allocation, DataTerms { kept_for, becomes_overdue, is_there: false });
-            }
-            ToVfabric::Room { allocation, bytes } => self.room_changed(cx, allocation, bytes),
-            ToVfabric::SpareCpu { allocation, spare } => self.spare_cpu_changed(cx, allocation, spare),
-            ToVfabric::Budget { allocation, budget } => self.budget_changed(cx, allocation, budget),
-            ToVfabric::Yield { allocation, on } => self.yield_turn(cx, allocation, on),
-            ToVfabric::Evicted { allocation, refusal } => self.announce_eviction(cx, allocation, refusal),
-            ToVfabric::Barred { allocation, workloads } => self.bars.entry(allocation).or_default().some = workloads,
-            ToVfabric::Clear { allocation, keep } => self.stop_and_report(cx, allocation, keep),
-            ToVfabric::LookedUp { inquiry, found, trace: _ } => self.looked_up(cx, inquiry, found),
-            ToVfabric::Restored { contract, customer } => self.schedule_notice(cx.now, contract, customer),
-            ToVfabric::Closed { contract } => self.closed(cx, contract),
-            ToVfabric::Deploy { request, on, workload, options } => self.deploy(cx, request, on, workload, options),
-            ToVfabric::GiveUp { request, reason } => self.end_replica(cx, request, reason),
-            ToVfabric::Expose { request, ports } => self.expose_again(cx, request, &ports),
-            ToVfabric::Undeploy { request, on, workload, keep } => self.undeploy(cx, request, on, workload, keep),
-            ToVfabric::Received { ticket, contract, peer, message, trace } => {
-                if let Err(refusal) = self.handle_request(cx, ticket, contract, peer, *message, trace) {
-                    cx.emit(response(ticket, plain(FabricResponse::Refused(refusal))));
-                }
-            }
-            ToVfabric::Response { id, response } => self.handle_response(cx, id, response),
-            ToVfabric::PeerUp { node } => self.peer_up(cx, node),
+    /// Returns whether one of this node's replicas is wanted in a place, or hasn't finished stopping there.
+    pub fn may_run_at(&self, on: Placement, workload: &str) -> bool {
+        if self.consumer().has_replica_at(on, workload) {
+            return true;
         }
+        let Placement::Local(allocation) = on else { return false };
+        self.provider().is_terminating(&Instance { allocation, workload: workload.to_owned() })
+    }
+
+    fn with_context<'a>(&'a mut self, now: Time, out: &'a mut Vec<Effect>) -> (&'a mut Parts, Context<'a>) {
+        let Self { parts, rng, versions, timers, requests } = self;
+        (parts, Context { now, out, rng, versions, timers, requests })
     }
 }
 
@@ -220,41 +97,14 @@ impl kernel::Manager for Manager {
     type Effect = Effect;
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
-        let cx = &mut Context::new(now, out);
-        match input {
-            Input::Manager(message) => self.handle_message(cx, message),
-            Input::Vacate { allocation, notice } => self.vacate(cx, allocation, notice),
-            Input::Logs { ticket, request, from, wait } => self.logs(cx, ticket, request, from, wait),
-            Input::Runtime(RuntimeEvent::Status { instance, status }) => self.instance_status(cx, &instance, status),
-            Input::Runtime(RuntimeEvent::Missing { instance, digest }) => self.instance_missing(cx, &instance, digest),
-            Input::Runtime(RuntimeEvent::Gone { instance, data }) => self.instance_gone(cx, &instance, data),
-            Input::Runtime(RuntimeEvent::Held { instance }) => self.worker_held(cx, &instance),
-            Input::Runtime(RuntimeEvent::LastLines { instance, lines }) => self.keep_unread_log(&instance, lines),
-            Input::Runtime(RuntimeEvent::Data { instance, report }) => self.data_reported(cx, &instance, report),
-            Input::Runtime(RuntimeEvent::VolumesOpened { instance, may_write }) => {
-                self.volumes_opened(cx, &instance, may_write);
-            }
-            Input::Runtime(RuntimeEvent::VolumesClosed { instance }) => self.volumes_closed(cx, &instance),
-            Input::Runtime(RuntimeEvent::Stored { instances }) => self.adopt_unknown(cx, instances),
-            Input::Runtime(RuntimeEvent::LogsRead { inquiry, lines, next }) => self.logs_read(cx, inquiry, lines, next),
-            Input::Runtime(
-                RuntimeEvent::EngineDisk { .. }
-                | RuntimeEvent::Engine(_)
-                | RuntimeEvent::OutsideUse(_)
-                | RuntimeEvent::Preempted { .. }
-                | RuntimeEvent::NoRoom { .. },
-            ) => {}
-            Input::Exposed { request, port, url } => self.exposed(cx, request, port, url),
-        }
+        let (parts, mut cx) = self.with_context(now, out);
+        parts.handle(&mut cx, input);
     }
 
     fn clock_set(&mut self, set: &ClockCorrection, _out: &mut Vec<Effect>) {
         self.timers.rebase(set);
-        self.peerings.rebase(set);
-        self.notices.rebase(set);
-        self.queued_stops.rebase(set);
-        self.stopping_replicas.rebase(set);
-        self.hosted_allocations.rebase(set);
+        self.parts.consumer.rebase(set);
+        self.parts.provider.rebase(set);
     }
 
     fn next_wake(&self) -> Option<Wake> {
@@ -262,9 +112,184 @@ impl kernel::Manager for Manager {
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
-        let cx = &mut Context::new(now, out);
-        while let Some(due) = self.timers.due(now) {
-            self.due(cx, due);
+        let (parts, mut cx) = self.with_context(now, out);
+        while let Some(timer) = cx.timers.due(now) {
+            parts.handle_timer(&mut cx, timer);
         }
+    }
+}
+
+impl Parts {
+    fn handle(&mut self, cx: &mut Context<'_>, input: Input) {
+        let Self { consumer, provider } = self;
+        match input {
+            Input::Manager(message) => self.handle_message(cx, message),
+            Input::Runtime(event) => self.handle_runtime_event(cx, event),
+            Input::Vacate { allocation, notice } => provider.vacate(cx, consumer.replicas(), allocation, notice),
+            Input::Logs { ticket, request, from, wait } => consumer.logs(cx, provider, ticket, request, from, wait),
+            Input::Exposed { request, port, url } => consumer.exposed(cx, request, port, url),
+        }
+    }
+
+    /// Handles a message from another manager of this node.
+    fn handle_message(&mut self, cx: &mut Context<'_>, message: ToVfabric) {
+        let Self { consumer, provider } = self;
+        match message {
+            ToVfabric::Peer { allocation, contract, provider, trace } => {
+                consumer.peer(cx, allocation, contract, provider, trace);
+            }
+            ToVfabric::PeerAgain { allocation, contract, provider } => {
+                consumer.peer_again(cx, allocation, contract, provider);
+            }
+            ToVfabric::Deploy { request, on, workload, options } => {
+                consumer.deploy(cx, provider, request, on, workload, options);
+            }
+            ToVfabric::Undeploy { request, on, workload, keep } => {
+                consumer.undeploy(cx, provider, request, on, workload, keep);
+            }
+            ToVfabric::GiveUp { request, reason } => consumer.end_replica(cx, provider, request, reason),
+            ToVfabric::Expose { request, ports } => consumer.expose_again(cx, request, &ports),
+
+            ToVfabric::Activated { allocation, kept_for, becomes_overdue, trace: _ } => {
+                provider.activated(cx, allocation, DataTerms { kept_for, becomes_overdue, is_there: false });
+            }
+            ToVfabric::Room { allocation, bytes } => provider.room_changed(cx, allocation, bytes),
+            ToVfabric::SpareCpu { allocation, spare } => provider.spare_cpu_changed(cx, allocation, spare),
+            ToVfabric::Budget { allocation, budget } => provider.budget_changed(cx, allocation, budget),
+            ToVfabric::Yield { allocation, on } => provider.yield_turn(cx, allocation, on),
+            ToVfabric::Evicted { allocation, refusal } => {
+                provider.announce_eviction(cx, consumer.replicas(), allocation, refusal);
+            }
+            ToVfabric::Barred { allocation, workloads } => provider.bar_workloads(allocation, workloads),
+            ToVfabric::LookedUp { inquiry, found, trace: _ } => provider.looked_up(cx, inquiry, found),
+            ToVfabric::Restored { contract, customer } => provider.contract_restored(cx, contract, customer),
+
+            ToVfabric::Clear { allocation, keep } => self.clear(cx, allocation, keep),
+            ToVfabric::Closed { contract } => {
+                consumer.forget_peering(cx, contract);
+                if let Some(allocation) = provider.forget_contract(cx, contract) {
+                    // REAR decides how much of it stays in the end.
+                    self.clear(cx, allocation, Keep::All);
+                }
+            }
+            ToVfabric::Received { ticket, contract, peer, message, trace } => {
+                if let Err(refusal) = self.handle_request(cx, ticket, contract, peer, Request::decode(*message), trace)
+                {
+                    cx.respond(ticket, Response::Refused(refusal));
+                }
+            }
+            ToVfabric::Response { id, response } => self.handle_response(cx, id, response.into()),
+            ToVfabric::PeerUp { node } => {
+                consumer.peer_up(cx, node);
+                provider.peer_up(cx, node);
+            }
+        }
+    }
+
+    /// Handles a request of the remote party of a contract.
+    fn handle_request(
+        &mut self,
+        cx: &mut Context<'_>,
+        ticket: Ticket,
+        contract: ContractId,
+        peer: NodeId,
+        request: Request,
+        trace: Trace,
+    ) -> Result<(), Refusal> {
+        let Self { consumer, provider } = self;
+        consumer.heard(cx, contract);
+        match request {
+            Request::Open { contract: _ } => provider.serve_open(cx, ticket, contract, peer, trace),
+            Request::Deploy { workload, options, version } => {
+                provider.serve_deploy(cx, ticket, contract, workload, options, version)?;
+            }
+            Request::Undeploy { workload, keep, version } => {
+                provider.serve_undeploy(cx, ticket, contract, &workload, keep, version)?;
+            }
+            Request::Logs { workload, from, wait } => {
+                provider.serve_logs(cx, ticket, contract, workload, from, wait)?
+            }
+            Request::Status { workload, report, notice, eviction } => {
+                consumer.handle_provider_status(cx, ticket, contract, &workload, report, notice, eviction)?;
+            }
+            Request::Restarted { version } => {
+                consumer.handle_restart_notice(cx, ticket, contract, version.map(|version| version.starts))?;
+            }
+            Request::Close => {
+                if !consumer.handle_close(cx, contract) {
+                    provider.serve_close(cx, contract);
+                }
+                cx.respond(ticket, Response::DONE);
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles the response of a remote party, or the lack of one. Ignores a response that nobody waits for any more.
+    fn handle_response(&mut self, cx: &mut Context<'_>, id: u64, result: RequestResult) {
+        let Self { consumer, provider } = self;
+        let Some(purpose) = cx.requests.take_purpose(id) else { return };
+        match purpose {
+            Purpose::Peering(contract) => consumer.handle_peering_response(cx, contract, result),
+            Purpose::Deploying(request) => consumer.handle_deploy_response(cx, request, result),
+            Purpose::SendingComponent(request) => consumer.handle_component_response(cx, request, result),
+            Purpose::Undeploying(request) => consumer.handle_undeploy_response(cx, request, &result),
+            Purpose::Logs(ticket) => consumer.handle_logs_response(cx, id, ticket, result),
+            Purpose::LastLines(request) => consumer.handle_last_lines_response(cx, request, result),
+            Purpose::Push(instance) => provider.handle_status_response(cx, &instance, id, result),
+            Purpose::RestartNotice(contract) => provider.restart_notices().handle_response(cx, contract, &result),
+        }
+    }
+
+    fn handle_runtime_event(&mut self, cx: &mut Context<'_>, event: RuntimeEvent) {
+        let Self { consumer, provider } = self;
+        let replicas = consumer.replicas();
+        match event {
+            RuntimeEvent::Status { instance, status } => provider.instance_status(cx, replicas, &instance, status),
+            RuntimeEvent::Missing { instance, digest } => provider.instance_missing(cx, replicas, &instance, digest),
+            RuntimeEvent::Gone { instance, data } => {
+                let waiting = consumer.stopping_with_name(Placement::Local(instance.allocation), &instance.workload);
+                if provider.instance_gone(cx, consumer.replicas(), &instance, data, &waiting) {
+                    consumer.handle_instance_end(cx, provider, &instance);
+                    provider.continue_making_room(cx, consumer.replicas(), instance.allocation);
+                }
+            }
+            RuntimeEvent::Held { instance } => provider.worker_held(cx, replicas, &instance),
+            RuntimeEvent::LastLines { instance, lines } => provider.keep_unread_log(&instance, lines),
+            RuntimeEvent::Data { instance, report } => provider.data_reported(cx, replicas, &instance, report),
+            RuntimeEvent::VolumesOpened { instance, may_write } => provider.volumes_opened(cx, &instance, may_write),
+            RuntimeEvent::VolumesClosed { instance } => provider.volumes_closed(cx, &instance),
+            RuntimeEvent::Stored { instances } => provider.adopt_unknown(cx, instances),
+            RuntimeEvent::LogsRead { inquiry, lines, next } => provider.logs_read(cx, replicas, inquiry, lines, next),
+            // The agent passes these to REAR.
+            RuntimeEvent::EngineDisk { .. }
+            | RuntimeEvent::Engine(_)
+            | RuntimeEvent::OutsideUse(_)
+            | RuntimeEvent::Preempted { .. }
+            | RuntimeEvent::NoRoom { .. } => {}
+        }
+    }
+
+    fn handle_timer(&mut self, cx: &mut Context<'_>, timer: Timer) {
+        let Self { consumer, provider } = self;
+        match timer {
+            Timer::Peering(contract) => consumer.peering_due(cx, contract),
+            Timer::Replica(request) => consumer.replica_due(cx, provider, request),
+            Timer::RetryUndeploy(request) => consumer.undeploy_due(cx, provider, request),
+            Timer::Logs(id) => self.handle_response(cx, id, RequestResult::NoResponse(Code::Timeout.into())),
+            Timer::Push(instance) => provider.push_due(cx, &instance),
+            Timer::RestartNotice(contract) => provider.restart_notices().due(cx, contract),
+            Timer::EmptyLog { inquiry, next } => provider.logs_read(cx, consumer.replicas(), inquiry, Vec::new(), next),
+            Timer::Vacate(allocation) => report_vacated(cx, allocation),
+            Timer::Notice(allocation) => provider.continue_vacating(cx, consumer.replicas(), allocation),
+            Timer::QueuedStop(instance) => provider.continue_stop(cx, &instance),
+            Timer::Stuck(allocation) => provider.stuck_due(cx, allocation),
+        }
+    }
+
+    /// Stops everything on an allocation.
+    fn clear(&mut self, cx: &mut Context<'_>, allocation: AllocationId, keep: Keep) {
+        self.consumer.leave(cx, &mut self.provider, allocation);
+        self.provider.stop_and_report(cx, allocation, keep);
     }
 }

@@ -1,19 +1,16 @@
 //! The inputs and effects of the Virtual Fabric Manager.
 
 use kernel::{AllocationId, ContractId, Digest, Key, RequestId, Resources, Span, Ticket};
-use manager_messages::{DataTerms, Notice, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
+use manager_messages::{DataTerms, Deployment, Notice, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Refusal, Row, Trace,
     data::{DataOptions, DataReport, PodOptions},
     fabric::{FabricRequestMessage, FabricResponseMessage},
     story::Action,
-    workload::{LogLine, Status, Workload},
+    workload::{LogLine, Status},
 };
 
 pub use manager_messages::{EngineState, Keep, OutsideUse};
-
-/// The time of the present input, and its effects so far.
-pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
 
 /// An input of the Virtual Fabric Manager.
 #[derive(Debug, Clone)]
@@ -188,7 +185,7 @@ pub enum RuntimeCommand {
     Start {
         instance: Instance,
         /// The workload to run.
-        workload: Box<Workload>,
+        workload: Box<Deployment>,
         /// Limit for all instances of the allocation together.
         within: Resources,
         /// Whether it runs for another domain, which must not learn this node's identity.
@@ -196,7 +193,7 @@ pub enum RuntimeCommand {
         options: Box<PodOptions>,
     },
     /// Restores the network of a guest that has outlived the previous run of this node, so that it can save its work. A `Stop` follows.
-    Reconnect { instance: Instance, workload: Box<Workload>, options: Box<PodOptions> },
+    Reconnect { instance: Instance, workload: Box<Deployment>, options: Box<PodOptions> },
     /// Changes the options of an instance, which keeps running.
     Adjust { instance: Instance, options: DataOptions },
     /// Keeps a worker from starting tasks, until it is resumed or stopped.

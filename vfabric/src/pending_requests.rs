@@ -2,14 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{ContractId, Digest, RequestId, Span, Ticket, Time};
-use manager_messages::ToNetwork;
-use rear_proto::{
-    Code, Extensions, Refusal, Trace,
-    fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
-};
+use kernel::{ContractId, RequestId, Span, Ticket, Time};
+use rear_proto::{Code, Refusal, fabric::FabricResponseMessage};
 
-use crate::messages::{Context, Effect, Instance};
+use crate::{messages::Instance, wire::Response};
 
 /// Requests that wait for a response.
 #[derive(Debug, Default)]
@@ -39,33 +35,10 @@ impl PendingRequests {
         self.last
     }
 
-    /// Sends a request to the remote party of a contract; returns its number.
-    pub(crate) fn send(
-        &mut self,
-        cx: &mut Context<'_>,
-        contract: ContractId,
-        purpose: Purpose,
-        message: FabricRequestMessage,
-        deadline: Span,
-        trace: Trace,
-    ) -> u64 {
+    /// Starts to wait for the response to a new request, and returns the request's number.
+    pub(crate) fn add(&mut self, purpose: Purpose) -> u64 {
         let id = self.number();
         self.open.insert(id, purpose);
-        cx.emit(Effect::Send { id, contract, message: Box::new(message), deadline, trace });
-        id
-    }
-
-    /// Sends a component to the remote party of a contract; returns the number of the request.
-    pub(crate) fn send_component(
-        &mut self,
-        cx: &mut Context<'_>,
-        contract: ContractId,
-        purpose: Purpose,
-        digest: Digest,
-    ) -> u64 {
-        let id = self.number();
-        self.open.insert(id, purpose);
-        cx.emit(Effect::Network(ToNetwork::SendComponent { id, contract, digest }));
         id
     }
 
@@ -96,7 +69,7 @@ pub(crate) fn lost_at(now: Time, deadline: Span) -> Time {
 #[derive(Debug)]
 pub(crate) enum RequestResult {
     /// The remote party responded.
-    Answer(FabricResponse, Extensions),
+    Answer(Response),
     /// The remote party refused.
     Refused(Refusal),
     /// No response came; the refusal is this node's own.
@@ -105,9 +78,9 @@ pub(crate) enum RequestResult {
 
 impl From<Result<FabricResponseMessage, Refusal>> for RequestResult {
     fn from(response: Result<FabricResponseMessage, Refusal>) -> Self {
-        match response {
-            Ok(FabricResponseMessage { answer: FabricResponse::Refused(refusal), .. }) => Self::Refused(refusal),
-            Ok(FabricResponseMessage { answer, extensions, .. }) => Self::Answer(answer, extensions),
+        match response.map(Response::decode) {
+            Ok(Response::Refused(refusal)) => Self::Refused(refusal),
+            Ok(response) => Self::Answer(response),
             Err(refusal) => Self::NoResponse(refusal),
         }
     }
@@ -123,7 +96,7 @@ impl RequestResult {
     }
 }
 
-/// Makes a request that belongs to no story.
-pub(crate) fn request_message(request: FabricRequest) -> FabricRequestMessage {
-    FabricRequestMessage { request, tell: false, extensions: BTreeMap::new() }
+/// Returns whether a later try may succeed after this refusal.
+pub(crate) fn is_temporary(refusal: &Refusal) -> bool {
+    refusal.retry_after.is_some() || matches!(refusal.code(), Code::Overloaded | Code::Storage | Code::Timeout)
 }

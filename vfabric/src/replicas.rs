@@ -1,21 +1,22 @@
-//! The replicas that the orchestrator wants to run, here or at remote parties, also indexed by place and name.
+//! The replicas that the orchestrator wants to run, here or at remote parties, and what it has been told about them.
 
 use std::collections::BTreeMap;
 
 use kernel::RequestId;
-use manager_messages::ToOrchestrator;
+use manager_messages::{Deployment, ToOrchestrator};
 use rear_proto::{
     Epoch,
     data::DataOptions,
     local::Placement,
-    workload::{Status, Workload},
+    workload::{LogLine, Reason, Status},
 };
 
 use crate::{
+    context::Context,
     data_status::DataStatus,
-    last_lines::LogTail,
-    messages::{Context, Effect, Instance, Target},
-    timers::Tries,
+    last_lines::{LogTail, Part, TailReader},
+    messages::{Effect, Instance, Target},
+    timers::{Timer, Tries},
 };
 
 /// The wanted replicas.
@@ -29,7 +30,7 @@ pub(crate) struct Replicas {
 #[derive(Debug)]
 pub(crate) struct Replica {
     pub(crate) on: Placement,
-    pub(crate) workload: Box<Workload>,
+    pub(crate) workload: Box<Deployment>,
     pub(crate) options: DataOptions,
     /// The state of its data last reported to the orchestrator.
     pub(crate) data: DataStatus,
@@ -84,6 +85,70 @@ impl Replicas {
         self.names.remove(&(replica.on, replica.workload.name.clone()));
         Some(replica)
     }
+
+    /// Notes that the remote party, or the runtime here, has accepted a replica.
+    pub(crate) fn mark_accepted(&mut self, cx: &mut Context<'_>, request: RequestId) {
+        if let Some(replica) = self.all.get_mut(&request) {
+            replica.accepted = true;
+            replica.attempt.succeeded();
+            replica.shipments = 0;
+        }
+        cx.timers.cancel(&Timer::Replica(request));
+    }
+
+    /// Reports a replica as failed when no retry could help. It has no log lines.
+    pub(crate) fn fail(&mut self, cx: &mut Context<'_>, request: RequestId, reason: Reason) {
+        self.mark_accepted(cx, request);
+        let Some(replica) = self.all.get_mut(&request) else { return };
+        let status = Status::Failed { reason };
+        if !replica.log.is_closed() && replica.status.as_ref() != Some(&status) {
+            replica.status = Some(status.clone());
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Status { request, status }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines: Vec::new() }));
+        }
+    }
+
+    pub(crate) fn report_data(&mut self, cx: &mut Context<'_>, request: RequestId, data: DataStatus) {
+        if let Some(replica) = self.all.get_mut(&request) {
+            replica.report_data(cx, request, data);
+        }
+    }
+
+    /// Passes a new status on to the orchestrator. Returns whether it is the final one, after which the last lines must be read.
+    pub(crate) fn report_status(&mut self, cx: &mut Context<'_>, request: RequestId, status: Status) -> bool {
+        let Some(replica) = self.all.get_mut(&request) else { return false };
+        let status = status.with_earlier_cause();
+        if replica.log.is_closed() || replica.status.as_ref() == Some(&status) {
+            return false;
+        }
+        if status == Status::Running {
+            // The Deploy is repeated after a restart of the provider, which must not replace the containers.
+            replica.options.renews_images = false;
+        }
+        replica.status = Some(status.clone());
+        cx.emit(Effect::Orchestrator(ToOrchestrator::Status { request, status: status.clone() }));
+        if status.is_final() {
+            replica.log = LogTail::Reading(TailReader::new(Part::ALL));
+            self.mark_accepted(cx, request);
+            return true;
+        }
+        let is_open_unready = replica.workload.pod().is_some_and(|pod| pod.open_unready);
+        let takes_connections = status == Status::Running || status == Status::Starting && is_open_unready;
+        if takes_connections && !replica.exposed {
+            replica.exposed = true;
+            replica.expose(cx, request, |_| true);
+        }
+        false
+    }
+
+    /// Sends the last lines of a replica to the orchestrator, as far as they are available. Nothing else will follow.
+    pub(crate) fn report_last_lines(&mut self, cx: &mut Context<'_>, request: RequestId, lines: Vec<LogLine>) {
+        let Some(replica) = self.all.get_mut(&request) else { return };
+        replica.log = LogTail::Read(lines.clone());
+        replica.attempt.succeeded();
+        cx.timers.cancel(&Timer::Replica(request));
+        cx.emit(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines }));
+    }
 }
 
 impl Replica {
@@ -98,7 +163,7 @@ impl Replica {
     /// Makes a wanted replica; `status_version` is the latest version that came from its provider.
     pub(crate) fn new(
         on: Placement,
-        workload: Box<Workload>,
+        workload: Box<Deployment>,
         options: DataOptions,
         status_version: Option<Epoch>,
         deploy_version: Epoch,
@@ -160,11 +225,11 @@ impl Replica {
         self.deployed_at_start
             .is_some_and(|(before, remembered)| Some(before) != start_count && !(remembered && remembers))
     }
+}
 
-    /// Notes that the remote party, or the runtime here, has accepted it.
-    pub(crate) const fn mark_accepted(&mut self) {
-        self.accepted = true;
-        self.attempt.succeeded();
-        self.shipments = 0;
+/// Tells the orchestrator how much a replica has left in its volumes, if its provider has measured that.
+pub(crate) fn report_last_use(cx: &mut Context<'_>, request: RequestId, used: BTreeMap<String, u64>) {
+    if !used.is_empty() {
+        cx.emit(Effect::Orchestrator(ToOrchestrator::VolumeUse { request, used }));
     }
 }

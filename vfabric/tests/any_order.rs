@@ -70,7 +70,7 @@ fn input((what, a, b, n): (u8, u8, u8, u64), ticket: u64, last: u64) -> Input {
             options: Default::default(),
             request,
             on,
-            workload: Box::new(workload(&name)),
+            workload: Box::new(workload(&name).into()),
         }),
         7 => Input::Manager(ToVfabric::Undeploy { request, on, workload: name, keep: DELETE }),
         8 => Input::Logs { ticket: Ticket(ticket), request, from: 0, wait: Span::secs(n) },
@@ -124,12 +124,12 @@ proptest! {
                         prop_assert!(requested.contains(&ticket) && answered.insert(ticket), "got two responses");
                     }
                     Effect::Rear(ToRear::Cleared { allocation, .. }) => {
-                        prop_assert!(!manager.workloads().any(|it| it.instance.allocation == allocation));
+                        prop_assert!(!manager.provider().workloads().any(|it| it.instance.allocation == allocation));
                     }
                     _ => {}
                 }
             }
-            prop_assert!(manager.workloads().filter(|it| it.contract.is_some()).count() <= 4, "two in each partition");
+            prop_assert!(manager.provider().workloads().filter(|it| it.contract.is_some()).count() <= 4, "two in each partition");
             prop_assert!(manager.next_wake().is_none_or(|(at, _)| at <= now + Span::secs(302)));
         }
         // At the end, both contracts are closed, all workloads are gone, and every request has its response.
@@ -141,11 +141,11 @@ proptest! {
                 _ => None,
             }));
         }
-        let instances: Vec<_> = manager.workloads().filter(|it| it.contract.is_some()).map(|it| it.instance).collect();
+        let instances: Vec<_> = manager.provider().workloads().filter(|it| it.contract.is_some()).map(|it| it.instance).collect();
         for instance in instances {
             manager.handle(now, Input::Runtime(RuntimeEvent::Gone { instance, data: None }), &mut Vec::new());
         }
         prop_assert_eq!(manager.peerings().count(), 0);
-        prop_assert_eq!(manager.workloads().filter(|it| it.contract.is_some()).count(), 0);
+        prop_assert_eq!(manager.provider().workloads().filter(|it| it.contract.is_some()).count(), 0);
     }
 }

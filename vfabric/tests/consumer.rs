@@ -243,7 +243,7 @@ fn short_relay_outage_loses_nothing() {
         options: Default::default(),
         request: kernel::RequestId(8),
         on: THERE,
-        workload: Box::new(workload("api")),
+        workload: Box::new(workload("api").into()),
     });
     test.on(next, &["send Deploy api"]);
     // A relay is down. Its own refusals do not count as the provider's.
@@ -315,7 +315,7 @@ fn deploy_waits_for_room_being_freed() {
         options: Default::default(),
         request: kernel::RequestId(8),
         on: THERE,
-        workload: Box::new(workload("api")),
+        workload: Box::new(workload("api").into()),
     });
     test.on(next, &["send Deploy api"]).refuses("Deploy", Code::TooLarge, &[]);
     assert_eq!(test.next_effects(), ["send Deploy api"]);
@@ -412,7 +412,7 @@ fn provider_of_an_earlier_version_gets_pods_that_it_can_read() {
         test.effects_of(peer());
         let extensions = version(1, 1).into_iter().chain([(extension, Vec::new())]).collect();
         test.responds_with("ResourceRequest", offer(), extensions, &["did ConsumerTold in Own(1)", "peered in Own(1)"]);
-        let workload = Box::new(Workload { image: image.clone(), ..workload("web") });
+        let workload = Box::new(Workload { image: image.clone(), ..workload("web") }.into());
         let deploy =
             Input::Manager(ToVfabric::Deploy { options: Default::default(), request: WEB, on: THERE, workload });
         let mut out = Vec::new();
@@ -448,8 +448,12 @@ fn cause_of_a_failure_counts_whatever_its_wording_is() {
 #[test]
 fn the_end_of_a_refused_replica_leaves_the_running_one_of_the_same_name() {
     let (request, mut test) = (kernel::RequestId(8), running());
-    let second =
-        ToVfabric::Deploy { options: Default::default(), request, on: THERE, workload: Box::new(workload("web")) };
+    let second = ToVfabric::Deploy {
+        options: Default::default(),
+        request,
+        on: THERE,
+        workload: Box::new(workload("web").into()),
+    };
     let refused = [
         "status 8 Failed: another replica named 'web' is already deployed on the same reserved capacity",
         "last lines 8 0",

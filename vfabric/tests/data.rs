@@ -42,7 +42,7 @@ fn docker(allowance: u64) -> DataOptions {
 }
 
 fn deploy_with(on: Placement, workload: Workload, options: DataOptions) -> Input {
-    Input::Manager(ToVfabric::Deploy { request: WEB, on, workload: Box::new(workload), options })
+    Input::Manager(ToVfabric::Deploy { request: WEB, on, workload: Box::new(workload.into()), options })
 }
 
 fn clear_with(keep: Keep) -> Input {
@@ -170,7 +170,7 @@ fn unknown_data_is_stored_reported_once_and_kept() {
     assert_eq!(stopped(test.on(clear_with(Keep::All), &["stop web in 10s"])), Some(Keep::Wanted));
     test.effects_of(gone_with(&["a"]));
     assert_eq!(left(&test), Some(LeftData { bytes: 9, is_wanted: true }));
-    assert_eq!(test.manager.kept_on(ALLOCATION).collect::<Vec<_>>(), ["web"]);
+    assert_eq!(test.manager.provider().kept_on(ALLOCATION).collect::<Vec<_>>(), ["web"]);
 }
 
 #[test]
@@ -300,13 +300,14 @@ fn data_that_is_written_before_any_deploy_is_counted_and_kept() {
     test.on(stream_opened(false), &[]).on(stream_opened(true), &["store web"]).on(stream_closed(), &[]);
     assert_eq!(stopped(test.on(stream_closed(), &["stop web in 10s"])), Some(Keep::Wanted));
     test.on(measured(70), &["store web", "written 70"]);
-    let limit =
-        |name: &str| test.manager.admit_to_volumes(THERE, name.to_owned(), |_| 100).map(|(_, limit)| limit).ok();
+    let limit = |name: &str| {
+        test.manager.provider().admit_to_volumes(THERE, name.to_owned(), |_| 100).map(|(_, limit)| limit).ok()
+    };
     assert_eq!(["web", "other", "../web"].map(limit), [Some(100), Some(30), None]);
     test.effects_of(closed());
     assert_eq!(left(&test), Some(LeftData { bytes: 70, is_wanted: true }));
-    assert!(test.manager.admit_to_volumes(THERE, "web".to_owned(), |_| 100).is_err());
-    assert!(test.restart().manager.volumes().map(|it| it.usage.bytes).eq([70]));
+    assert!(test.manager.provider().admit_to_volumes(THERE, "web".to_owned(), |_| 100).is_err());
+    assert!(test.restart().manager.provider().volumes().map(|it| it.usage.bytes).eq([70]));
 }
 
 #[test]
@@ -316,7 +317,7 @@ fn a_stream_that_is_cut_with_its_contract_is_measured_too() {
     for input in [stream_opened(true), stream_closed(), stream_opened(true), gone("web")] {
         test.effects_of(input);
     }
-    assert!(test.manager.admit_to_volumes(THERE, "other".to_owned(), |_| 100).is_err());
+    assert!(test.manager.provider().admit_to_volumes(THERE, "other".to_owned(), |_| 100).is_err());
     test.on(closed(), &["stop web in 10s"]).effects_of(measured(5));
     assert_eq!(left(&test), Some(LeftData { bytes: 5, is_wanted: true }));
     test.on(stream_closed(), &[]);
@@ -367,7 +368,8 @@ fn program_keeps_its_name_and_age_across_a_restart_but_not_across_a_stop() {
     let mut options = docker(0);
     options.application = Some("shop".parse().unwrap());
     let deploy = || deploy_with(HERE, pod(None), options);
-    let listed = |test: &ManagerTest| test.manager.programs().next().map(|it| (it.application, it.state, it.since));
+    let listed =
+        |test: &ManagerTest| test.manager.provider().programs().next().map(|it| (it.application, it.state, it.since));
     let first = Some(test.now);
     test.effects_of(deploy());
     test.effects_of(status("web", Status::Running));

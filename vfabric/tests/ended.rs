@@ -98,7 +98,7 @@ fn deploy_job() -> Input {
         options: Default::default(),
         request: WEB,
         on: THERE,
-        workload: Box::new(run_once_job()),
+        workload: Box::new(run_once_job().into()),
     })
 }
 

@@ -27,7 +27,7 @@ fn local_replica_runs_and_stops() {
         .on(gone("web"), &["delete web", "undeployed 7"])
         .on(clear(), &["cleared"])
         .quiet_for(Span::secs(3600));
-    assert_eq!(test.manager.workloads().count(), 0);
+    assert_eq!(test.manager.provider().workloads().count(), 0);
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn undeploy_times_out_but_capacity_stays_reserved() {
     test.effects_of(undeploy(HERE));
     assert_eq!(test.advance(Span::secs(15)), ["undeployed 7"]);
     test.on(clear(), &[]);
-    assert_eq!(test.manager.workloads().count(), 1);
+    assert_eq!(test.manager.provider().workloads().count(), 1);
     test.on(gone("web"), &["cleared"]);
 }
 
@@ -72,7 +72,7 @@ fn replica_waits_for_predecessor_to_stop() {
         options: Default::default(),
         request: next,
         on: HERE,
-        workload: Box::new(workload("web")),
+        workload: Box::new(workload("web").into()),
     });
     test.on(input, &[]).on(gone("web"), &["undeployed 7", STARTED]);
     test.on(status("web", Status::Running), &["status 8 Running", "expose 8 http 80 of web here"]);
@@ -92,7 +92,7 @@ fn unsupported_workload_fails_with_reason() {
         options: Default::default(),
         request: WEB,
         on: HERE,
-        workload: Box::new(container),
+        workload: Box::new(container.into()),
     }));
     assert_eq!(effects.len(), 2);
     assert!(effects[0].contains("cannot run oci workloads (supported: wasm)"), "{effects:?}");
@@ -104,7 +104,7 @@ fn duplicate_replica_name_fails() {
         options: Default::default(),
         request: kernel::RequestId(8),
         on: HERE,
-        workload: Box::new(workload("web")),
+        workload: Box::new(workload("web").into()),
     });
     running().on(
         input,
@@ -121,7 +121,7 @@ fn moved_replica_stops_at_old_place() {
     test.effects_of(peer());
     test.responds("ResourceRequest", offer(), &["did ConsumerTold in Own(1)", "peered in Own(1)"]);
     test.on(deploy(THERE), &["unexpose 7", "stop web in 10s", "send Deploy web"]).on(gone("web"), &[]);
-    assert_eq!(test.manager.workloads().count(), 0);
+    assert_eq!(test.manager.provider().workloads().count(), 0);
 }
 
 #[test]

@@ -227,7 +227,7 @@ fn customer_hears_of_an_eviction_before_the_contract_ends() {
 
 #[test]
 fn evicted_workload_is_recognised_under_another_contract() {
-    let fingerprint = hosting(workload("web")).manager.fingerprints(ALLOCATION)[0];
+    let fingerprint = hosting(workload("web")).manager.provider().fingerprints(ALLOCATION)[0];
     let mut test = ManagerTest::provider_of(config(), signed());
     let workloads = vec![(fingerprint, Refusal::eviction("too loud"))];
     test.on(Input::Manager(ToVfabric::Barred { allocation: ALLOCATION, workloads }), &[]);

@@ -390,7 +390,7 @@ fn deploy(request: RequestId, name: &str) -> Input {
         options: Default::default(),
         request,
         on: THERE,
-        workload: Box::new(workload(name)),
+        workload: Box::new(workload(name).into()),
     })
 }
 
@@ -440,7 +440,7 @@ fn run_with_faults(seed: u64, restarts: bool, relayed: bool) {
     world.run(Span::secs(60));
     assert!(world.cleared && world.names().is_empty() && world.exposed.is_empty(), "seed {seed}");
     for (node, manager) in world.nodes.iter().enumerate() {
-        assert_eq!(manager.peerings().count() + manager.workloads().count(), 0, "seed {seed}, node {node}");
+        assert_eq!(manager.peerings().count() + manager.provider().workloads().count(), 0, "seed {seed}, node {node}");
         assert_eq!(manager.next_wake(), None, "seed {seed}, node {node}: no timer may be left");
     }
     assert!(world.tickets.is_empty(), "seed {seed}: unanswered: {:?}", world.tickets);

@@ -416,7 +416,7 @@ fn allocation_is_gone_after_last_workload() {
         .on(gone("web"), &["cleared"])
         .on(clear(), &["cleared"])
         .quiet_for(Span::secs(3600));
-    assert_eq!(test.manager.peerings().count() + test.manager.workloads().count(), 0);
+    assert_eq!(test.manager.peerings().count() + test.manager.provider().workloads().count(), 0);
 }
 
 #[test]
@@ -455,12 +455,12 @@ fn waiting_peering_request_is_refused_at_end() {
 fn stuck_workload_is_reported_and_stopped_again() {
     let mut test = ManagerTest::hosting();
     test.effects_of(closed());
-    assert_eq!(test.manager.stuck().count(), 0);
+    assert_eq!(test.manager.provider().stuck().count(), 0);
     assert_eq!(test.advance(Span::secs(60)), ["stop web in 0s"]);
-    let stuck = test.manager.stuck().next().unwrap();
+    let stuck = test.manager.provider().stuck().next().unwrap();
     assert_eq!((stuck.allocation, stuck.workloads), (ALLOCATION, vec!["web".to_owned()]));
     test.on(gone("web"), &["cleared"]).quiet_for(Span::secs(3600));
-    assert_eq!(test.manager.stuck().count(), 0);
+    assert_eq!(test.manager.provider().stuck().count(), 0);
 }
 
 #[test]

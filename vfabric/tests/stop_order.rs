@@ -27,7 +27,8 @@ fn deploy(rank: u8, on: Placement) -> Input {
     let mut options = DataOptions::default();
     options.lifetimes = Lifetimes::Docker;
     options.stop_order = Some(StopOrder::new(Key([1; 16]), rank));
-    let workload = Box::new(Workload { image: Image::Oci("shop".to_owned()), ..workload(&of_rank(rank).workload) });
+    let workload =
+        Box::new(Workload { image: Image::Oci("shop".to_owned()), ..workload(&of_rank(rank).workload) }.into());
     Input::Manager(ToVfabric::Deploy { request: RequestId(rank.into()), on, workload, options })
 }
 

@@ -8,6 +8,7 @@
 //! - `partners.rs`: partners, with their zones and quotas
 //! - `offers.rs`: searches, and how orders are routed
 //! - `buying.rs`: orders and bought contracts
+//! - `deployment.rs`: what a replica runs
 //! - `data.rs`: data that outlasts a workload
 //! - `lending.rs`: guests on a lent machine
 //! - `usage.rs`: the monthly sums that partners sign
@@ -19,6 +20,7 @@ mod buying;
 mod cluster;
 mod contract;
 mod data;
+mod deployment;
 mod discovery;
 mod engine;
 mod federation;
@@ -36,6 +38,7 @@ pub use buying::{BoughtContract, FoundContract, OrderPlan, Outlook, Reservation,
 pub use cluster::{CLUSTER_PROPERTY, ClusterId, Together};
 pub use contract::ToContract;
 pub use data::{DataLabel, DataPlace, DataTerms, DiskUse, Keep, LeftData, RemoteData};
+pub use deployment::{Deployment, Program, Purpose};
 pub use discovery::ToDiscovery;
 pub use engine::EngineState;
 pub use federation::ToFederation;

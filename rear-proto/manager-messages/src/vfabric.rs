@@ -8,10 +8,10 @@ use rear_proto::{
     local::Placement,
     refusal::Refusal,
     story::Trace,
-    workload::{Reason, Workload},
+    workload::Reason,
 };
 
-use crate::{buying::FoundContract, data::Keep};
+use crate::{buying::FoundContract, data::Keep, deployment::Deployment};
 
 /// All messages to the Virtual Fabric Manager from other managers.
 #[derive(Debug, Clone)]
@@ -142,7 +142,7 @@ pub enum ToVfabric {
         /// Where to run it.
         on: Placement,
         /// The workload.
-        workload: Box<Workload>,
+        workload: Box<Deployment>,
         /// The options for its data. A repeated Deploy changes them without a restart.
         options: DataOptions,
     },

@@ -428,7 +428,7 @@ pub fn deploy(on: Placement) -> Input {
         options: Default::default(),
         request: WEB,
         on,
-        workload: Box::new(workload("web")),
+        workload: Box::new(workload("web").into()),
     })
 }
 

@@ -9,31 +9,27 @@
 //!            lost ◄──────────────────────── the provider refuses several times ─────────────────────────┘
 //! ```
 //! The provider is the other party of the contract. It may be a relay, and the remote party behind it may restart
-//! unnoticed. The remote party reports its restart (`restart_notice.rs`); in case that message gets lost, an open
+//! unnoticed. The remote party reports its restart (`provider/restart_notices.rs`); in case that message gets lost, an open
 //! peering is also requested again at intervals. When an offer shows that the remote party has restarted, this node
 //! deploys its workloads there again.
 
-use kernel::{AllocationId, ContractId, NodeId, Span, Time};
-use manager_messages::{DataTerms, ToRear};
-use rear_proto::{
-    Code, Refusal, Trace,
-    extensions::resource_offer::{
-        DATA, KNOWS_STDIN, LONGEST_GRACE, NOTICE, OVERDUE, REMEMBERS_ENDS, SERVES_VOLUMES, VERSION,
-    },
-    fabric::{FabricRequest, FabricRequestMessage, FabricResponse},
-    local::Placement,
-    story::Action,
-};
+use kernel::{AllocationId, ContractId, NodeId, Span, Ticket};
+use manager_messages::{ToOrchestrator, ToRear};
+use rear_proto::{Code, Refusal, Trace, lending::NoticeCause, local::Placement, story::Action};
 
-use super::Manager;
+use super::{
+    Consumer,
+    peering::{OfferEffect, Peering, Phase},
+};
 use crate::{
-    messages::{Context, Effect},
-    peerings::{OfferEffect, Peering, Phase},
+    context::Context,
+    messages::Effect,
     pending_requests::{Purpose, RequestResult, lost_at},
     timers::Timer,
+    wire::{Offer, Request, Response},
 };
 
-impl Manager {
+impl Consumer {
     /// Opens a peering for REAR.
     pub(crate) fn peer(
         &mut self,
@@ -47,7 +43,7 @@ impl Manager {
             match peering.phase {
                 Phase::Opening(_) | Phase::Resuming(_) => return,
                 Phase::Open | Phase::Reopening(_) => {
-                    cx.emit(Effect::Peered { allocation, contract, data: peering.data, trace });
+                    cx.emit(Effect::Peered { allocation, contract, data: peering.data(), trace });
                     return;
                 }
                 Phase::Lost => {}
@@ -87,21 +83,18 @@ impl Manager {
         let is_check = matches!(peering.phase, Phase::Open);
         let timeout = if is_check { self.config.check_timeout() } else { self.config.answer_within };
         let Some((trace, deadline)) = peering.next_request(cx.now, timeout) else { return };
-        self.pending_requests.forget(peering.attempt.pending);
-        let request = FabricRequest::ResourceRequest { contract };
-        let message =
-            FabricRequestMessage { request, tell: matches!(trace, Trace::Own(_)), extensions: Default::default() };
-        let id = self.pending_requests.send(cx, contract, Purpose::Peering(contract), message, deadline, trace);
+        cx.requests.forget(peering.attempt.pending);
+        let id = cx.send(contract, Purpose::Peering(contract), Request::Open { contract }, deadline, trace);
         peering.attempt.pending = Some(id);
         peering.silence.record_sent(cx.now);
-        self.timers.set(Timer::Peering(contract), lost_at(cx.now, deadline));
+        cx.timers.set(Timer::Peering(contract), lost_at(cx.now, deadline));
     }
 
     pub(crate) fn peering_due(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         let Some(peering) = self.peerings.get(&contract) else { return };
         let waiting = peering.attempt.pending;
         if waiting.is_some() {
-            self.pending_requests.forget(waiting);
+            cx.requests.forget(waiting);
             self.peering_failed(cx, contract, Code::Timeout.into(), false);
         } else {
             self.request(cx, contract);
@@ -115,22 +108,9 @@ impl Manager {
         result: RequestResult,
     ) {
         match result {
-            RequestResult::Answer(FabricResponse::ResourceOffer { .. }, extensions) => {
-                let start_count = VERSION.read(&extensions).map(|version| version.starts);
-                if let Some(peering) = self.peerings.get_mut(&contract) {
-                    peering.remembers_ends = REMEMBERS_ENDS.read(&extensions).is_some();
-                    peering.knows_stdin = KNOWS_STDIN.read(&extensions).is_some();
-                    peering.serves_volumes = Some(SERVES_VOLUMES.read(&extensions).is_some());
-                    peering.longest_grace = LONGEST_GRACE.read(&extensions);
-                    let becomes_overdue = OVERDUE.read(&extensions).is_some();
-                    peering.data = DATA.read(&extensions).map(|(kept_for, is_there)| DataTerms {
-                        kept_for,
-                        is_there,
-                        becomes_overdue,
-                    });
-                }
-                self.opened(cx, contract, start_count);
-                self.handle_notice(cx, contract, NOTICE.read(&extensions));
+            RequestResult::Answer(Response::Offer(offer)) => {
+                self.opened(cx, contract, &offer);
+                self.handle_notice(cx, contract, offer.notice);
             }
             RequestResult::Refused(refusal) => {
                 let unknown = matches!(refusal.code(), Code::NotFound | Code::Closed);
@@ -147,19 +127,20 @@ impl Manager {
         }
     }
 
-    fn opened(&mut self, cx: &mut Context<'_>, contract: ContractId, start_count: Option<u32>) {
+    fn opened(&mut self, cx: &mut Context<'_>, contract: ContractId, offer: &Offer) {
         self.heard(cx, contract);
         let Some(peering) = self.peerings.get_mut(&contract) else { return };
-        let offer = peering.handle_offer(start_count);
-        if offer == OfferEffect::First {
-            let (allocation, data, trace) = (peering.allocation, peering.data, peering.trace);
+        peering.terms = Some(offer.terms);
+        let effect = peering.handle_offer(offer.version.map(|version| version.starts));
+        if effect == OfferEffect::First {
+            let Peering { allocation, trace, .. } = *peering;
             cx.emit(Effect::StepDone(trace, Action::ConsumerTold));
-            cx.emit(Effect::Peered { allocation, contract, data, trace });
+            cx.emit(Effect::Peered { allocation, contract, data: peering.data(), trace });
         }
-        self.timers.set(Timer::Peering(contract), cx.now + self.config.check_interval());
-        if offer != OfferEffect::Unchanged {
+        cx.timers.set(Timer::Peering(contract), cx.now + self.config.check_interval());
+        if effect != OfferEffect::Unchanged {
             for request in self.replicas.on(Placement::Remote(contract)) {
-                self.send_deploy(cx, request);
+                self.send_remote_deploy(cx, request);
             }
         }
     }
@@ -167,7 +148,7 @@ impl Manager {
     /// Handles a failed try; `unknown` means that the provider does not know the contract.
     fn peering_failed(&mut self, cx: &mut Context<'_>, contract: ContractId, refusal: Refusal, unknown: bool) {
         let Some(peering) = self.peerings.get_mut(&contract) else { return };
-        let retry = peering.attempt.failed(&self.config, &mut self.rng).max(refusal.retry_after.unwrap_or(Span::ZERO));
+        let retry = peering.attempt.failed(&self.config, cx.rng).max(refusal.retry_after.unwrap_or(Span::ZERO));
         if peering.phase == Phase::Lost {
             return;
         }
@@ -181,7 +162,7 @@ impl Manager {
         if peering.record_failure(cx.now, retry, unknown) {
             self.give_up(cx, contract, refusal);
         } else {
-            self.timers.set(Timer::Peering(contract), cx.now + retry.min(self.config.longest_retry));
+            cx.timers.set(Timer::Peering(contract), cx.now + retry.min(self.config.longest_retry));
         }
     }
 
@@ -197,15 +178,69 @@ impl Manager {
     /// Gives up a peering; the end of its contract will follow.
     pub(crate) fn give_up(&mut self, cx: &mut Context<'_>, contract: ContractId, refusal: Refusal) {
         let Some(peering) = self.peerings.get_mut(&contract) else { return };
-        self.pending_requests.forget(peering.attempt.pending.take());
+        cx.requests.forget(peering.attempt.pending.take());
         peering.phase = Phase::Lost;
         cx.emit(Effect::Rear(ToRear::Unpeered { allocation: peering.allocation, refusal }));
-        self.timers.cancel(&Timer::Peering(contract));
+        cx.timers.cancel(&Timer::Peering(contract));
     }
 
-    /// Reopens a peering, and redeploys its workloads, because the provider may have forgotten them.
-    pub(crate) fn reopen(&mut self, cx: &mut Context<'_>, contract: ContractId) {
-        if self.peerings.get_mut(&contract).is_some_and(Peering::reopen) {
+    /// Handles the remote party's Close. Returns `false` if this node isn't the consumer of the contract.
+    pub(crate) fn handle_close(&mut self, cx: &mut Context<'_>, contract: ContractId) -> bool {
+        let text = "the provider has closed the connection (peering) for this contract";
+        self.give_up(cx, contract, Refusal::new(Code::Closed, text));
+        self.peerings.contains_key(&contract)
+    }
+
+    /// Handles the remote party's notice that it has restarted. Requests the peering again; the new
+    /// offer then makes this node deploy its workloads there again.
+    pub(crate) fn handle_restart_notice(
+        &mut self,
+        cx: &mut Context<'_>,
+        ticket: Ticket,
+        contract: ContractId,
+        start_count: Option<u32>,
+    ) -> Result<(), Refusal> {
+        let now = cx.now;
+        let peering = self.peering_of(contract)?;
+        let known = peering.phase == Phase::Open && start_count.is_some() && peering.start_count == start_count;
+        let reopens = !known && peering.phase != Phase::Lost;
+        // Each notice causes a request, and another for each replica. The sender repeats it anyway, and must not set
+        // the pace.
+        if reopens && peering.restart_request_at.is_some_and(|at| now < at + self.config.first_retry) {
+            return Err(Refusal::new(
+                Code::Overloaded,
+                "the same restart notification was already received a moment ago",
+            ));
+        }
+        cx.respond(ticket, Response::DONE);
+        if reopens {
+            self.reopen_now(cx, contract);
+        }
+        Ok(())
+    }
+
+    /// Passes on the notice in a provider's message, if there is one.
+    pub(super) fn handle_notice(
+        &self,
+        cx: &mut Context<'_>,
+        contract: ContractId,
+        notice: Option<(Span, NoticeCause)>,
+    ) {
+        let Some((left, cause)) = notice else { return };
+        for request in self.replicas.on(Placement::Remote(contract)) {
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Notice { request, left, cause }));
+        }
+    }
+
+    /// Reopens the peerings with a node that can be reached again, because it may have forgotten their workloads.
+    pub(crate) fn peer_up(&mut self, cx: &mut Context<'_>, node: NodeId) {
+        let mut reopened = Vec::new();
+        for (contract, peering) in &mut self.peerings {
+            if peering.provider == node && peering.reopen() {
+                reopened.push(*contract);
+            }
+        }
+        for contract in reopened {
             self.request_all(cx, contract);
         }
     }
@@ -227,27 +262,27 @@ impl Manager {
     fn request_all(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         self.request(cx, contract);
         for request in self.stopping_under(contract) {
-            self.send_undeploy(cx, request);
+            self.send_remote_undeploy(cx, request);
         }
     }
 
     /// Reopens an open peering that the provider does not know. Waits for the back-off, so that two nodes that
     /// disagree do not keep each other busy.
-    pub(crate) fn reopen_soon(&mut self, now: Time, contract: ContractId) {
+    pub(crate) fn reopen_soon(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         let Some(peering) = self.peerings.get_mut(&contract) else { return };
         if peering.phase == Phase::Open {
             peering.phase = Phase::Reopening(0);
-            self.pending_requests.forget(peering.attempt.pending);
-            let wait = peering.attempt.failed(&self.config, &mut self.rng);
-            self.timers.set(Timer::Peering(contract), now + wait);
+            cx.requests.forget(peering.attempt.pending);
+            let wait = peering.attempt.failed(&self.config, cx.rng);
+            cx.timers.set(Timer::Peering(contract), cx.now + wait);
         }
     }
 
-    /// At the consumer: handles the end of a contract.
+    /// Handles the end of a contract.
     pub(crate) fn forget_peering(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         let Some(peering) = self.peerings.remove(&contract) else { return };
-        self.pending_requests.forget(peering.attempt.pending);
-        self.timers.cancel(&Timer::Peering(contract));
+        cx.requests.forget(peering.attempt.pending);
+        cx.timers.cancel(&Timer::Peering(contract));
         self.forget_replicas(cx, contract);
     }
 }

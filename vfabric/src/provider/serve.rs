@@ -1,29 +1,24 @@
-//! Handles requests of the remote party of a contract: mostly a customer's, about its peering and its workloads.
+//! Handles a customer's requests about its peering and its workloads.
 //!
 //! The sender is not trusted. Each request is checked and limited, and may arrive twice or in any order.
 
-use kernel::{AllocationId, ContractId, NodeId, Quantity, Resources, Span, Ticket, Time};
+use kernel::{AllocationId, ContractId, NodeId, Quantity, Resources, Ticket};
 use manager_messages::{
-    COLLECTOR_CPU, COLLECTOR_MEMORY, DataTerms, FoundContract, Keep, ToContract, ToOrchestrator, is_storage_only,
+    COLLECTOR_CPU, COLLECTOR_MEMORY, DataTerms, Deployment, FoundContract, Keep, ToContract, is_storage_only,
 };
-use rear_proto::{
-    Code, Epoch, Extensions, Refusal, Trace,
-    data::{DataOptions, Deletion},
-    extensions::{Extended as _, deployed, fabric_request, resource_offer},
-    fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
-    limits::MAX_LABEL,
-    local::Placement,
-    story::Action,
-    workload::{Status, Workload},
-};
+use rear_proto::{Code, Epoch, Refusal, Trace, data::DataOptions, limits::MAX_LABEL, story::Action};
 
-use super::{Manager, dormant::Dormant, ended, replica::without_stdin};
-use crate::{
+use super::{
+    Provider,
+    allocation::{AllocationUser, HostedAllocation, HostedWorkload, Tenant, push_waiting},
     check,
-    data_status::DataStatus,
-    hosted_allocation::{AllocationUser, HostedAllocation, HostedWorkload, Tenant, push_waiting},
-    messages::{Context, Effect, Instance},
-    responses::{plain, refuse, response, stopped},
+    dormant::Dormant,
+    status_reports::reply_deployed,
+};
+use crate::{
+    context::Context,
+    messages::{Effect, Instance},
+    wire::{Offer, Response, Terms},
 };
 
 /// A customer's peering request that waits until Contract has looked up the contract.
@@ -35,49 +30,19 @@ pub(crate) struct ContractLookup {
     trace: Trace,
 }
 
-impl Manager {
-    pub(crate) fn handle_request(
+impl Provider {
+    /// Handles a request to open a peering: asks Contract whether the sender has the contract.
+    pub(crate) fn serve_open(
         &mut self,
         cx: &mut Context<'_>,
         ticket: Ticket,
         contract: ContractId,
-        peer: NodeId,
-        message: FabricRequestMessage,
+        customer: NodeId,
         trace: Trace,
-    ) -> Result<(), Refusal> {
-        self.heard(cx, contract);
-        let version = message.get(fabric_request::VERSION);
-        let keep = match (message.has(fabric_request::KEEP_DATA), message.has(fabric_request::WANTED)) {
-            (true, true) => Keep::Wanted,
-            (true, false) => Keep::Data,
-            (false, _) => Keep::Nothing(Deletion::Owner),
-        };
-        match message.request {
-            // The consumer's id for the contract is informational; the channel determines the contract.
-            FabricRequest::ResourceRequest { contract: _ } => {
-                let inquiry = self.pending_requests.number();
-                self.inquiries.insert(inquiry, ContractLookup { ticket, contract, customer: peer, trace });
-                cx.emit(Effect::Contract(ToContract::LookUp { inquiry, contract, customer: peer, trace }));
-            }
-            FabricRequest::Deploy(workload) => {
-                let options = DataOptions::read(&message.extensions);
-                self.serve_deploy(cx, ticket, contract, workload, options, version)?;
-            }
-            FabricRequest::Undeploy { workload } => {
-                self.serve_undeploy(cx, ticket, contract, &workload, keep, version)?
-            }
-            FabricRequest::Status { workload, status } => {
-                self.handle_provider_status(cx, ticket, contract, workload, status, &message.extensions)?;
-            }
-            FabricRequest::Logs { workload, from, wait } => {
-                self.serve_logs(cx, ticket, contract, workload, from, wait)?
-            }
-            FabricRequest::Close => self.handle_close(cx, ticket, contract),
-            FabricRequest::Returned => {
-                self.handle_restart_notice(cx, ticket, contract, version.map(|version| version.starts))?;
-            }
-        }
-        Ok(())
+    ) {
+        let inquiry = cx.requests.number();
+        self.inquiries.insert(inquiry, ContractLookup { ticket, contract, customer, trace });
+        cx.emit(Effect::Contract(ToContract::LookUp { inquiry, contract, customer, trace }));
     }
 
     /// Handles Contract's response to a look-up.
@@ -87,45 +52,43 @@ impl Manager {
         };
         let Some(found) = found.filter(|found| found.customer == customer) else {
             let text = format!("node {} has no contract {contract} with the sender", self.me.short());
-            cx.emit(refuse(ticket, Code::NotFound, text));
+            cx.refuse(ticket, Code::NotFound, text);
             return;
         };
         let FoundContract { id: _, allocation, customer, partition, abroad, notice: notice_period } = found;
-        self.stop_notices(contract);
+        self.restart_notices.stop(cx, contract);
         let tenant = || {
             let (terms, waiting) = (DataTerms::default(), Vec::new());
             Box::new(Tenant { contract, customer, partition, abroad, notice_period, terms, open: false, waiting })
         };
         // Each contract has one allocation, and each allocation one contract.
         if self.allocations.get(&contract).is_some_and(|other| *other != allocation) {
-            cx.emit(refuse(ticket, Code::Closed, format!("contract {contract} uses another allocation")));
+            cx.refuse(ticket, Code::Closed, format!("contract {contract} uses another allocation"));
             return;
         }
         let known = self.hosted_allocations.contains_key(&allocation);
-        let hosted_allocation =
-            ended::find_or_restore(&mut self.hosted_allocations, &mut self.dormant, allocation, || {
-                AllocationUser::Tenant(tenant())
-            });
+        let hosted_allocation = self
+            .hosted_allocations
+            .entry(allocation)
+            .or_insert_with(|| self.dormant.host(allocation, AllocationUser::Tenant(tenant())));
         let clearing = hosted_allocation.clearing.is_some();
         let tenant = match &mut hosted_allocation.user {
             AllocationUser::Tenant(tenant) if tenant.contract == contract => tenant,
             AllocationUser::Tenant(_) | AllocationUser::Own => {
-                cx.emit(refuse(ticket, Code::Closed, format!("allocation {allocation} is already in use")));
+                cx.refuse(ticket, Code::Closed, format!("allocation {allocation} is already in use"));
                 return;
             }
         };
         if clearing {
-            cx.emit(refuse(ticket, Code::Closed, format!("contract {contract} has ended")));
+            cx.refuse(ticket, Code::Closed, format!("contract {contract} has ended"));
             return;
         }
         self.allocations.insert(contract, allocation);
         if tenant.open {
-            let terms = tenant.terms;
-            cx.emit(Effect::StepDone(trace, Action::ResourceOfferSent));
-            return cx.emit(response(ticket, self.offer(cx.now, allocation, partition, terms)));
+            return self.send_offer(cx, ticket, trace, allocation);
         }
         if let Some((displaced, _)) = push_waiting(&mut tenant.waiting, (ticket, trace)) {
-            cx.emit(refuse(displaced, Code::Overloaded, "replaced by a newer request"));
+            cx.refuse(displaced, Code::Overloaded, "replaced by a newer request");
         }
         if !known {
             cx.emit(Effect::StepDone(trace, Action::ProviderTold));
@@ -140,43 +103,34 @@ impl Manager {
         else {
             return;
         };
-        (tenant.open, tenant.terms) = (true, terms);
-        let (waiting, partition) = (std::mem::take(&mut tenant.waiting), tenant.partition);
-        for (ticket, trace) in waiting {
-            cx.emit(Effect::StepDone(trace, Action::ResourceOfferSent));
-            let offer = self.offer(cx.now, allocation, partition, terms);
-            cx.emit(response(ticket, offer));
+        tenant.open = true;
+        tenant.terms = terms;
+        for (ticket, trace) in std::mem::take(&mut tenant.waiting) {
+            self.send_offer(cx, ticket, trace, allocation);
         }
         self.report_written(cx, allocation);
     }
 
-    /// Makes an offer. Its version contains this node's number of starts, and its extensions the abilities that earlier
-    /// versions lack.
-    fn offer(
-        &mut self,
-        now: Time,
-        allocation: AllocationId,
-        resources: Resources,
-        terms: DataTerms,
-    ) -> FabricResponseMessage {
-        let mut offer = plain(FabricResponse::ResourceOffer { resources, runtimes: self.config.runtimes.clone() });
-        offer.set(resource_offer::VERSION, &self.versions.next());
-        if terms.kept_for > Span::ZERO {
-            offer.set(resource_offer::DATA, &(terms.kept_for, self.has_data(allocation)));
-        }
-        if terms.becomes_overdue {
-            offer.mark(resource_offer::OVERDUE);
-        }
-        if let Some(notice) = self.notice_for_customer(now, allocation) {
-            offer.set(resource_offer::NOTICE, &notice);
-        }
-        let notice_period = self.hosted_allocations.get(&allocation).and_then(HostedAllocation::notice_period);
-        offer.set(resource_offer::LONGEST_GRACE, &self.config.longest_grace(notice_period));
-        offer.mark(resource_offer::REMEMBERS_ENDS);
-        offer.mark(resource_offer::KNOWS_STDIN);
-        offer.mark(resource_offer::GIVES_ACCOUNTS);
-        offer.mark(resource_offer::SERVES_VOLUMES);
-        offer
+    /// Confirms that a peering is open. The offer's version tells the customer whether this node has restarted.
+    fn send_offer(&self, cx: &mut Context<'_>, ticket: Ticket, trace: Trace, allocation: AllocationId) {
+        let Some(tenant) = self.hosted_allocations.get(&allocation).and_then(HostedAllocation::tenant) else { return };
+        let terms = Terms {
+            remembers_ends: true,
+            knows_stdin: true,
+            gives_accounts: true,
+            serves_volumes: true,
+            data: Some(DataTerms { is_there: self.has_data(allocation), ..tenant.terms }),
+            longest_grace: Some(self.config.longest_grace(tenant.notice_period)),
+        };
+        let offer = Offer {
+            resources: tenant.partition,
+            runtimes: self.config.runtimes.clone(),
+            version: Some(cx.versions.next()),
+            notice: self.notice_for_customer(cx.now, allocation),
+            terms,
+        };
+        cx.emit(Effect::StepDone(trace, Action::ResourceOfferSent));
+        cx.respond(ticket, Response::Offer(Box::new(offer)));
     }
 
     /// Refuses the requests for a peering that will not open.
@@ -188,7 +142,7 @@ impl Manager {
         };
         let contract = tenant.contract;
         for (ticket, _) in std::mem::take(&mut tenant.waiting) {
-            cx.emit(refuse(ticket, Code::Closed, format!("contract {contract} has ended")));
+            cx.refuse(ticket, Code::Closed, format!("contract {contract} has ended"));
         }
     }
 
@@ -208,12 +162,12 @@ impl Manager {
         }
     }
 
-    fn serve_deploy(
+    pub(crate) fn serve_deploy(
         &mut self,
         cx: &mut Context<'_>,
         ticket: Ticket,
         contract: ContractId,
-        workload: Workload,
+        workload: Box<Deployment>,
         options: DataOptions,
         version: Option<Epoch>,
     ) -> Result<(), Refusal> {
@@ -222,7 +176,7 @@ impl Manager {
         self.check_runtime(&workload)?;
         let (most, grace) = (self.config.workloads_per_contract, self.config.usual_grace());
         let bar = self.bar(allocation, &workload);
-        let kept = self.data_beside(allocation, &workload.name);
+        let kept = self.dormant.data_beside(allocation, &workload.name);
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return Ok(()) };
         let AllocationUser::Tenant(tenant) = &hosted_allocation.user else { return Ok(()) };
         let Tenant { mut partition, abroad, .. } = **tenant;
@@ -244,9 +198,10 @@ impl Manager {
                 let text = format!("workload '{name}' is being stopped");
                 return Err(Refusal::new(Code::Unavailable, text).retry_after(grace.divided(10)));
             }
-            let is_same = |one: &Workload| without_stdin(one.clone()) == without_stdin(workload.clone());
             // A consumer has left out the field `stdin` while this node didn't know it.
-            if *hosted.workload != workload && !is_same(&hosted.workload) {
+            if hosted.workload != workload
+                && hosted.workload.clone().without_stdin() != workload.clone().without_stdin()
+            {
                 let text = format!("a different workload named '{name}' is already running under this contract");
                 return Err(Refusal::new(Code::KeyReused, text));
             }
@@ -254,7 +209,7 @@ impl Manager {
             let is_latest = hosted.deploy_version == version;
             let data = hosted.data.status.clone();
             match hosted.status.clone() {
-                Some(status) => self.reply_deployed(cx, ticket, status, data),
+                Some(status) => reply_deployed(cx, ticket, status, data),
                 None => add_waiting(cx, &mut hosted.waiting, ticket),
             }
             if is_latest {
@@ -271,7 +226,7 @@ impl Manager {
             let refusal = Refusal::new(Code::Unavailable, "the provider needs this capacity for another workload");
             return Err(refusal.retry_after(grace.divided(10)));
         }
-        if is_storage_only(&partition) && workload.image.has_worker() && self.dormant.contains_key(&instance) {
+        if is_storage_only(&partition) && workload.has_worker() && self.dormant.get(&instance).is_some() {
             partition =
                 Resources { cpu: COLLECTOR_CPU, memory: COLLECTOR_MEMORY, pods: Quantity::units(1), ..partition };
         }
@@ -281,7 +236,7 @@ impl Manager {
             let stopping = hosted_allocation.workloads.values().any(|hosted| hosted.stopping.is_some());
             if stopping { refusal.retry_after(grace.divided(10)) } else { refusal }
         })?;
-        let mut hosted = HostedWorkload::new(Box::new(workload));
+        let mut hosted = HostedWorkload::new(workload);
         hosted.deploy_version = version;
         hosted.waiting.push(ticket);
         hosted_allocation.workloads.insert(name, hosted);
@@ -289,19 +244,7 @@ impl Manager {
         Ok(())
     }
 
-    /// Responds to a Deploy with the instance's current status and a new version.
-    pub(crate) fn reply_deployed(&mut self, cx: &mut Context<'_>, ticket: Ticket, status: Status, data: DataStatus) {
-        let cause = status.cause();
-        let mut answer = plain(FabricResponse::Deployed(status));
-        answer.set(deployed::VERSION, &self.versions.next());
-        if let Some(cause) = &cause {
-            answer.set(deployed::CAUSE, cause);
-        }
-        data.write(deployed::VOLUMES, &mut answer.extensions);
-        cx.emit(response(ticket, answer));
-    }
-
-    fn serve_undeploy(
+    pub(crate) fn serve_undeploy(
         &mut self,
         cx: &mut Context<'_>,
         ticket: Ticket,
@@ -322,53 +265,25 @@ impl Manager {
         if overtaken || !self.stop_here(cx, &instance, keep) {
             // The response to an earlier request may have been lost.
             let usage = self.dormant.get(&instance).into_iter().flat_map(|it| &it.record.usage);
-            cx.emit(response(ticket, stopped(usage.map(|(key, it)| (key.clone(), it.bytes)).collect())));
+            let used = usage.map(|(key, volume)| (key.clone(), volume.bytes)).collect();
+            cx.respond(ticket, Response::Done { used });
         } else if let Some(stopping) = self.hosted(&instance).and_then(|hosted| hosted.stopping.as_mut()) {
             add_waiting(cx, stopping, ticket);
         }
         Ok(())
     }
 
-    /// At the consumer: handles a provider's report of a replica's status.
-    fn handle_provider_status(
-        &mut self,
-        cx: &mut Context<'_>,
-        ticket: Ticket,
-        contract: ContractId,
-        workload: String,
-        status: Status,
-        extensions: &Extensions,
-    ) -> Result<(), Refusal> {
-        self.peering_of(contract)?;
-        let unknown = || Refusal::new(Code::NotFound, "no such workload is deployed under this contract");
-        let request = self.replicas.named(Placement::Remote(contract), &workload).ok_or_else(unknown)?;
-        let data = DataStatus::read(fabric_request::VOLUMES, extensions);
-        let version = fabric_request::VERSION.read(extensions);
-        self.handle_notice(cx, contract, fabric_request::NOTICE.read(extensions));
-        if let Some(text) = fabric_request::EVICTION.read(extensions) {
-            cx.emit(Effect::Orchestrator(ToOrchestrator::Evicted { request, refusal: Refusal::eviction(text) }));
-        }
-        self.handle_report(cx, request, status.read_cause(extensions), data, version);
-        cx.emit(response(ticket, plain(FabricResponse::Done)));
-        Ok(())
-    }
-
-    /// Handles the remote party's Close, on either side; the contract itself ends by RELEASE.
-    fn handle_close(&mut self, cx: &mut Context<'_>, ticket: Ticket, contract: ContractId) {
-        if self.peerings.contains_key(&contract) {
-            let refusal =
-                Refusal::new(Code::Closed, "the provider has closed the connection (peering) for this contract");
-            self.give_up(cx, contract, refusal);
-        } else if let Ok(allocation) = self.open_allocation(contract) {
+    /// Handles a customer's Close. The contract itself ends by RELEASE.
+    pub(crate) fn serve_close(&mut self, cx: &mut Context<'_>, contract: ContractId) {
+        if let Ok(allocation) = self.open_allocation(contract) {
             self.stop_all(cx, allocation, Keep::Wanted);
         }
-        cx.emit(response(ticket, plain(FabricResponse::Done)));
     }
 }
 
 /// Lets a request wait, and refuses the oldest one if too many do.
 fn add_waiting(cx: &mut Context<'_>, waiting: &mut Vec<Ticket>, ticket: Ticket) {
     if let Some(displaced) = push_waiting(waiting, ticket) {
-        cx.emit(refuse(displaced, Code::Overloaded, "replaced by a newer request"));
+        cx.refuse(displaced, Code::Overloaded, "replaced by a newer request");
     }
 }

@@ -13,20 +13,20 @@
 
 use std::collections::BTreeSet;
 
-use kernel::{AllocationId, ContractId, Span, Time, planted::Mutation};
-use manager_messages::{Keep, Notice, ToOrchestrator};
+use kernel::{AllocationId, Span, Time, planted::Mutation};
+use manager_messages::{Keep, Notice};
 use rear_proto::{
     data::Deletion,
     lending::NoticeCause,
-    local::Placement,
-    workload::{Cause, Reason, Restart, Status, Workload},
+    workload::{Cause, Reason, Restart, Status},
 };
 
-use super::{Manager, dormant};
+use super::{Provider, allocation::HostedWorkload};
 use crate::{
     config::Config,
-    hosted_allocation::HostedWorkload,
-    messages::{Context, Effect, Instance, RuntimeCommand},
+    context::Context,
+    messages::{Effect, Instance, RuntimeCommand},
+    replicas::Replicas,
     timers::Timer,
 };
 
@@ -35,9 +35,15 @@ const CLEANUP_GRACE: Span = Span::secs(2);
 
 const PREEMPTED: &str = "its provider needed the machine back, and 'restart: never' prevents running it again";
 
-impl Manager {
+impl Provider {
     /// Begins to vacate an allocation. A repetition doesn't extend its time.
-    pub(super) fn vacate(&mut self, cx: &mut Context<'_>, id: AllocationId, notice: Option<Notice>) {
+    pub(crate) fn vacate(
+        &mut self,
+        cx: &mut Context<'_>,
+        replicas: &mut Replicas,
+        id: AllocationId,
+        notice: Option<Notice>,
+    ) {
         let is_news = notice.is_some() && !self.notices.contains_key(&id);
         match notice {
             Some(notice) => self.notices.extend(is_news.then_some((id, notice))),
@@ -45,22 +51,22 @@ impl Manager {
         }
         let early = self.workloads_on(id).filter(|(_, it)| it.needs_contract_to_stop());
         let grace = early.map(|(_, it)| self.time_to_stop(it).min(self.config.grace)).max().unwrap_or(CLEANUP_GRACE);
-        self.timers.set_earlier(Timer::Vacate(id), self.notices.get(&id).map_or(cx.now + grace, |it| it.deadline));
+        cx.timers.set_earlier(Timer::Vacate(id), self.notices.get(&id).map_or(cx.now + grace, |it| it.deadline));
         if is_news {
             for instance in Vec::from_iter(self.workloads_on(id).map(|(instance, _)| instance)) {
                 self.report_status(cx, &instance, false);
                 cx.emit(Effect::Runtime(RuntimeCommand::RestorePriority { instance }));
             }
         }
-        self.continue_vacating(cx, id);
+        self.continue_vacating(cx, replicas, id);
         for other in self.sibling_allocations(id) {
-            self.continue_vacating(cx, other);
+            self.continue_vacating(cx, replicas, other);
         }
     }
 
     /// Returns the other allocations whose stop times depend on the notice of this one.
     fn sibling_allocations(&self, id: AllocationId) -> BTreeSet<AllocationId> {
-        let stored = dormant::on(&self.dormant, id).into_iter().map(|it| self.dormant.get(&it)?.record.stop_order);
+        let stored = self.dormant.on(id).map(|(_, dormant)| dormant.record.stop_order);
         let orders = self.workloads_on(id).map(|(_, it)| it.data.options.stop_order).chain(stored);
         orders.flat_map(|order| self.siblings(order)).map(|it| it.instance.allocation).filter(|it| *it != id).collect()
     }
@@ -88,10 +94,9 @@ impl Manager {
             }
             None => hosted.needs_contract_to_stop().then_some(now),
         };
-        let survivors = dormant::on(&self.dormant, id).into_iter().filter_map(|instance| {
-            let hosted = self.dormant.get(&instance).filter(|it| it.may_run())?.clone().hosted();
-            Some((instance, time(&hosted)?))
-        });
+        let survivors = self.dormant.on(id).filter(|(_, dormant)| dormant.may_run());
+        let survivors =
+            survivors.filter_map(|(instance, dormant)| Some((instance.clone(), time(&dormant.clone().hosted())?)));
         self.workloads_on(id).filter_map(|(instance, it)| Some((instance, time(it)?))).chain(survivors).collect()
     }
 
@@ -105,23 +110,28 @@ impl Manager {
     }
 
     /// Stops the workloads whose time has come, if their allocation is being vacated.
-    pub(super) fn continue_vacating(&mut self, cx: &mut Context<'_>, id: AllocationId) {
-        if !self.timers.has(&Timer::Vacate(id)) {
+    pub(crate) fn continue_vacating(&mut self, cx: &mut Context<'_>, replicas: &mut Replicas, id: AllocationId) {
+        if !cx.timers.has(&Timer::Vacate(id)) {
             return;
         }
         self.update_holds(cx, id);
         let stops = self.stop_times(cx.now, id);
         if stops.is_empty() && self.awaits_cleanup(id) {
-            self.timers.set_earlier(Timer::Vacate(id), cx.now + CLEANUP_GRACE);
+            cx.timers.set_earlier(Timer::Vacate(id), cx.now + CLEANUP_GRACE);
         } else if stops.is_empty() {
-            self.report_vacated(cx, id);
+            report_vacated(cx, id);
         }
         for (instance, at) in stops {
             if at > cx.now {
-                self.timers.set_earlier(Timer::Notice(id), at);
+                cx.timers.set_earlier(Timer::Notice(id), at);
             } else if self.hosted(&instance).is_some_and(|it| it.fails_if_stopped()) {
                 // Its customer reads the log and then stops it, unless the end of the contract comes first.
-                self.instance_status(cx, &instance, Status::Failed { reason: Reason::new(Cause::Lost, PREEMPTED) });
+                self.instance_status(
+                    cx,
+                    replicas,
+                    &instance,
+                    Status::Failed { reason: Reason::new(Cause::Lost, PREEMPTED) },
+                );
             } else if Mutation::DropAtNotice.is_active() {
                 self.stop_here(cx, &instance, Keep::Nothing(Deletion::Owner));
             } else {
@@ -135,19 +145,9 @@ impl Manager {
         let Some(allocation) = self.hosted_allocations.get(&id).filter(|it| it.contract().is_some()) else {
             return false;
         };
-        let mut stopped = dormant::on(&self.dormant, id).into_iter().filter_map(|it| self.dormant.get(&it));
-        (self.notices.contains_key(&id) || self.eviction(id).is_some()) && !allocation.workloads.is_empty()
-            || stopped.any(|it| Workload::from(it.record.workload.clone()).image.has_worker())
-    }
-
-    pub(super) fn report_vacated(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
-        self.end_vacating(allocation);
-        cx.emit(Effect::Vacated { allocation });
-    }
-
-    pub(super) fn end_vacating(&mut self, allocation: AllocationId) {
-        self.timers.cancel(&Timer::Vacate(allocation));
-        self.timers.cancel(&Timer::Notice(allocation));
+        let must_leave = self.notices.contains_key(&id) || self.eviction(id).is_some();
+        let has_stopped_worker = self.dormant.on(id).any(|(_, dormant)| dormant.workload.has_worker());
+        must_leave && !allocation.workloads.is_empty() || has_stopped_worker
     }
 
     /// Returns the notice of an allocation as it is sent to the customer.
@@ -155,25 +155,22 @@ impl Manager {
         let notice = self.notices.get(&id)?;
         Some((now.until(notice.deadline), notice.cause))
     }
+}
 
-    /// At the consumer: passes on the notice in a provider's message, if there is one.
-    pub(super) fn handle_notice(
-        &self,
-        cx: &mut Context<'_>,
-        contract: ContractId,
-        notice: Option<(Span, NoticeCause)>,
-    ) {
-        let Some((left, cause)) = notice else { return };
-        for request in self.replicas.on(Placement::Remote(contract)) {
-            cx.emit(Effect::Orchestrator(ToOrchestrator::Notice { request, left, cause }));
-        }
-    }
+pub(crate) fn report_vacated(cx: &mut Context<'_>, allocation: AllocationId) {
+    end_vacating(cx, allocation);
+    cx.emit(Effect::Vacated { allocation });
+}
+
+pub(super) fn end_vacating(cx: &mut Context<'_>, allocation: AllocationId) {
+    cx.timers.cancel(&Timer::Vacate(allocation));
+    cx.timers.cancel(&Timer::Notice(allocation));
 }
 
 impl HostedWorkload {
     /// Returns whether it may use its contract's channel while it stops: for results, or to reach siblings on other nodes.
     fn needs_contract_to_stop(&self) -> bool {
-        if self.workload.image.has_worker() {
+        if self.workload.has_worker() {
             return self.status == Some(Status::Running);
         }
         self.data.options.stop_order.is_some() && !self.runs_once() && !self.log.is_closed()
@@ -186,7 +183,7 @@ impl HostedWorkload {
     }
 
     pub(super) fn fails_if_stopped(&self) -> bool {
-        self.runs_once() && !self.workload.image.has_worker()
+        self.runs_once() && !self.workload.has_worker()
     }
 
     /// Returns when it has to stop; `None` if that can wait until the contract has ended.
@@ -197,7 +194,7 @@ impl HostedWorkload {
             return None;
         } else if self.is_idle() || self.waits_for_provider() {
             Span::ZERO
-        } else if self.workload.image.has_worker() {
+        } else if self.workload.has_worker() {
             period.divided(4)
         } else if self.fails_if_stopped() {
             period.minus(self.grace(config)).minus(CLEANUP_GRACE).max(period.divided(2))

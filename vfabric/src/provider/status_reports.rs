@@ -3,24 +3,20 @@
 //! Only the latest status matters: a new one is reported at once in place of the old one, and the version tells which
 //! of two messages that cross is the later one.
 
-use kernel::{AllocationId, Time};
-use rear_proto::{
-    Code, Trace,
-    extensions::{
-        Extended as _,
-        fabric_request::{CAUSE, EVICTION, NOTICE, VERSION, VOLUMES},
-    },
-    fabric::FabricRequest,
-};
+use kernel::{ContractId, NodeId, Ticket};
+use rear_proto::{Code, Refusal, Trace, workload::Status};
 
-use super::Manager;
+use super::Provider;
 use crate::{
-    messages::{Context, Instance},
-    pending_requests::{Purpose, RequestResult, lost_at, request_message},
+    context::Context,
+    data_status::DataStatus,
+    messages::Instance,
+    pending_requests::{Purpose, RequestResult, lost_at},
     timers::Timer,
+    wire::{Report, Request, Response},
 };
 
-impl Manager {
+impl Provider {
     /// Reports the new status of a customer's instance.
     ///
     /// `replied` means that the response to its Deploy has just contained that status. It then needs no report unless
@@ -30,7 +26,7 @@ impl Manager {
         let Some(hosted) = self.hosted(instance) else { return };
         hosted.unconfirmed = true;
         if replied {
-            self.timers.set(Timer::Push(instance.clone()), at);
+            cx.timers.set(Timer::Push(instance.clone()), at);
         } else {
             hosted.push.failures = 0;
             self.push(cx, instance);
@@ -45,31 +41,28 @@ impl Manager {
         let (true, None, Some(status)) = (hosted.unconfirmed, &hosted.stopping, hosted.status.clone()) else { return };
         let before = hosted.push.pending.take();
         let data = hosted.data.status.clone();
-        self.pending_requests.forget(before);
-        let cause = status.cause();
-        let mut message = request_message(FabricRequest::Status { workload: instance.workload.clone(), status });
-        message.set(VERSION, &self.versions.next());
-        if let Some(cause) = &cause {
-            message.set(CAUSE, cause);
-        }
-        if let Some(notice) = self.notice_for_customer(cx.now, instance.allocation) {
-            message.set(NOTICE, &notice);
-        }
-        if let Some(eviction) = self.eviction(instance.allocation) {
-            message.set(EVICTION, &eviction.text());
-        }
-        data.write(VOLUMES, &mut message.extensions);
+        cx.requests.forget(before);
+        let message = Request::Status {
+            workload: instance.workload.clone(),
+            report: Report { status, data, version: Some(cx.versions.next()) },
+            notice: self.notice_for_customer(cx.now, instance.allocation),
+            eviction: self.eviction(instance.allocation).map(Refusal::text),
+        };
         let deadline = self.config.answer_within;
-        let id =
-            self.pending_requests.send(cx, contract, Purpose::Push(instance.clone()), message, deadline, Trace::None);
+        let id = cx.send(contract, Purpose::Push(instance.clone()), message, deadline, Trace::None);
         if let Some(hosted) = self.hosted(instance) {
             hosted.push.pending = Some(id);
         }
-        self.timers.set(Timer::Push(instance.clone()), lost_at(cx.now, deadline));
+        cx.timers.set(Timer::Push(instance.clone()), lost_at(cx.now, deadline));
     }
 
-    pub(crate) fn handle_status_response(&mut self, now: Time, instance: &Instance, id: u64, result: RequestResult) {
-        let (config, rng) = (&self.config, &mut self.rng);
+    pub(crate) fn handle_status_response(
+        &mut self,
+        cx: &mut Context<'_>,
+        instance: &Instance,
+        id: u64,
+        result: RequestResult,
+    ) {
         let hosted = self
             .hosted_allocations
             .get_mut(&instance.allocation)
@@ -83,12 +76,12 @@ impl Manager {
         };
         let due = Timer::Push(instance.clone());
         if again {
-            let wait = hosted.push.failed(config, rng);
-            self.timers.set(due, now + wait);
+            let wait = hosted.push.failed(&self.config, cx.rng);
+            cx.timers.set(due, cx.now + wait);
         } else {
             hosted.unconfirmed = false;
             hosted.push.succeeded();
-            self.timers.cancel(&due);
+            cx.timers.cancel(&due);
         }
     }
 
@@ -96,19 +89,37 @@ impl Manager {
         let Some(hosted) = self.hosted(instance) else { return };
         match hosted.push.pending {
             Some(id) => {
-                self.pending_requests.forget(Some(id));
-                self.handle_status_response(cx.now, instance, id, RequestResult::NoResponse(Code::Timeout.into()));
+                cx.requests.forget(Some(id));
+                self.handle_status_response(cx, instance, id, RequestResult::NoResponse(Code::Timeout.into()));
             }
             None => self.push(cx, instance),
         }
     }
 
-    /// Reports all unconfirmed statuses to a customer that can be reached again.
-    pub(crate) fn push_all(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
-        let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return };
-        let names: Vec<_> = hosted_allocation.workloads.keys().cloned().collect();
-        for workload in names {
-            self.push(cx, &Instance { allocation, workload });
+    /// Repeats everything that a customer hasn't confirmed, because it can be reached again.
+    pub(crate) fn peer_up(&mut self, cx: &mut Context<'_>, node: NodeId) {
+        let mut instances = Vec::new();
+        for (allocation, hosted) in &self.hosted_allocations {
+            if hosted.tenant().is_some_and(|tenant| tenant.customer == node) {
+                instances.extend(self.workloads_on(*allocation).map(|(instance, _)| instance));
+            }
+        }
+        for instance in instances {
+            self.push(cx, &instance);
+        }
+        self.restart_notices.repeat(cx, node);
+    }
+
+    /// Tells the customer of a restored contract that this node has restarted, unless it has already opened its peering again.
+    pub(crate) fn contract_restored(&mut self, cx: &mut Context<'_>, contract: ContractId, customer: NodeId) {
+        if !self.allocations.contains_key(&contract) {
+            self.restart_notices.schedule(cx, contract, customer);
         }
     }
+}
+
+/// Responds to a Deploy with the instance's current status.
+pub(super) fn reply_deployed(cx: &mut Context<'_>, ticket: Ticket, status: Status, data: DataStatus) {
+    let version = Some(cx.versions.next());
+    cx.respond(ticket, Response::Deployed(Report { status, data, version }));
 }

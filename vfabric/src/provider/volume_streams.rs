@@ -3,15 +3,12 @@
 //! The streams bypass this manager. It learns their result by stopping the dormant workload once more, which makes the runtime
 //! measure its data: after the last stream, or else when the allocation is cleared.
 
-use kernel::{AllocationId, ContractId};
+use kernel::AllocationId;
 use manager_messages::Keep;
 use rear_proto::{Code, Refusal, limits::port_name, local::Placement};
 
-use super::{Manager, dormant};
-use crate::{
-    hosted_allocation::HostedAllocation,
-    messages::{Context, Instance},
-};
+use super::{Provider, allocation::HostedAllocation};
+use crate::{context::Context, messages::Instance};
 
 /// Limit for the open streams of one allocation, each of which may need a helper container. A copy uses one.
 const MAX_STREAMS: usize = 8;
@@ -23,12 +20,7 @@ pub(crate) struct VolumeStreams {
     may_write: bool,
 }
 
-impl Manager {
-    /// Returns whether the provider of a bought contract is known to be too old for such streams.
-    pub fn lacks_volume_streams(&self, contract: &ContractId) -> bool {
-        self.peerings.get(contract).is_some_and(|peering| peering.serves_volumes == Some(false))
-    }
-
+impl Provider {
     /// Admits a stream of this node to its own allocation, or of a customer under its contract. `limit` returns the most bytes
     /// that an allocation may have. Returns the instance, and the most bytes that the stream may leave in its volumes.
     ///
@@ -61,8 +53,8 @@ impl Manager {
         let hosted = hosted
             .filter(|(name, _)| **name != workload)
             .map(|(_, it)| it.data.bytes.max(it.workload.resources.storage.to_units()));
-        let stopped = dormant::on(&self.dormant, allocation).into_iter().filter(|it| it.workload != workload);
-        let others: Vec<u64> = hosted.chain(stopped.filter_map(|it| self.dormant.get(&it)?.record.data)).collect();
+        let stopped = self.dormant.on(allocation).filter(|(instance, _)| instance.workload != workload);
+        let others: Vec<u64> = hosted.chain(stopped.filter_map(|(_, dormant)| dormant.record.data)).collect();
         let limit = if others.len() < self.config.workloads_per_contract as usize { limit(&allocation) } else { 0 };
         Ok((Instance { allocation, workload }, others.into_iter().fold(limit, u64::saturating_sub)))
     }
@@ -92,10 +84,6 @@ impl Manager {
         let will_stop = |it: &HostedAllocation| it.clearing.is_some() || it.workloads.contains_key(&instance.workload);
         let will_stop = self.hosted_allocations.get(&instance.allocation).is_some_and(will_stop);
         let Some(streams) = self.volume_streams.get(instance).filter(|_| !will_stop) else { return };
-        match self.dormant.get_mut(instance).filter(|it| it.record.data.is_some()) {
-            Some(dormant) => dormant.is_down = false,
-            None if streams.may_write => self.adopt(cx, instance.clone()),
-            None => {}
-        }
+        self.dormant.expect_changes(cx, instance, streams.may_write);
     }
 }

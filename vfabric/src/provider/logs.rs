@@ -1,20 +1,15 @@
-//! Log lines of replicas: requested by the operator, and read where the replica runs. A request that waits for a line
-//! blocks nothing else: it is one number in a table.
+//! Reads the logs of workloads on this node. A request that waits for a line blocks nothing else: it is one number in a table.
 
-use kernel::{ContractId, RequestId, Span, Ticket};
-use rear_proto::{
-    Code, Refusal, Trace,
-    fabric::{FabricRequest, FabricResponse},
-    local::Placement,
-    workload::LogLine,
-};
+use kernel::{ContractId, Span, Ticket};
+use rear_proto::{Code, Refusal, workload::LogLine};
 
-use super::Manager;
+use super::Provider;
 use crate::{
-    messages::{Context, Effect, Instance, RuntimeCommand},
-    pending_requests::{Purpose, RequestResult, lost_at, request_message},
-    responses::{plain, refuse, response},
+    context::Context,
+    messages::{Effect, Instance, RuntimeCommand},
+    replicas::Replicas,
     timers::Timer,
+    wire::Response,
 };
 
 /// Limit for the bytes of lines in one response: half of the limit for a frame.
@@ -33,53 +28,26 @@ pub(crate) enum Reader {
     LastLines(Instance),
 }
 
-impl Manager {
-    /// Handles the operator's request for lines.
-    pub(crate) fn logs(&mut self, cx: &mut Context<'_>, ticket: Ticket, request: RequestId, from: u64, wait: Span) {
-        let Some(replica) = self.replicas.get(&request) else {
-            let refusal = Refusal::new(Code::NotFound, "the replica is not deployed");
-            cx.emit(Effect::Respond { ticket, result: Err(refusal) });
-            return;
-        };
-        let (workload, wait) = (replica.workload.name.clone(), wait.min(self.config.longest_wait));
-        match replica.on {
-            Placement::Local(allocation) => {
-                let instance = Instance { allocation, workload };
-                if let Some((lines, next)) = self.lines_from_disk(&instance, from) {
-                    return cx.emit(Effect::Respond { ticket, result: Ok((lines, next)) });
-                }
-                self.read(cx, Reader::Own(ticket), instance, from, wait);
-            }
-            Placement::Remote(contract) => {
-                let message = request_message(FabricRequest::Logs { workload, from, wait });
-                let deadline = wait.plus(self.config.answer_within);
-                let id =
-                    self.pending_requests.send(cx, contract, Purpose::Logs(ticket), message, deadline, Trace::None);
-                self.timers.set(Timer::Logs(id), lost_at(cx.now, deadline));
-            }
+impl Provider {
+    /// Handles the operator's request for lines of one of this node's own workloads.
+    pub(crate) fn read_own_log(
+        &mut self,
+        cx: &mut Context<'_>,
+        ticket: Ticket,
+        instance: Instance,
+        from: u64,
+        wait: Span,
+    ) {
+        match self.lines_from_disk(&instance, from) {
+            Some(lines) => cx.emit(Effect::Respond { ticket, result: Ok(lines) }),
+            None => self.read(cx, Reader::Own(ticket), instance, from, wait),
         }
     }
 
     pub(crate) fn read(&mut self, cx: &mut Context<'_>, reader: Reader, instance: Instance, from: u64, wait: Span) {
-        let inquiry = self.pending_requests.number();
+        let inquiry = cx.requests.number();
         self.log_readers.insert(inquiry, reader);
         cx.emit(Effect::Runtime(RuntimeCommand::ReadLogs { inquiry, instance, from, wait }));
-    }
-
-    /// Handles a provider's response to the operator's request.
-    pub(crate) fn handle_logs_response(
-        &mut self,
-        cx: &mut Context<'_>,
-        id: u64,
-        ticket: Ticket,
-        result: RequestResult,
-    ) {
-        self.timers.cancel(&Timer::Logs(id));
-        let result = match result {
-            RequestResult::Answer(FabricResponse::Logs { lines, next }, _) => Ok((lines, next)),
-            other => Err(other.into_refusal()),
-        };
-        cx.emit(Effect::Respond { ticket, result });
     }
 
     /// Handles a customer's request for lines.
@@ -99,7 +67,7 @@ impl Manager {
         // The end of the log, if it ended before this node restarted and has no line for this response.
         let end = match self.lines_from_disk(&instance, from) {
             Some((lines, next)) if !lines.is_empty() || wait == Span::ZERO => {
-                cx.emit(response(ticket, plain(FabricResponse::Logs { lines, next })));
+                cx.respond(ticket, Response::Logs { lines, next });
                 return Ok(());
             }
             Some((_, next)) => Some(next),
@@ -115,9 +83,9 @@ impl Manager {
         if let Some(next) = end {
             // No line will come. The response still waits, because a client that follows the log sends its next
             // request at once.
-            let inquiry = self.pending_requests.number();
+            let inquiry = cx.requests.number();
             self.log_readers.insert(inquiry, reader);
-            self.timers.set(Timer::EmptyLog { inquiry, next }, cx.now + wait);
+            cx.timers.set(Timer::EmptyLog { inquiry, next }, cx.now + wait);
         } else {
             self.read(cx, reader, instance, from, wait);
         }
@@ -125,14 +93,21 @@ impl Manager {
     }
 
     /// Handles lines from the runtime.
-    pub(crate) fn logs_read(&mut self, cx: &mut Context<'_>, inquiry: u64, lines: Vec<LogLine>, next: u64) {
+    pub(crate) fn logs_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        replicas: &mut Replicas,
+        inquiry: u64,
+        lines: Vec<LogLine>,
+        next: u64,
+    ) {
         match self.log_readers.remove(&inquiry) {
             Some(Reader::Own(ticket)) => cx.emit(Effect::Respond { ticket, result: Ok((lines, next)) }),
             Some(Reader::Customer(ticket, _)) => {
                 let (lines, next) = cut(lines, next);
-                cx.emit(response(ticket, plain(FabricResponse::Logs { lines, next })));
+                cx.respond(ticket, Response::Logs { lines, next });
             }
-            Some(Reader::LastLines(instance)) => self.last_lines_read(cx, &instance, lines, next),
+            Some(Reader::LastLines(instance)) => self.last_lines_read(cx, replicas, &instance, lines, next),
             None => {}
         }
     }
@@ -141,7 +116,7 @@ impl Manager {
     pub(crate) fn forget_followers(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         self.log_readers.retain(|_, reader| match reader {
             Reader::Customer(ticket, of) if *of == contract => {
-                cx.emit(refuse(*ticket, Code::Closed, format!("contract {contract} has ended")));
+                cx.refuse(*ticket, Code::Closed, format!("contract {contract} has ended"));
                 false
             }
             Reader::Customer(..) | Reader::Own(_) | Reader::LastLines(_) => true,

@@ -2,15 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use manager_messages::Deployment;
 use rear_proto::{
     data::{DataOptions, DataReport, StorageBudget, VolumeState},
-    workload::{Image, LogLine, Workload},
+    workload::LogLine,
 };
 
-use crate::{
-    data_status::DataStatus,
-    record::{VolumeRecord, WorkloadRecord},
-};
+use super::record::{VolumeRecord, WorkloadRecord};
+use crate::data_status::DataStatus;
 
 #[derive(Debug, Default)]
 pub(crate) struct HostedData {
@@ -79,6 +78,6 @@ impl HostedData {
 }
 
 /// Returns whether a workload asks for persistent volumes or an account.
-pub(crate) fn declares_data(workload: &Workload) -> bool {
-    matches!(workload.image, Image::Service { .. }) || workload.image.keeps_data()
+pub(crate) fn declares_data(workload: &Deployment) -> bool {
+    workload.is_account() || workload.keeps_data()
 }

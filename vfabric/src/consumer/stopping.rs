@@ -3,29 +3,20 @@
 //!
 //! A dependency is only asked to stop when the dependents that stop with it have ended, wherever they run.
 
-use std::collections::BTreeMap;
-
 use kernel::{ContractId, RequestId, Span, Time};
 use manager_messages::{Keep, ToOrchestrator};
-use rear_proto::{
-    Code, Epoch, Trace,
-    data::StopOrder,
-    extensions::{
-        Extended as _, deployed,
-        fabric_request::{KEEP_DATA, VERSION, WANTED},
-    },
-    fabric::FabricRequest,
-    local::Placement,
-};
+use rear_proto::{Code, Epoch, Trace, data::StopOrder, local::Placement};
 
-use super::{Manager, replica::is_temporary};
+use super::{Consumer, peering::Phase};
 use crate::{
-    data_status::DataStatus,
-    messages::{Context, Effect, Instance},
-    peerings::Phase,
-    pending_requests::{Purpose, RequestResult, lost_at, request_message},
+    context::Context,
+    messages::{Effect, Instance},
+    pending_requests::{Purpose, RequestResult, is_temporary, lost_at},
+    provider::Provider,
+    replicas::report_last_use,
     shutdown::{GATHERING, ORDER_INTERVAL},
     timers::{Timer, Tries},
+    wire::{Request, Response},
 };
 
 /// How much longer than its grace period a workload may take to stop, before it counts as unreachable.
@@ -53,11 +44,12 @@ pub(crate) struct StoppingReplica {
 
 kernel::rebase!(StoppingReplica: until);
 
-impl Manager {
+impl Consumer {
     /// Stops a replica for the orchestrator.
     pub(crate) fn undeploy(
         &mut self,
         cx: &mut Context<'_>,
+        provider: &mut Provider,
         request: RequestId,
         on: Placement,
         workload: String,
@@ -71,13 +63,14 @@ impl Manager {
             self.drop_replica(cx, request);
             return cx.emit(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed: true }));
         }
-        self.start_stopping(cx, request, on, workload, keep);
+        self.start_stopping(cx, provider, request, on, workload, keep);
     }
 
     /// Removes a wanted replica, and has it stopped.
     pub(crate) fn start_stopping(
         &mut self,
         cx: &mut Context<'_>,
+        provider: &mut Provider,
         request: RequestId,
         on: Placement,
         workload: String,
@@ -88,8 +81,8 @@ impl Manager {
         let order = self.replicas.get(&request).and_then(|it| it.options.stop_order);
         let queued = order.is_some_and(|it| it.rank > 0).then_some(timeout);
         self.drop_replica(cx, request);
-        self.forget_stopping(request);
-        let undeploy_version = self.versions.next();
+        self.forget_stopping(cx, request);
+        let undeploy_version = cx.versions.next();
         let replica = StoppingReplica {
             on,
             workload,
@@ -102,7 +95,7 @@ impl Manager {
             queued,
         };
         self.stopping_replicas.insert(request, replica);
-        self.send_undeploy(cx, request);
+        self.send_undeploy(cx, provider, request);
     }
 
     /// Returns the positions of the stopping replicas that the orchestrator is waiting for.
@@ -117,18 +110,24 @@ impl Manager {
     }
 
     /// Stops the replicas in a place, or those with this name, without waiting any longer for their dependents.
-    pub(super) fn send_queued_undeploys(&mut self, cx: &mut Context<'_>, on: Placement, name: Option<&str>) {
+    pub(super) fn send_queued_undeploys(
+        &mut self,
+        cx: &mut Context<'_>,
+        provider: &mut Provider,
+        on: Placement,
+        name: Option<&str>,
+    ) {
         let is_meant = |it: &StoppingReplica| it.on == on && name.is_none_or(|name| it.workload == name);
         for request in Vec::from_iter(self.stopping_replicas.iter().filter(|(_, it)| is_meant(it)).map(|(id, _)| *id)) {
-            self.send_queued_undeploy(cx, request);
+            self.send_queued_undeploy(cx, provider, request);
         }
     }
 
-    fn send_queued_undeploy(&mut self, cx: &mut Context<'_>, request: RequestId) {
+    fn send_queued_undeploy(&mut self, cx: &mut Context<'_>, provider: &mut Provider, request: RequestId) {
         let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
         let Some(timeout) = replica.queued.take() else { return };
         replica.until = cx.now + timeout;
-        self.send_undeploy(cx, request);
+        self.send_undeploy(cx, provider, request);
     }
 
     /// Returns how long a replica may take to stop. A long grace period is worth waiting for only if its provider responds.
@@ -140,6 +139,7 @@ impl Manager {
                     self.peerings
                         .get(&contract)
                         .filter(|peering| peering.silence.lasts < self.config.lease)?
+                        .terms?
                         .longest_grace?
                 }
             };
@@ -156,41 +156,36 @@ impl Manager {
     }
 
     /// Stops a replica here, or sends an Undeploy to its provider.
-    pub(crate) fn send_undeploy(&mut self, cx: &mut Context<'_>, request: RequestId) {
-        let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
+    fn send_undeploy(&mut self, cx: &mut Context<'_>, provider: &mut Provider, request: RequestId) {
+        let Some(replica) = self.stopping_replicas.get(&request) else { return };
+        let Placement::Local(allocation) = replica.on else { return self.send_remote_undeploy(cx, request) };
         if replica.queued.is_some() {
-            return self.timers.set(Timer::RetryUndeploy(request), cx.now + GATHERING);
+            return cx.timers.set(Timer::RetryUndeploy(request), cx.now + GATHERING);
         }
-        self.pending_requests.forget(replica.attempt.pending.take());
-        let (on, workload, keep) = (replica.on, replica.workload.clone(), replica.keep);
-        let (undeploy_version, until) = (replica.undeploy_version, replica.until);
-        match on {
-            Placement::Local(allocation) => {
-                if self.stop_here(cx, &Instance { allocation, workload }, keep) {
-                    if cx.now < until {
-                        self.timers.set(Timer::RetryUndeploy(request), until);
-                    }
-                } else {
-                    self.report_stopped(cx, request, true);
-                }
-            }
-            Placement::Remote(contract) if self.peerings.contains_key(&contract) => {
-                let mut message = request_message(FabricRequest::Undeploy { workload });
-                message.set(VERSION, &undeploy_version);
-                if keep >= Keep::Data {
-                    message.mark(KEEP_DATA);
-                }
-                if keep >= Keep::Wanted {
-                    message.mark(WANTED);
-                }
-                let deadline = self.config.answer_within;
-                let purpose = Purpose::Undeploying(request);
-                let id = self.pending_requests.send(cx, contract, purpose, message, deadline, Trace::None);
-                replica.attempt.pending = Some(id);
-                self.schedule_undeploy(cx.now, request, lost_at(cx.now, deadline));
-            }
-            Placement::Remote(_) => self.report_stopped(cx, request, false),
+        let instance = Instance { allocation, workload: replica.workload.clone() };
+        if !provider.stop_here(cx, &instance, replica.keep) {
+            self.report_stopped(cx, request, true);
+        } else if cx.now < replica.until {
+            cx.timers.set(Timer::RetryUndeploy(request), replica.until);
         }
+    }
+
+    pub(super) fn send_remote_undeploy(&mut self, cx: &mut Context<'_>, request: RequestId) {
+        let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
+        let Placement::Remote(contract) = replica.on else { return };
+        if replica.queued.is_some() {
+            return cx.timers.set(Timer::RetryUndeploy(request), cx.now + GATHERING);
+        }
+        cx.requests.forget(replica.attempt.pending.take());
+        if !self.peerings.contains_key(&contract) {
+            return self.report_stopped(cx, request, false);
+        }
+        let version = Some(replica.undeploy_version);
+        let undeploy = Request::Undeploy { workload: replica.workload.clone(), keep: replica.keep, version };
+        let deadline = self.config.answer_within;
+        replica.attempt.pending =
+            Some(cx.send(contract, Purpose::Undeploying(request), undeploy, deadline, Trace::None));
+        self.schedule_undeploy(cx, request, lost_at(cx.now, deadline));
     }
 
     pub(crate) fn handle_undeploy_response(
@@ -200,8 +195,10 @@ impl Manager {
         result: &RequestResult,
     ) {
         let done = match result {
-            RequestResult::Answer(_, extensions) => {
-                report_last_use(cx, request, DataStatus::read(deployed::VOLUMES, extensions).used);
+            RequestResult::Answer(response) => {
+                if let Response::Done { used } = response {
+                    report_last_use(cx, request, used.clone());
+                }
                 true
             }
             // A provider that does not know the peering runs nothing of it. But once the peering is open again, a
@@ -216,8 +213,8 @@ impl Manager {
         if done {
             self.report_stopped(cx, request, matches!(result, RequestResult::Answer(..)));
         } else {
-            let wait = replica.attempt.failed(&self.config, &mut self.rng);
-            self.schedule_undeploy(cx.now, request, cx.now + wait);
+            let wait = replica.attempt.failed(&self.config, cx.rng);
+            self.schedule_undeploy(cx, request, cx.now + wait);
         }
     }
 
@@ -229,44 +226,44 @@ impl Manager {
         if !std::mem::replace(&mut replica.reported, true) {
             cx.emit(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed: false }));
         }
-        self.reopen_soon(cx.now, contract);
+        self.reopen_soon(cx, contract);
         self.peerings.get(&contract).is_none_or(|peering| peering.phase == Phase::Lost)
     }
 
     /// Schedules the next try, but no later than the time when the orchestrator stops waiting.
-    fn schedule_undeploy(&mut self, now: Time, request: RequestId, at: Time) {
+    fn schedule_undeploy(&self, cx: &mut Context<'_>, request: RequestId, at: Time) {
         let Some(replica) = self.stopping_replicas.get(&request) else { return };
-        let at = if now < replica.until { at.min(replica.until) } else { at };
-        self.timers.set(Timer::RetryUndeploy(request), at);
+        let at = if cx.now < replica.until { at.min(replica.until) } else { at };
+        cx.timers.set(Timer::RetryUndeploy(request), at);
     }
 
-    pub(crate) fn undeploy_due(&mut self, cx: &mut Context<'_>, request: RequestId) {
+    pub(crate) fn undeploy_due(&mut self, cx: &mut Context<'_>, provider: &mut Provider, request: RequestId) {
         let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
         if let Some(own) = replica.order.filter(|_| replica.queued.is_some()) {
             if self.stopping_orders().any(|other| other.precedes(own)) {
-                return self.timers.set(Timer::RetryUndeploy(request), cx.now + ORDER_INTERVAL);
+                return cx.timers.set(Timer::RetryUndeploy(request), cx.now + ORDER_INTERVAL);
             }
-            return self.send_queued_undeploy(cx, request);
+            return self.send_queued_undeploy(cx, provider, request);
         }
         if cx.now >= replica.until && !replica.reported {
             replica.reported = true;
             cx.emit(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed: false }));
         }
-        self.send_undeploy(cx, request);
+        self.send_undeploy(cx, provider, request);
     }
 
     /// Reports to the orchestrator that a replica has stopped or can't be reached; `is_confirmed` if its provider has said so.
     pub(crate) fn report_stopped(&mut self, cx: &mut Context<'_>, request: RequestId, is_confirmed: bool) {
-        if self.forget_stopping(request) {
+        if self.forget_stopping(cx, request) {
             cx.emit(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed }));
         }
     }
 
     /// Forgets a stopping replica; returns whether the orchestrator still waits for it.
-    fn forget_stopping(&mut self, request: RequestId) -> bool {
+    fn forget_stopping(&mut self, cx: &mut Context<'_>, request: RequestId) -> bool {
         let Some(replica) = self.stopping_replicas.remove(&request) else { return false };
-        self.pending_requests.forget(replica.attempt.pending);
-        self.timers.cancel(&Timer::RetryUndeploy(request));
+        cx.requests.forget(replica.attempt.pending);
+        cx.timers.cancel(&Timer::RetryUndeploy(request));
         !replica.reported
     }
 
@@ -275,12 +272,9 @@ impl Manager {
         self.stopping_replicas.values().any(|replica| replica.workload == workload)
     }
 
-    /// Returns whether one of this node's replicas is wanted in a place, or hasn't finished stopping there.
-    pub fn may_run_at(&self, on: Placement, workload: &str) -> bool {
-        let is_terminating = |allocation| self.is_terminating(&Instance { allocation, workload: workload.to_owned() });
-        self.replicas.named(on, workload).is_some()
-            || !self.stopping_with_name(on, workload).is_empty()
-            || matches!(on, Placement::Local(allocation) if is_terminating(allocation))
+    /// Returns whether one of this node's replicas is wanted in a place, or is being stopped there.
+    pub(crate) fn has_replica_at(&self, on: Placement, workload: &str) -> bool {
+        self.replicas.named(on, workload).is_some() || !self.stopping_with_name(on, workload).is_empty()
     }
 
     /// Returns the requests of the stopping replicas with this name in one place.
@@ -293,12 +287,5 @@ impl Manager {
     pub(crate) fn stopping_under(&self, contract: ContractId) -> Vec<RequestId> {
         let on = Placement::Remote(contract);
         self.stopping_replicas.iter().filter(|(_, replica)| replica.on == on).map(|(request, _)| *request).collect()
-    }
-}
-
-/// Tells the orchestrator how much a replica has left in its volumes, if its provider has measured that.
-pub(super) fn report_last_use(cx: &mut Context<'_>, request: RequestId, used: BTreeMap<String, u64>) {
-    if !used.is_empty() {
-        cx.emit(Effect::Orchestrator(ToOrchestrator::VolumeUse { request, used }));
     }
 }

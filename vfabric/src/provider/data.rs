@@ -7,15 +7,25 @@ use rear_proto::{
     data::{DataOptions, DataReport, StorageBudget},
 };
 
-use super::Manager;
-use crate::messages::{Context, Effect, Instance, RuntimeCommand};
+use super::Provider;
+use crate::{
+    context::Context,
+    messages::{Effect, Instance},
+    replicas::Replicas,
+};
 
 /// The change in an allocation's bytes that REAR hears of. Smaller ones aren't worth announcing its offer again.
 const NOTABLE: u64 = 8 << 20;
 
-impl Manager {
+impl Provider {
     /// Handles the runtime's report on the data of an instance.
-    pub(crate) fn data_reported(&mut self, cx: &mut Context<'_>, instance: &Instance, report: DataReport) {
+    pub(crate) fn data_reported(
+        &mut self,
+        cx: &mut Context<'_>,
+        replicas: &mut Replicas,
+        instance: &Instance,
+        report: DataReport,
+    ) {
         let Some(hosted) = self.hosted(instance).filter(|hosted| hosted.stopping.is_none()) else { return };
         let changed = hosted.data.status.update(&report).then(|| hosted.data.status.clone());
         let (request, has_status) = (hosted.request, hosted.status.is_some());
@@ -23,7 +33,7 @@ impl Manager {
             self.store_instance(cx, instance);
         }
         match (changed, request) {
-            (Some(data), Some(request)) => self.handle_data(cx, request, data),
+            (Some(data), Some(request)) => replicas.report_data(cx, request, data),
             (Some(_), None) if has_status => self.report_status(cx, instance, false),
             _ => {}
         }
@@ -39,22 +49,29 @@ impl Manager {
         {
             self.store_instance(cx, instance);
         }
-        self.adjust(cx, instance.allocation);
-        self.report_burstable(cx, instance.allocation);
-        self.report_written(cx, instance.allocation);
+        self.apply_options(cx, instance.allocation);
         self.report_stateless(cx, instance.allocation);
+    }
+
+    /// Tells the runtime and REAR what follows from new options of an allocation's workloads.
+    pub(super) fn apply_options(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
+        let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
+        hosted.adjust(cx, allocation);
+        hosted.report_burstable(cx, allocation);
+        self.report_written(cx, allocation);
     }
 
     /// Tells REAR whether preempting a guest would free its storage.
     pub(super) fn report_stateless(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
-        let has_leftovers = self.left_on(allocation).is_some();
+        let has_leftovers = self.dormant.left_on(allocation).is_some();
         let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
         if hosted.notice_period().is_none() || hosted.partition().is_none_or(|it| it.storage.is_zero()) {
             return;
         }
-        let keeps_data = hosted.workloads.values().any(|it| {
-            it.data.options.lifetimes == rear_proto::data::Lifetimes::Docker || it.workload.image.keeps_data()
-        });
+        let keeps_data = hosted
+            .workloads
+            .values()
+            .any(|it| it.data.options.lifetimes == rear_proto::data::Lifetimes::Docker || it.workload.keeps_data());
         let on = !hosted.is_slot && !has_leftovers && !keeps_data;
         if std::mem::replace(&mut hosted.is_stateless, on) != on {
             cx.emit(Effect::Rear(ToRear::Stateless { allocation, on }));
@@ -65,7 +82,7 @@ impl Manager {
     pub(crate) fn report_written(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         self.report_occupied(cx, allocation);
         let Some(hosted) = self.hosted_allocations.get(&allocation) else { return };
-        let stopped = self.left_on(allocation).map_or(0, |left| left.bytes);
+        let stopped = self.dormant.left_on(allocation).map_or(0, |left| left.bytes);
         let is_unreserved = hosted.partition().is_some_and(|it| stopped > it.storage.to_units());
         if hosted.clearing.is_some() || hosted.written.is_none() && hosted.with_allowance() == 0 && !is_unreserved {
             return;
@@ -82,38 +99,13 @@ impl Manager {
     pub(crate) fn room_changed(&mut self, cx: &mut Context<'_>, allocation: AllocationId, bytes: u64) {
         let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
         hosted.room = bytes;
-        self.adjust(cx, allocation);
-    }
-
-    /// Asks REAR for spare CPU, if an allocation could use it.
-    pub(super) fn report_burstable(&self, cx: &mut Context<'_>, allocation: AllocationId) {
-        let Some(hosted) = self.hosted_allocations.get(&allocation) else { return };
-        if hosted.workloads.values().any(|it| !it.data.options.burstable.is_empty()) {
-            cx.emit(Effect::Rear(ToRear::Burstable { allocation }));
-        }
+        hosted.adjust(cx, allocation);
     }
 
     pub(crate) fn spare_cpu_changed(&mut self, cx: &mut Context<'_>, allocation: AllocationId, spare: SpareCpu) {
         let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
         hosted.spare_cpu = Some(spare);
-        self.adjust(cx, allocation);
-    }
-
-    /// Tells the runtime about the workloads of an allocation whose options have changed.
-    pub(crate) fn adjust(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
-        let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return };
-        let room = hosted_allocation.room_of_each();
-        for (name, hosted) in &mut hosted_allocation.workloads {
-            let mut options = hosted.data.within(room, hosted_allocation.budget);
-            options.spare_cpu = hosted_allocation.spare_cpu;
-            if hosted.stopping.is_none()
-                && let Some(granted) = hosted.data.granted.as_mut().filter(|granted| **granted != options)
-            {
-                *granted = options;
-                let instance = Instance { allocation, workload: name.clone() };
-                cx.emit(Effect::Runtime(RuntimeCommand::Adjust { instance, options }));
-            }
-        }
+        hosted.adjust(cx, allocation);
     }
 
     /// Returns the storage budget of an instance, if its customer has a limit.
@@ -130,12 +122,12 @@ impl Manager {
         let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
         hosted.budget = budget;
         hosted.occupied = hosted.occupied.filter(|_| budget.is_some());
-        self.adjust(cx, allocation);
+        hosted.adjust(cx, allocation);
         self.report_occupied(cx, allocation);
     }
 
     fn report_occupied(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
-        let stopped = self.left_on(allocation).map_or(0, |left| left.bytes);
+        let stopped = self.dormant.left_on(allocation).map_or(0, |left| left.bytes);
         let Some(hosted) = self.hosted_allocations.get_mut(&allocation).filter(|it| it.budget.is_some()) else {
             return;
         };

@@ -4,7 +4,7 @@ use kernel::{AllocationId, ClockCorrection, NodeId, Rebase, Span, Time};
 use manager_messages::DataTerms;
 use rear_proto::{Epoch, Trace};
 
-use crate::timers::Tries;
+use crate::{timers::Tries, wire::Terms};
 
 /// How many times in a row a provider must report the contract as unknown before the peering counts as lost. A
 /// restarted provider may respond before it has restored all its state, which takes a moment.
@@ -20,16 +20,8 @@ pub(crate) struct Peering {
     pub(crate) latest_version: Option<Epoch>,
     /// The remote party's number of starts in its latest offer.
     pub(crate) start_count: Option<u32>,
-    /// Whether the remote party remembers ended workloads across restarts.
-    pub(crate) remembers_ends: bool,
-    /// Whether the remote party knows containers whose standard input stays open.
-    pub(crate) knows_stdin: bool,
-    /// Whether the remote party knows streams to volumes; `None` until it has responded.
-    pub(crate) serves_volumes: Option<bool>,
-    /// How the remote party treats data; `None` if it is an earlier version.
-    pub(crate) data: Option<DataTerms>,
-    /// The longest grace period there; `None` if it is an earlier version.
-    pub(crate) longest_grace: Option<Span>,
+    /// The terms in its latest offer.
+    pub(crate) terms: Option<Terms>,
     /// When the peering was last requested because the remote party reported a restart.
     pub(crate) restart_request_at: Option<Time>,
     pub(crate) trace: Trace,
@@ -100,16 +92,17 @@ impl Peering {
             phase,
             latest_version,
             start_count: None,
-            remembers_ends: false,
-            knows_stdin: false,
-            serves_volumes: None,
-            data: None,
-            longest_grace: None,
+            terms: None,
             restart_request_at: None,
             trace,
             attempt: Tries::default(),
             silence: Silence::default(),
         }
+    }
+
+    /// Returns how the remote party treats data; `None` if it keeps none, or hasn't made an offer yet.
+    pub(crate) fn data(&self) -> Option<DataTerms> {
+        self.terms?.data
     }
 
     /// Returns the story and the timeout for the next request to the provider; `None` if the peering is lost.

@@ -1,10 +1,10 @@
 //! Checks of a customer's workload, before it uses any resources.
 
 use kernel::{Resource, Resources};
+use manager_messages::{Deployment, Program};
 use rear_proto::{
     Code, Refusal,
     limits::{MAX_ARGUMENTS, MAX_LABEL, MAX_PORTS, port_name},
-    workload::{Image, Workload},
 };
 
 /// Limit for environment variables.
@@ -18,8 +18,8 @@ const MAX_TEXT: usize = 64 << 10;
 ///
 /// # Errors
 /// A sentence that names the invalid part and the problem.
-pub(crate) fn well_formed(workload: &Workload) -> Result<(), Refusal> {
-    let Workload { name, image, resources: _, ports, args, env, restart: _, wall: _, reach } = workload;
+pub(crate) fn well_formed(workload: &Deployment) -> Result<(), Refusal> {
+    let Deployment { name, ports, args, env, reach, .. } = workload;
     let malformed = |text: String| Err(Refusal::new(Code::Malformed, text));
     // Workloads are named by the same rule as ports.
     if port_name(name).is_err() {
@@ -39,11 +39,11 @@ pub(crate) fn well_formed(workload: &Workload) -> Result<(), Refusal> {
             return Err(Refusal::new(Code::TooLarge, text));
         }
     }
-    let reference = match image {
+    let reference = match workload.program() {
         // The size of a pod was checked on arrival.
-        Image::Wasm { .. } | Image::Pod(_) | Image::Component { .. } => "",
-        Image::Oci(reference) => reference,
-        Image::Service { name, extensions: _ } => name,
+        Program::Component { .. } | Program::Pod(_) | Program::InvalidPod(_) => "",
+        Program::Container(reference) => reference,
+        Program::Account { service } => service,
     };
     let texts = || {
         let variables = env.iter().flat_map(|(name, value)| [name, value]);
@@ -77,8 +77,8 @@ pub(crate) fn well_formed(workload: &Workload) -> Result<(), Refusal> {
 /// # Errors
 /// `TooLarge`, with the name of the resource.
 pub(crate) fn fits<'a>(
-    workload: &Workload,
-    others: impl Iterator<Item = &'a Workload>,
+    workload: &Deployment,
+    others: impl Iterator<Item = &'a Deployment>,
     partition: &Resources,
     most: u32,
 ) -> Result<(), Refusal> {
@@ -100,7 +100,7 @@ pub(crate) fn fits<'a>(
 
 /// Returns the resources of a partition that a workload can take. If it names no cores or no memory, it can take all,
 /// because nothing limits it to less.
-fn takes(workload: &Workload, partition: &Resources) -> Resources {
+fn takes(workload: &Deployment, partition: &Resources) -> Resources {
     let mut takes = workload.resources;
     for resource in [Resource::Cpu, Resource::Memory] {
         if takes.of(resource).is_zero() {

@@ -6,11 +6,11 @@
 use kernel::{AllocationId, Span, Time};
 use rear_proto::data::StopOrder;
 
-use super::Manager;
+use super::{Provider, allocation::HostedWorkload};
 use crate::{
     config::SHORTEST_GUEST_GRACE,
-    hosted_allocation::HostedWorkload,
-    messages::{Context, Effect, Instance, RuntimeCommand},
+    context::Context,
+    messages::{Effect, Instance, RuntimeCommand},
     shutdown::{GATHERING, Shutdown},
     timers::Timer,
 };
@@ -38,7 +38,7 @@ pub(super) struct Sibling {
     is_leaving: bool,
 }
 
-impl Manager {
+impl Provider {
     /// Returns all workloads of an application, including those that haven't been deployed again since this node restarted.
     pub(super) fn siblings(&self, of: Option<StopOrder>) -> Vec<Sibling> {
         let Some(of) = of else { return Vec::new() };
@@ -73,13 +73,9 @@ impl Manager {
     /// node. Workers are left out, because their results wait on the disk.
     pub fn shutting_down(&self) -> Vec<(Instance, Span)> {
         let all = self.hosted_allocations.keys().flat_map(|id| self.workloads_on(*id));
-        all.filter(|(_, it)| it.stopping.is_some() && !it.workload.image.has_worker())
+        all.filter(|(_, it)| it.stopping.is_some() && !it.workload.has_worker())
             .map(|(instance, it)| (instance, self.time_to_stop(it)))
             .collect()
-    }
-
-    fn find(&self, instance: &Instance) -> Option<&HostedWorkload> {
-        self.hosted_allocations.get(&instance.allocation)?.workloads.get(&instance.workload)
     }
 
     /// Returns the shutdown of those workloads of an application that are leaving.
@@ -102,7 +98,7 @@ impl Manager {
             return self.terminate(cx, instance, left);
         };
         self.queued_stops.insert(instance.clone(), QueuedStop { order, deadline: cx.now + left, reserve: None });
-        self.timers.set(Timer::QueuedStop(instance.clone()), cx.now + GATHERING);
+        cx.timers.set(Timer::QueuedStop(instance.clone()), cx.now + GATHERING);
     }
 
     /// Returns the time within which a workload must end. A guest loses none because this node is late.
@@ -119,7 +115,7 @@ impl Manager {
     }
 
     /// Carries out a queued stop if its dependents have ended, or have used up their time.
-    pub(super) fn continue_stop(&mut self, cx: &mut Context<'_>, instance: &Instance) {
+    pub(crate) fn continue_stop(&mut self, cx: &mut Context<'_>, instance: &Instance) {
         let Some(&QueuedStop { order, deadline, reserve }) = self.queued_stops.get(instance) else { return };
         let left = cx.now.until(deadline);
         let reserve = reserve.unwrap_or_else(|| {
@@ -127,25 +123,25 @@ impl Manager {
         });
         if left > reserve && self.siblings(Some(order)).iter().any(|it| it.is_leaving && it.rank < order.rank) {
             self.queued_stops.insert(instance.clone(), QueuedStop { order, deadline, reserve: Some(reserve) });
-            return self.timers.set(Timer::QueuedStop(instance.clone()), deadline - reserve);
+            return cx.timers.set(Timer::QueuedStop(instance.clone()), deadline - reserve);
         }
-        self.unqueue_stop(instance);
+        self.unqueue_stop(cx, instance);
         self.terminate(cx, instance, left.max(reserve));
-        self.expect_clearing(cx.now, instance.allocation);
+        self.expect_clearing(cx, instance.allocation);
     }
 
     /// Resumes any stops that were waiting for this instance to exit.
     pub(super) fn continue_stops_after(&mut self, cx: &mut Context<'_>, gone: &Instance) {
-        self.unqueue_stop(gone);
+        self.unqueue_stop(cx, gone);
         let waiting = self.queued_stops.iter().filter(|(_, stop)| stop.reserve.is_some());
         for instance in Vec::from_iter(waiting.map(|(instance, _)| instance.clone())) {
             self.continue_stop(cx, &instance);
         }
     }
 
-    fn unqueue_stop(&mut self, instance: &Instance) {
+    fn unqueue_stop(&mut self, cx: &mut Context<'_>, instance: &Instance) {
         self.queued_stops.remove(instance);
-        self.timers.cancel(&Timer::QueuedStop(instance.clone()));
+        cx.timers.cancel(&Timer::QueuedStop(instance.clone()));
     }
 
     /// Tells the runtime to end an instance within the time that is `left`.

@@ -1,47 +1,54 @@
 //! Runs instances on this node: starts and stops them, and handles the runtime's reports.
 
 use kernel::{
-    AllocationId, ContractId, Digest, RequestId, Span, Time,
+    AllocationId, ContractId, Digest, RequestId, Span,
     planted::{self, Bug},
 };
-use manager_messages::{Keep, ToRear};
+use manager_messages::{Deployment, Keep, ToRear};
 use rear_proto::{
     Code, Refusal, Row, Table,
     data::{DataOptions, DataReport},
-    fabric::FabricResponse,
-    local::Placement,
-    workload::{CONTAINERS, Cause, Image, Reason, Status, Workload},
+    workload::{Cause, Reason, Status},
 };
 
-use super::{Manager, dormant::Dormant, ended, stopping::report_last_use};
+use super::{
+    Provider,
+    allocation::{AllocationUser, ClearingState, HostedWorkload},
+    dormant::Dormant,
+    hosted_data::HostedData,
+    record,
+    status_reports::reply_deployed,
+    vacating::end_vacating,
+};
 use crate::{
     config::Config,
+    context::Context,
     data_status::DataStatus,
-    hosted_allocation::{AllocationUser, ClearingState, HostedWorkload},
-    hosted_data::HostedData,
     last_lines::{LogTail, Part, TailReader},
-    messages::{Context, Effect, Instance, RuntimeCommand},
-    record,
-    responses::{plain, refuse, response, stopped},
+    messages::{Effect, Instance, RuntimeCommand},
+    replicas::{Replicas, report_last_use},
     timers::{Timer, Tries},
+    wire::Response,
 };
 
-impl Manager {
+impl Provider {
     /// Runs one of this node's own replicas on one of its own allocations. Returns `false` if an earlier instance
     /// with the same name must stop first.
     pub(crate) fn host_own(
         &mut self,
         cx: &mut Context<'_>,
+        replicas: &mut Replicas,
         request: RequestId,
-        instance: &Instance,
-        workload: Box<Workload>,
+        allocation: AllocationId,
+        workload: Box<Deployment>,
         options: DataOptions,
     ) -> Result<bool, Refusal> {
         self.check_runtime(&workload)?;
-        let hosted_allocation =
-            ended::find_or_restore(&mut self.hosted_allocations, &mut self.dormant, instance.allocation, || {
-                AllocationUser::Own
-            });
+        let instance = &Instance { allocation, workload: workload.name.clone() };
+        let hosted_allocation = self
+            .hosted_allocations
+            .entry(allocation)
+            .or_insert_with(|| self.dormant.host(allocation, AllocationUser::Own));
         if hosted_allocation.clearing.is_some() || hosted_allocation.contract().is_some() {
             let text = format!(
                 "cannot start the workload: the capacity reserved for it ({}) is no longer \
@@ -70,10 +77,11 @@ impl Manager {
             let data = hosted.data.status.clone();
             self.change_options(cx, instance, options);
             if let Some(status) = status {
-                self.handle_report(cx, request, status, data, None);
+                replicas.report_data(cx, request, data);
+                replicas.report_status(cx, request, status);
             }
             if let Some(lines) = last {
-                self.report_last_lines(cx, request, lines);
+                replicas.report_last_lines(cx, request, lines);
             }
             return Ok(true);
         }
@@ -87,14 +95,14 @@ impl Manager {
     }
 
     /// Refuses a workload that no driver on this node can run.
-    pub(crate) fn check_runtime(&self, workload: &Workload) -> Result<(), Refusal> {
-        let runtime = workload.image.runtime();
-        if !workload.resources.gpu.is_zero() && runtime != CONTAINERS {
+    pub(crate) fn check_runtime(&self, workload: &Deployment) -> Result<(), Refusal> {
+        let runtime = workload.runtime();
+        if !workload.resources.gpu.is_zero() && !workload.has_containers() {
             let text = format!("workload '{}' asks for a GPU, which only containers can use", workload.name);
             return Err(Refusal::new(Code::Malformed, text));
         }
         // The daemon knows which services it offers.
-        if matches!(workload.image, Image::Service { .. }) || self.runs(runtime) {
+        if workload.is_account() || self.runs(runtime) {
             return Ok(());
         }
         let runs = if self.config.runtimes.is_empty() { "none".into() } else { self.config.runtimes.join(", ") };
@@ -120,12 +128,14 @@ impl Manager {
         true
     }
 
-    pub(crate) fn hosted(&mut self, instance: &Instance) -> Option<&mut HostedWorkload> {
-        self.hosted_allocations.get_mut(&instance.allocation)?.workloads.get_mut(&instance.workload)
-    }
-
     /// Handles the runtime's report of an instance's status.
-    pub(crate) fn instance_status(&mut self, cx: &mut Context<'_>, instance: &Instance, status: Status) {
+    pub(crate) fn instance_status(
+        &mut self,
+        cx: &mut Context<'_>,
+        replicas: &mut Replicas,
+        instance: &Instance,
+        status: Status,
+    ) {
         let Some(hosted) = self.hosted(instance) else { return };
         // A stopping instance matters only when it is gone, and an ended one does not change.
         if hosted.stopping.is_some() || hosted.log.is_closed() || hosted.status.as_ref() == Some(&status) {
@@ -135,7 +145,7 @@ impl Manager {
         hosted.data.unread_log.clear();
         let has_ended = status.is_final();
         // A worker ends by itself only when it has no tasks, and its customer is away.
-        let is_idle = status == Status::Succeeded && hosted.request.is_none() && hosted.workload.image.has_worker();
+        let is_idle = status == Status::Succeeded && hosted.request.is_none() && hosted.workload.has_worker();
         if has_ended {
             // A consumer elsewhere reads the log itself.
             let part = if hosted.request.is_some() { Part::ALL } else { Part::END };
@@ -145,10 +155,12 @@ impl Manager {
         let data = hosted.data.status.clone();
         let waiting = std::mem::take(&mut hosted.waiting);
         match request {
-            Some(request) => self.handle_status(cx, request, status),
+            Some(request) => {
+                replicas.report_status(cx, request, status);
+            }
             None => {
                 for ticket in &waiting {
-                    self.reply_deployed(cx, *ticket, status.clone(), data.clone());
+                    reply_deployed(cx, *ticket, status.clone(), data.clone());
                 }
                 self.report_status(cx, instance, !waiting.is_empty());
             }
@@ -162,11 +174,17 @@ impl Manager {
         }
         self.report_slot(cx, instance);
         self.report_stateless(cx, instance.allocation);
-        self.continue_vacating(cx, instance.allocation);
+        self.continue_vacating(cx, replicas, instance.allocation);
     }
 
     /// Handles the runtime's report that an instance can't start without its component.
-    pub(crate) fn instance_missing(&mut self, cx: &mut Context<'_>, instance: &Instance, digest: Digest) {
+    pub(crate) fn instance_missing(
+        &mut self,
+        cx: &mut Context<'_>,
+        replicas: &mut Replicas,
+        instance: &Instance,
+        digest: Digest,
+    ) {
         let Some(hosted) = self.hosted(instance) else { return };
         if hosted.stopping.is_some() {
             // The runtime has yet to respond to the order to stop it.
@@ -175,47 +193,56 @@ impl Manager {
         let waiting = std::mem::take(&mut hosted.waiting);
         if let Some(request) = hosted.request {
             let text = format!("the component {digest} is not in this node's cache: submit it again");
-            self.fail(cx, request, Reason::new(Cause::NotStarted, text));
+            replicas.fail(cx, request, Reason::new(Cause::NotStarted, text));
         }
         for ticket in waiting {
-            cx.emit(response(ticket, plain(FabricResponse::Missing(digest))));
+            cx.respond(ticket, Response::Missing(digest));
         }
         self.remove_hosted(cx, instance, Dormant::unstarted);
-        self.continue_vacating(cx, instance.allocation);
+        self.continue_vacating(cx, replicas, instance.allocation);
     }
 
-    /// Handles the runtime's report that an instance is gone.
-    pub(crate) fn instance_gone(&mut self, cx: &mut Context<'_>, instance: &Instance, data: Option<DataReport>) {
-        let Some(hosted) = self.hosted(instance) else { return };
+    /// Handles the runtime's report that an instance is gone. `waiting` are this node's own replicas that wait for that.
+    ///
+    /// Returns whether the instance was removed. The caller then tells the consumer, and calls [`Self::continue_making_room`].
+    pub(crate) fn instance_gone(
+        &mut self,
+        cx: &mut Context<'_>,
+        replicas: &mut Replicas,
+        instance: &Instance,
+        data: Option<DataReport>,
+        waiting: &[RequestId],
+    ) -> bool {
+        let Some(hosted) = self.hosted(instance) else { return false };
         let removes_more = std::mem::take(&mut hosted.drops_containers) || hosted.keep.deletion().is_some();
         if data.is_some() && hosted.stopping.is_some() && removes_more {
             // The deletion was ordered while it was stopping.
-            let (instance, grace, keep) = (instance.clone(), Span::ZERO, hosted.keep);
-            return cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance, grace, keep }));
+            let instance = instance.clone();
+            cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance, grace: Span::ZERO, keep: hosted.keep }));
+            return false;
         }
         let Some(stopping) = hosted.stopping.take() else {
             // Nobody stopped it, so its owner sees it as a failed replica. Before its first status, the report answers a repeated
             // order to stop its predecessor.
             if hosted.status.as_ref().is_some_and(|status| !status.has_ended()) {
                 let reason = Reason::new(Cause::Lost, "the runtime no longer has any record of the workload");
-                self.instance_status(cx, instance, Status::Failed { reason });
+                self.instance_status(cx, replicas, instance, Status::Failed { reason });
             }
-            return;
+            return false;
         };
         for ticket in std::mem::take(&mut hosted.waiting) {
             let text = format!("workload '{}' was stopped before it started", instance.workload);
-            cx.emit(refuse(ticket, Code::Closed, text));
+            cx.refuse(ticket, Code::Closed, text);
         }
         let used = data.as_ref().map(DataStatus::use_in).unwrap_or_default();
-        for request in self.stopping_with_name(Placement::Local(instance.allocation), &instance.workload) {
-            report_last_use(cx, request, used.clone());
+        for request in waiting {
+            report_last_use(cx, *request, used.clone());
         }
-        let done = stopped(used);
-        cx.emit_all(stopping.into_iter().map(|ticket| response(ticket, done.clone())));
+        for ticket in stopping {
+            cx.respond(ticket, Response::Done { used: used.clone() });
+        }
         self.remove_hosted(cx, instance, |hosted| Dormant::stopped(hosted, data));
-        self.handle_instance_end(cx, instance);
-        self.report_yielded(cx, instance.allocation);
-        self.continue_vacating(cx, instance.allocation);
+        true
     }
 
     /// Removes an instance; `remains` returns what stays of it.
@@ -227,8 +254,8 @@ impl Manager {
     ) {
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&instance.allocation) else { return };
         if let Some(hosted) = hosted_allocation.workloads.remove(&instance.workload) {
-            self.pending_requests.forget(hosted.push.pending);
-            self.timers.cancel(&Timer::Push(instance.clone()));
+            cx.requests.forget(hosted.push.pending);
+            cx.timers.cancel(&Timer::Push(instance.clone()));
             let is_stored = hosted.stored;
             match remains(hosted) {
                 Some(dormant) => {
@@ -247,12 +274,10 @@ impl Manager {
 
     /// Stops everything on an allocation, and then reports it to REAR as gone.
     pub(crate) fn stop_and_report(&mut self, cx: &mut Context<'_>, allocation: AllocationId, keep: Keep) {
-        for request in self.replicas.on(Placement::Local(allocation)) {
-            self.drop_replica(cx, request);
+        end_vacating(cx, allocation);
+        for instance in Vec::from_iter(self.dormant.on(allocation).map(|(instance, _)| instance.clone())) {
+            self.stop_here(cx, &instance, keep);
         }
-        self.send_queued_undeploys(cx, Placement::Local(allocation), None);
-        self.end_vacating(allocation);
-        self.clear_dormant(cx, allocation, keep);
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else {
             // Nothing has started there since this node started: it is a virtual node, or a contract that was never
             // used.
@@ -260,7 +285,7 @@ impl Manager {
         };
         if hosted_allocation.clearing.is_none() {
             hosted_allocation.clearing = Some(ClearingState { since: cx.now, stuck: false });
-            self.expect_clearing(cx.now, allocation);
+            self.expect_clearing(cx, allocation);
             self.refuse_waiting(cx, allocation);
         }
         self.stop_all(cx, allocation, keep);
@@ -268,11 +293,11 @@ impl Manager {
     }
 
     /// Sets the time at which an allocation that is being cleared counts as stuck.
-    pub(super) fn expect_clearing(&mut self, now: Time, id: AllocationId) {
+    pub(super) fn expect_clearing(&self, cx: &mut Context<'_>, id: AllocationId) {
         let Some(allocation) = self.hosted_allocations.get(&id).filter(|it| it.clearing.is_some()) else { return };
         let graces = allocation.workloads.values().map(|hosted| hosted.grace(&self.config));
         let beyond_usual = graces.max().unwrap_or(Span::ZERO).minus(self.config.usual_grace());
-        self.timers.set(Timer::Stuck(id), now + self.config.stuck_after.plus(beyond_usual));
+        cx.timers.set(Timer::Stuck(id), cx.now + self.config.stuck_after.plus(beyond_usual));
     }
 
     pub(crate) fn stop_all(&mut self, cx: &mut Context<'_>, allocation: AllocationId, keep: Keep) {
@@ -297,7 +322,7 @@ impl Manager {
             self.allocations.remove(&contract);
         }
         self.hosted_allocations.remove(&allocation);
-        self.timers.cancel(&Timer::Stuck(allocation));
+        cx.timers.cancel(&Timer::Stuck(allocation));
         if cleared {
             self.report_cleared(cx, allocation);
         }
@@ -306,7 +331,7 @@ impl Manager {
     /// Handles a runtime that takes too long: orders it again to stop the workloads, and marks them for the operator.
     pub(crate) fn stuck_due(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         if self.queued_stops.keys().any(|it| it.allocation == allocation) {
-            return self.expect_clearing(cx.now, allocation);
+            return self.expect_clearing(cx, allocation);
         }
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return };
         let Some(clearing) = &mut hosted_allocation.clearing else { return };
@@ -315,18 +340,14 @@ impl Manager {
             let instance = Instance { allocation, workload: workload.clone() };
             cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance, grace: Span::ZERO, keep: hosted.keep }));
         }
-        self.timers.set(Timer::Stuck(allocation), cx.now + self.config.stuck_after);
+        cx.timers.set(Timer::Stuck(allocation), cx.now + self.config.stuck_after);
     }
 
-    /// Handles the end of a contract, on either side.
-    pub(crate) fn closed(&mut self, cx: &mut Context<'_>, contract: ContractId) {
-        self.forget_peering(cx, contract);
+    /// Handles the end of a contract. Returns the allocation that must be cleared, if this node has sold one under it.
+    pub(crate) fn forget_contract(&mut self, cx: &mut Context<'_>, contract: ContractId) -> Option<AllocationId> {
         self.forget_followers(cx, contract);
-        self.stop_notices(contract);
-        if let Some(&allocation) = self.allocations.get(&contract) {
-            // REAR decides how much of it stays in the end.
-            self.stop_and_report(cx, allocation, Keep::All);
-        }
+        self.restart_notices.stop(cx, contract);
+        self.allocations.get(&contract).copied()
     }
 }
 
@@ -334,13 +355,13 @@ impl HostedWorkload {
     /// Returns the time that it gets to stop.
     pub(super) fn grace(&self, config: &Config) -> Span {
         // Whatever its task saved would be deleted.
-        if self.keep.deletion().is_some() && self.workload.image.has_worker() {
+        if self.keep.deletion().is_some() && self.workload.has_worker() {
             return Span::ZERO;
         }
         config.grace_of(&self.workload, self.data.options.lifetimes).min(config.grace)
     }
 
-    pub(crate) fn new(workload: Box<Workload>) -> Self {
+    pub(crate) fn new(workload: Box<Deployment>) -> Self {
         Self {
             workload,
             status: None,

@@ -3,20 +3,17 @@
 //! A worker is told to start no further task. Without a worker, each task has its own Deploy, which is refused.
 
 use kernel::AllocationId;
-use manager_messages::ToRear;
-use rear_proto::{
-    pod::{Pod, Value},
-    tasks::{KEY_VARIABLE, TASK_VARIABLE},
-    workload::{Image, Status, Workload},
-};
+use manager_messages::{Purpose, ToRear};
+use rear_proto::workload::Status;
 
-use super::Manager;
+use super::{Provider, allocation::Hold};
 use crate::{
-    hosted_allocation::Hold,
-    messages::{Context, Effect, Instance, RuntimeCommand},
+    context::Context,
+    messages::{Effect, Instance, RuntimeCommand},
+    replicas::Replicas,
 };
 
-impl Manager {
+impl Provider {
     /// Tells REAR when a customer turns out to run tasks.
     pub(super) fn report_slot(&mut self, cx: &mut Context<'_>, instance: &Instance) {
         let Some(allocation) = self.hosted_allocations.get_mut(&instance.allocation) else { return };
@@ -24,16 +21,19 @@ impl Manager {
         if allocation.is_slot || allocation.contract().is_none() || hosted.status != Some(Status::Running) {
             return;
         }
-        // The customer can't tell a refused task from a lost one, so it must be able to repeat it.
-        if hosted.workload.image.has_worker()
-            || !hosted.runs_once() && variable(&hosted.workload, TASK_VARIABLE).is_some()
-        {
+        let is_slot = match hosted.workload.purpose() {
+            Purpose::Worker { .. } => true,
+            // The customer can't tell a refused task from a lost one, so it must be able to repeat it.
+            Purpose::Task => !hosted.runs_once(),
+            Purpose::Other => false,
+        };
+        if is_slot {
             allocation.is_slot = true;
             cx.emit(Effect::Rear(ToRear::Slot { allocation: instance.allocation }));
         }
     }
 
-    pub(super) fn yield_turn(&mut self, cx: &mut Context<'_>, id: AllocationId, on: bool) {
+    pub(crate) fn yield_turn(&mut self, cx: &mut Context<'_>, id: AllocationId, on: bool) {
         // Until its first task or worker runs, a slot has had no turn. REAR asks again then.
         let Some(allocation) = self.hosted_allocations.get_mut(&id).filter(|it| it.is_slot) else { return };
         allocation.is_yielding = on;
@@ -48,10 +48,11 @@ impl Manager {
         let holds = allocation.is_yielding || notice.is_some();
         let period = notice.map(|it| it.deadline.since(it.given)).or(allocation.notice_period());
         let grace = period.map_or_else(|| self.config.usual_grace(), |period| period.divided(2));
-        let workers =
-            allocation.workloads.iter_mut().filter(|(_, it)| it.stopping.is_none() && it.workload.image.has_worker());
-        for (name, hosted) in workers.filter(|(_, it)| it.hold.is_some() != holds) {
-            let Some(key) = variable(&hosted.workload, KEY_VARIABLE).and_then(|key| key.parse().ok()) else { continue };
+        for (name, hosted) in &mut allocation.workloads {
+            let Purpose::Worker { key: Some(key) } = hosted.workload.purpose() else { continue };
+            if hosted.stopping.is_some() || hosted.hold.is_some() == holds {
+                continue;
+            }
             let instance = Instance { allocation: id, workload: name.clone() };
             hosted.hold = holds.then_some(Hold::Finishing);
             let command =
@@ -60,11 +61,16 @@ impl Manager {
         }
     }
 
-    pub(super) fn worker_held(&mut self, cx: &mut Context<'_>, instance: &Instance) {
+    pub(crate) fn worker_held(&mut self, cx: &mut Context<'_>, replicas: &mut Replicas, instance: &Instance) {
         let Some(hold @ Hold::Finishing) = self.hosted(instance).and_then(|it| it.hold.as_mut()) else { return };
         *hold = Hold::Idle;
-        self.report_yielded(cx, instance.allocation);
-        self.continue_vacating(cx, instance.allocation);
+        self.continue_making_room(cx, replicas, instance.allocation);
+    }
+
+    /// Goes on with yielding or vacating an allocation, after one of its workloads has ended or become idle.
+    pub(crate) fn continue_making_room(&mut self, cx: &mut Context<'_>, replicas: &mut Replicas, id: AllocationId) {
+        self.report_yielded(cx, id);
+        self.continue_vacating(cx, replicas, id);
     }
 
     /// Tells REAR if a yielding allocation has no task left.
@@ -78,11 +84,4 @@ impl Manager {
             cx.emit(Effect::Rear(ToRear::Yielded { allocation: id }));
         }
     }
-}
-
-/// Returns the value of an environment variable that the customer has set.
-fn variable(workload: &Workload, name: &str) -> Option<String> {
-    let Image::Pod(text) = &workload.image else { return workload.env.get(name).cloned() };
-    let found = Pod::from_json(text).ok()?.containers.into_iter().flat_map(|it| it.env).rfind(|it| it.name == name)?;
-    if let Value::Text(text) = found.value { Some(text) } else { None }
 }

@@ -1,19 +1,21 @@
-//! A hosted allocation: its user and its workloads. Plain data, and functions that depend on it alone.
+//! A hosted allocation: its user, its workloads, and what depends on them alone.
 
 use std::collections::BTreeMap;
 
-use kernel::{ContractId, NodeId, Resources, Span, Ticket};
-use manager_messages::{DataTerms, DiskUse, Keep};
+use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Ticket};
+use manager_messages::{DataTerms, Deployment, DiskUse, Keep, ToRear};
 use rear_proto::{
     Epoch, Trace,
     burst::SpareCpu,
     data::{Lifetimes, StorageBudget},
-    workload::{Restart, Status, Workload},
+    workload::{Restart, Status},
 };
 
+use super::hosted_data::{HostedData, declares_data};
 use crate::{
-    hosted_data::{HostedData, declares_data},
+    context::Context,
     last_lines::LogTail,
+    messages::{Effect, Instance, RuntimeCommand},
     timers::Tries,
 };
 
@@ -97,7 +99,7 @@ pub(crate) enum Hold {
 /// A workload that runs on this node.
 #[derive(Debug)]
 pub(crate) struct HostedWorkload {
-    pub(crate) workload: Box<Workload>,
+    pub(crate) workload: Box<Deployment>,
     /// Its status; `None` until the runtime reports one.
     pub(crate) status: Option<Status>,
     /// When this node started it.
@@ -149,35 +151,25 @@ impl HostedAllocation {
         }
     }
 
-    /// Returns the customer, if there is one.
-    pub(crate) const fn customer(&self) -> Option<NodeId> {
+    pub(crate) const fn tenant(&self) -> Option<&Tenant> {
         match &self.user {
             AllocationUser::Own => None,
-            AllocationUser::Tenant(tenant) => Some(tenant.customer),
+            AllocationUser::Tenant(tenant) => Some(tenant),
         }
     }
 
     /// Returns the customer's contract, if there is one.
-    pub(crate) const fn contract(&self) -> Option<ContractId> {
-        match &self.user {
-            AllocationUser::Own => None,
-            AllocationUser::Tenant(tenant) => Some(tenant.contract),
-        }
+    pub(crate) fn contract(&self) -> Option<ContractId> {
+        Some(self.tenant()?.contract)
     }
 
     /// Returns the customer's partition, if there is one.
-    pub(crate) const fn partition(&self) -> Option<Resources> {
-        match &self.user {
-            AllocationUser::Own => None,
-            AllocationUser::Tenant(tenant) => Some(tenant.partition),
-        }
+    pub(crate) fn partition(&self) -> Option<Resources> {
+        Some(self.tenant()?.partition)
     }
 
-    pub(crate) const fn notice_period(&self) -> Option<Span> {
-        match &self.user {
-            AllocationUser::Own => None,
-            AllocationUser::Tenant(tenant) => tenant.notice_period,
-        }
+    pub(crate) fn notice_period(&self) -> Option<Span> {
+        self.tenant()?.notice_period
     }
 
     /// Returns the number of its workloads that may write beyond their storage.
@@ -190,8 +182,30 @@ impl HostedAllocation {
         self.room / self.with_allowance().max(1)
     }
 
+    /// Tells the runtime about the workloads whose options have changed.
+    pub(crate) fn adjust(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
+        let room = self.room_of_each();
+        for (name, hosted) in &mut self.workloads {
+            let mut options = hosted.data.within(room, self.budget);
+            options.spare_cpu = self.spare_cpu;
+            let has_changed = hosted.data.granted.is_some_and(|granted| granted != options);
+            if has_changed && hosted.stopping.is_none() {
+                hosted.data.granted = Some(options);
+                let instance = Instance { allocation, workload: name.clone() };
+                cx.emit(Effect::Runtime(RuntimeCommand::Adjust { instance, options }));
+            }
+        }
+    }
+
+    /// Asks REAR for spare CPU, if a workload could use it.
+    pub(crate) fn report_burstable(&self, cx: &mut Context<'_>, allocation: AllocationId) {
+        if self.workloads.values().any(|hosted| !hosted.data.options.burstable.is_empty()) {
+            cx.emit(Effect::Rear(ToRear::Burstable { allocation }));
+        }
+    }
+
     /// Returns all workloads there, except the one with this name.
-    pub(crate) fn others<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Workload> {
+    pub(crate) fn others<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Deployment> {
         self.workloads.iter().filter(move |(other, _)| *other != name).map(|(_, hosted)| &*hosted.workload)
     }
 

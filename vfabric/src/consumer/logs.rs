@@ -1,0 +1,124 @@
+//! Fetches the log lines of this node's replicas: those that the operator asks for, and the last ones of a replica that has ended.
+
+use kernel::{RequestId, Span, Ticket};
+use rear_proto::{Code, Refusal, Trace, local::Placement};
+
+use super::Consumer;
+use crate::{
+    context::Context,
+    last_lines::LogTail,
+    messages::{Effect, Instance},
+    pending_requests::{Purpose, RequestResult, lost_at},
+    provider::Provider,
+    timers::Timer,
+    wire::{Request, Response},
+};
+
+/// How many requests for the last lines may fail before this node gives up: the provider is gone or has lost them,
+/// and the contract should not cost anything any longer.
+const TRIES: u32 = 3;
+
+impl Consumer {
+    /// Handles the operator's request for lines.
+    pub(crate) fn logs(
+        &mut self,
+        cx: &mut Context<'_>,
+        provider: &mut Provider,
+        ticket: Ticket,
+        request: RequestId,
+        from: u64,
+        wait: Span,
+    ) {
+        let Some(replica) = self.replicas.get(&request) else {
+            let refusal = Refusal::new(Code::NotFound, "the replica is not deployed");
+            cx.emit(Effect::Respond { ticket, result: Err(refusal) });
+            return;
+        };
+        let (workload, wait) = (replica.workload.name.clone(), wait.min(self.config.longest_wait));
+        match replica.on {
+            Placement::Local(allocation) => {
+                provider.read_own_log(cx, ticket, Instance { allocation, workload }, from, wait);
+            }
+            Placement::Remote(contract) => {
+                let message = Request::Logs { workload, from, wait };
+                let deadline = wait.plus(self.config.answer_within);
+                let id = cx.send(contract, Purpose::Logs(ticket), message, deadline, Trace::None);
+                cx.timers.set(Timer::Logs(id), lost_at(cx.now, deadline));
+            }
+        }
+    }
+
+    /// Handles a provider's response to the operator's request.
+    pub(crate) fn handle_logs_response(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: u64,
+        ticket: Ticket,
+        result: RequestResult,
+    ) {
+        cx.timers.cancel(&Timer::Logs(id));
+        let result = match result {
+            RequestResult::Answer(Response::Logs { lines, next }) => Ok((lines, next)),
+            other => Err(other.into_refusal()),
+        };
+        cx.emit(Effect::Respond { ticket, result });
+    }
+
+    /// Requests the last lines of an ended replica from the provider.
+    pub(crate) fn request_last_lines(&mut self, cx: &mut Context<'_>, request: RequestId) {
+        let Some(replica) = self.replicas.get_mut(&request) else { return };
+        let (Placement::Remote(contract), LogTail::Reading(reading)) = (replica.on, &replica.log) else { return };
+        let message = Request::Logs { workload: replica.workload.name.clone(), from: reading.from(), wait: Span::ZERO };
+        cx.requests.forget(replica.attempt.pending.take());
+        let deadline = self.config.answer_within;
+        let id = cx.send(contract, Purpose::LastLines(request), message, deadline, Trace::None);
+        self.set_pending(cx, request, id, deadline);
+    }
+
+    pub(crate) fn handle_last_lines_response(
+        &mut self,
+        cx: &mut Context<'_>,
+        request: RequestId,
+        result: RequestResult,
+    ) {
+        let has_restarted = matches!(&result, RequestResult::Refused(refusal) if refusal.code() == Code::Closed);
+        let Some(replica) = self.replicas.get_mut(&request) else { return };
+        let (Placement::Remote(contract), LogTail::Reading(reading)) = (replica.on, &mut replica.log) else { return };
+        let wait = match result {
+            RequestResult::Answer(Response::Logs { lines, next }) => {
+                if reading.take(lines, next) {
+                    return self.request_last_lines(cx, request);
+                }
+                None
+            }
+            // The provider has forgotten the replica: the lines are lost.
+            RequestResult::Refused(refusal) if refusal.code() == Code::NotFound => None,
+            RequestResult::Answer(..) | RequestResult::Refused(_) | RequestResult::NoResponse(_) => {
+                let wait = replica.attempt.failed(&self.config, cx.rng);
+                Some(wait).filter(|_| replica.attempt.failures < TRIES)
+            }
+        };
+        let Some(wait) = wait else {
+            let lines = replica.log.lines().to_vec();
+            return self.replicas.report_last_lines(cx, request, lines);
+        };
+        if has_restarted {
+            // `begin_deploy` retries as soon as the peering is open. The timer covers the case that it never opens.
+            cx.timers.set(Timer::Replica(request), cx.now + self.config.longest_retry);
+            self.reopen_soon(cx, contract);
+        } else {
+            cx.timers.set(Timer::Replica(request), cx.now + wait);
+        }
+    }
+
+    /// Requests the last lines again, or counts the pending request as lost.
+    pub(crate) fn last_lines_due(&mut self, cx: &mut Context<'_>, request: RequestId) {
+        let lost = self.replicas.get_mut(&request).and_then(|replica| replica.attempt.pending.take());
+        if lost.is_some() {
+            cx.requests.forget(lost);
+            self.handle_last_lines_response(cx, request, RequestResult::NoResponse(Code::Timeout.into()));
+        } else {
+            self.request_last_lines(cx, request);
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! A provider that has restarted knows no peerings. A consumer with a direct connection notices the restart; one
+//! behind a relay does not, and would find out only at its next check. So the provider tells each consumer through
+//! the contract's channel.
+//!
+//! ```text
+//!  restart ─► notice after a delay, with retries ─┬─ the consumer confirms, or requests its peering ─► done
+//!                  ▲                              └─ the contract ends ──────────────────────────────► done
+//!                  └── the neighbour can be reached again
+//! ```
+
+use std::collections::BTreeMap;
+
+use kernel::{ContractId, NodeId};
+use rear_proto::Trace;
+
+use crate::{
+    config::Config,
+    context::Context,
+    pending_requests::{Purpose, RequestResult, lost_at},
+    timers::{Timer, Tries},
+    wire::Request,
+};
+
+/// The contracts whose customers have yet to learn that this node restarted.
+#[derive(Debug)]
+pub(crate) struct RestartNotices {
+    config: Config,
+    notices: BTreeMap<ContractId, RestartNotice>,
+}
+
+#[derive(Debug)]
+struct RestartNotice {
+    /// The other party of the contract.
+    customer: NodeId,
+    attempt: Tries,
+}
+
+impl RestartNotices {
+    pub(super) const fn new(config: Config) -> Self {
+        Self { config, notices: BTreeMap::new() }
+    }
+
+    pub(super) fn schedule(&mut self, cx: &mut Context<'_>, contract: ContractId, customer: NodeId) {
+        self.notices.insert(contract, RestartNotice { customer, attempt: Tries::default() });
+        // Peers that see this node reconnect ask within this delay.
+        self.delay(cx, contract);
+    }
+
+    pub(crate) fn due(&mut self, cx: &mut Context<'_>, contract: ContractId) {
+        let Some(notice) = self.notices.get_mut(&contract) else { return };
+        if let Some(lost) = notice.attempt.pending.take() {
+            cx.requests.forget(Some(lost));
+            return self.delay(cx, contract);
+        }
+        let request = Request::Restarted { version: Some(cx.versions.next()) };
+        let deadline = self.config.answer_within;
+        notice.attempt.pending =
+            Some(cx.send(contract, Purpose::RestartNotice(contract), request, deadline, Trace::None));
+        cx.timers.set(Timer::RestartNotice(contract), lost_at(cx.now, deadline));
+    }
+
+    pub(crate) fn handle_response(&mut self, cx: &mut Context<'_>, contract: ContractId, result: &RequestResult) {
+        match result {
+            RequestResult::Answer(_) => self.stop(cx, contract),
+            // The consumer, or a relay in between, may have restarted too. Retries go on for as long as the contract
+            // lives.
+            RequestResult::Refused(_) | RequestResult::NoResponse(_) => self.delay(cx, contract),
+        }
+    }
+
+    fn delay(&mut self, cx: &mut Context<'_>, contract: ContractId) {
+        let Some(notice) = self.notices.get_mut(&contract) else { return };
+        let wait = notice.attempt.failed(&self.config, cx.rng);
+        cx.timers.set(Timer::RestartNotice(contract), cx.now + wait);
+    }
+
+    /// Restarts the notices for a node that can be reached again: to itself, or to consumers behind it.
+    pub(super) fn repeat(&mut self, cx: &mut Context<'_>, node: NodeId) {
+        for (contract, notice) in self.notices.iter_mut().filter(|(_, notice)| notice.customer == node) {
+            cx.requests.forget(notice.attempt.pending);
+            notice.attempt.succeeded();
+            let wait = notice.attempt.failed(&self.config, cx.rng);
+            cx.timers.set(Timer::RestartNotice(*contract), cx.now + wait);
+        }
+    }
+
+    /// Stops the notices for a contract, because the consumer knows or need not know.
+    pub(super) fn stop(&mut self, cx: &mut Context<'_>, contract: ContractId) {
+        if let Some(notice) = self.notices.remove(&contract) {
+            cx.requests.forget(notice.attempt.pending);
+            cx.timers.cancel(&Timer::RestartNotice(contract));
+        }
+    }
+}
