@@ -17,6 +17,7 @@ mod devices;
 mod engine;
 mod guests;
 mod offers;
+#[path = "capacity/offers/own_flavour.rs"]
 mod own_flavour;
 mod shortfalls;
 mod spare_cpu;

@@ -45,10 +45,12 @@
 //! | endpoints of offered services | `offer/access.rs` |
 
 mod allocation;
+#[path = "buying/attempt.rs"]
 mod attempt;
 mod capacity;
 mod conditions;
 mod config;
+#[path = "selling/eviction.rs"]
 mod eviction;
 pub mod gpus;
 mod hours;
@@ -58,13 +60,18 @@ mod max_price;
 pub mod messages;
 pub mod offer;
 mod operator_order;
+#[path = "capacity/terms/outside.rs"]
 mod outside;
+#[path = "buying/packing.rs"]
 mod packing;
 mod preemption;
 mod rank;
 mod rating;
+#[path = "buying/request.rs"]
 mod request;
+#[path = "buying/setbacks.rs"]
 mod setbacks;
+#[path = "buying/standby_round.rs"]
 mod standby_round;
 
 #[cfg(test)]
