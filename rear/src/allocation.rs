@@ -100,10 +100,6 @@ impl Promise {
     pub(crate) fn of(config: &Config) -> Self {
         Self { kept_for: config.keep_data, becomes_overdue: config.becomes_overdue(), restore: config.restore }
     }
-
-    pub(crate) fn keeps_data(&self) -> bool {
-        self.kept_for > Span::ZERO
-    }
 }
 
 /// Data that stays after a contract or an intent.

@@ -1,4 +1,4 @@
-//! Available Resources: how much of this node's offers (`offers.rs`) its allocations (`allocations.rs`) leave.
+//! Available Resources: how much of this node's offers its allocations leave.
 //!
 //! ```text
 //! available = base − (all that is allocated and not freed)      derived each time, never stored
@@ -6,120 +6,58 @@
 //! take ──► an allocation, and a new epoch: "the old flavour is deleted, the reduced one created"
 //! free ──► no allocation, and a new epoch: the flavour is the same as without the allocation
 //! ```
-//! This module knows neither the purpose of an allocation nor when it ends. Allocations that yield (`unused.rs`) count as
-//! available; `take` frees them if it needs their room.
+//! This module knows neither the purpose of an allocation nor when it ends.
+//!
+//! A part may only read the parts that come before it in [`Capacity`], and gets them as arguments. No part announces an offer,
+//! because an offer shows the state of all of them. `Capacity` does so after each change (`announcing.rs`, `granting.rs`,
+//! `reviewing.rs` and `usage.rs`).
 
-mod admission;
 mod allocations;
-mod budgets;
-mod colleagues;
-mod devices;
+mod announcing;
+mod consumer;
 mod engine;
-mod guests;
+mod granting;
 mod offers;
-#[path = "capacity/offers/own_flavour.rs"]
-mod own_flavour;
+mod queue;
+mod reviewing;
 mod shortfalls;
 mod spare_cpu;
-mod standby;
 mod storage;
-mod unused;
+mod terms;
+mod usage;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use kernel::{AllocationId, ClockCorrection, DomainKey, FlavourId, NodeId, Quantity, Rebase as _, Resources};
+use rear_proto::Epoch;
 
-use kernel::{
-    AllocationId, DomainKey, FlavourId, Key, NodeId, Quantity, Resources,
-    planted::{self, Bug},
+use self::{
+    allocations::Allocations, engine::Engine, queue::Queue, shortfalls::Shortfalls, spare_cpu::Burstable,
+    storage::Storage, terms::Terms,
 };
-use manager_messages::{Customer, Holder};
-use rear_proto::{Epoch, burst::SpareCpu, flavour::Domain, gpu::Device, price::Rate, unused::UnusedSales};
-
-pub(crate) use self::{allocations::report_step, own_flavour::OwnFlavour, shortfalls::no_room};
-pub use self::{own_flavour::configured_offers, standby::StandbyOrder, storage::Excess};
 use crate::{
-    allocation::{Allocation, Promise, Status},
+    allocation::{Allocation, Promise},
     config::Config,
-    offer::Offer,
-    preemption::sum,
+    messages::Context,
 };
+
+#[cfg(test)]
+pub(crate) use self::offers::OwnFlavour;
+pub(crate) use self::{consumer::Consumer, granting::report_step, offers::Offers, shortfalls::no_room};
+pub use self::{offers::configured_offers, queue::StandbyOrder, storage::Excess};
 
 /// Own flavours and allocations.
 #[derive(Debug)]
 pub(crate) struct Capacity {
-    me: NodeId,
-    pub(crate) domain: Domain,
-    addresses: Vec<String>,
-    /// Boxed, since a map allocates room for eleven entries at once, and most nodes have one flavour.
-    own: BTreeMap<FlavourId, Box<OwnFlavour>>,
-    allocations: BTreeMap<AllocationId, Allocation>,
-    /// The allocations of each own flavour, whether it is still offered or not.
-    parts: BTreeSet<(FlavourId, AllocationId)>,
-    /// The allocations that are unused after their firm time; Contract names them again after a restart.
-    unused: UnusedSales<FlavourId>,
-    /// The allocations that may write beyond their storage; the Virtual Fabric names them again after a restart.
-    writers: BTreeMap<AllocationId, storage::Writer>,
-    /// The allocations in use whose partners have a storage limit.
-    occupants: BTreeMap<AllocationId, budgets::Occupant>,
-    /// The allocations with burstable containers, and what they were last told; the Virtual Fabric names them again after a restart.
-    burstable: BTreeMap<AllocationId, Option<SpareCpu>>,
+    allocations: Allocations,
+    offers: Offers,
+    engine: Engine,
+    terms: Terms,
+    queue: Queue,
+    storage: Storage,
+    burstable: Burstable,
+    shortfalls: Shortfalls,
     /// Whether the room of writers, the budgets of occupants or the spare CPU may have changed since they were told.
     is_room_stale: bool,
-    /// The part of an offer's storage that kept data may take, in per cent.
-    kept_storage: u64,
     promise: Promise,
-    /// The GPUs of this machine; `None` if offers are not checked against them.
-    devices: Option<Vec<Device>>,
-    /// Whether nothing is offered for now, not even to this node's own intents.
-    draining: bool,
-    engine: engine::Engine,
-    pub(crate) guests: guests::Guests,
-    standbys: standby::Standbys,
-    turns: Vec<colleagues::Turn>,
-    shortfalls: Vec<shortfalls::Shortfall>,
-    /// Recently freed allocations, oldest first; only for display.
-    released: VecDeque<Allocation>,
-    released_shown: usize,
-    /// The current epoch. Its count of changes covers all flavours, so that a flavour that returns has a newer epoch.
-    epoch: Epoch,
-}
-
-/// The party that takes capacity.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Consumer<'a> {
-    /// Another node: needs a price within its ceiling and, unless it only probes, a valid partition.
-    Remote {
-        buyer: NodeId,
-        ceiling: Rate,
-        is_probe: bool,
-        workload: Option<Key>,
-        name: AllocationId,
-        customer: &'a Customer,
-        domain: DomainKey,
-        standby: Option<Key>,
-        holder: Option<Holder>,
-        /// The amounts by which the order exceeds its domain's quota.
-        excess: Option<&'a Resources>,
-    },
-    /// This node: any amount that fits, without a price.
-    Local { origin: Key },
-}
-
-impl Consumer<'_> {
-    /// Returns its domain, unless it is an owner of this machine.
-    const fn borrower(&self) -> Option<DomainKey> {
-        match self {
-            Self::Remote { customer: Customer::Partner(_) | Customer::Foreign, domain, .. } => Some(*domain),
-            Self::Remote { customer: Customer::Domain, .. } | Self::Local { .. } => None,
-        }
-    }
-
-    /// Returns the id under which room may be kept for it.
-    const fn standby(&self) -> Option<Key> {
-        match self {
-            Self::Remote { standby, .. } => *standby,
-            Self::Local { origin } => Some(*origin),
-        }
-    }
 }
 
 /// The account of an own flavour.
@@ -141,78 +79,70 @@ pub struct Account {
 }
 
 impl Capacity {
-    pub(crate) fn new(me: NodeId, domain: Domain, config: &Config) -> Self {
+    pub(crate) fn new(me: NodeId, domain: DomainKey, config: &Config) -> Self {
         Self {
-            me,
-            domain,
-            addresses: Vec::new(),
-            own: BTreeMap::new(),
-            allocations: BTreeMap::new(),
-            parts: BTreeSet::new(),
-            unused: UnusedSales::default(),
-            writers: BTreeMap::new(),
-            occupants: BTreeMap::new(),
-            burstable: BTreeMap::new(),
+            allocations: Allocations::new(config),
+            offers: Offers::new(me, domain, config),
+            engine: Engine::new(config),
+            terms: Terms::new(config),
+            queue: Queue::default(),
+            storage: Storage::new(config),
+            burstable: Burstable::default(),
+            shortfalls: Shortfalls::default(),
             is_room_stale: false,
             promise: Promise::of(config),
-            kept_storage: config.kept_storage.min(100),
-            devices: config.gpus.clone(),
-            draining: config.drained,
-            guests: guests::Guests::new(config.lending.clone()),
-            standbys: standby::Standbys::default(),
-            turns: Vec::new(),
-            shortfalls: Vec::new(),
-            engine: engine::Engine { state: config.engine.clone(), is_full: false },
-            released: VecDeque::new(),
-            released_shown: config.released_shown,
-            epoch: Epoch::default(),
         }
     }
 
+    pub(crate) fn allocations(&self) -> &Allocations {
+        &self.allocations
+    }
+
+    pub(crate) fn allocation(&self, id: &AllocationId) -> Option<&Allocation> {
+        self.allocations.get(id)
+    }
+
+    pub(crate) fn offers(&self) -> &Offers {
+        &self.offers
+    }
+
+    pub(crate) const fn engine(&self) -> &Engine {
+        &self.engine
+    }
+
+    pub(crate) const fn terms(&self) -> &Terms {
+        &self.terms
+    }
+
+    pub(crate) fn queue(&self) -> &Queue {
+        &self.queue
+    }
+
+    pub(crate) fn storage(&self) -> &Storage {
+        &self.storage
+    }
+
     pub(crate) fn books(&self) -> impl Iterator<Item = Account> {
-        self.own.iter().filter(|(_, own)| !own.withdrawn).map(|(id, own)| {
-            let base = self.base(&own.offer);
-            let available = self.available(id, &base);
+        self.offers.all().filter(|(_, own)| !own.withdrawn).map(|(id, own)| {
+            let base = self.offers.base(&own.offer);
+            let available = base.saturating_sub(&self.allocations.used(id));
             Account {
                 flavour: *id,
                 epoch: own.epoch,
                 base,
-                taken: self.taken(id),
-                for_data: self.for_data(id),
+                taken: self.allocations.taken(id),
+                for_data: self.allocations.for_data(id),
                 available,
-                kept_room: sum(self
-                    .standbys
-                    .of(*id)
-                    .chain(self.turns().filter(|it| it.flavour == *id))
-                    .map(|it| it.part))
-                .min(&available),
+                kept_room: self.queue.kept_room(*id).min(&available),
             }
         })
     }
 
-    /// Returns the part of an offer that this machine can supply.
-    fn base(&self, offer: &Offer) -> Resources {
-        self.devices_for(offer).map_or(offer.base, |devices| offer.fitted(devices).base)
-    }
-
-    fn available(&self, id: &FlavourId, base: &Resources) -> Resources {
-        base.saturating_sub(&self.used(id))
-    }
-
-    /// Returns the capacity of a flavour that no new order can have.
-    fn used(&self, id: &FlavourId) -> Resources {
-        let firm = self.taken(id).saturating_sub(&self.unused.yielding(id));
-        Resources { storage: firm.storage.saturating_add(self.unreserved_of(id)), ..firm }
-    }
-
-    fn parts_of(&self, id: &FlavourId) -> impl Iterator<Item = &Allocation> {
-        let all = (*id, AllocationId([0; 16]))..=(*id, AllocationId([0xff; 16]));
-        self.parts.range(all).filter_map(|(_, allocation)| self.allocations.get(allocation))
-    }
-
-    /// Returns the capacity of a flavour that is allocated and not freed.
-    fn taken(&self, id: &FlavourId) -> Resources {
-        let parts = self.parts_of(id).filter(|part| part.status != Status::Kept || !planted::is(Bug::SellKept));
-        parts.fold(Resources::default(), |sum, part| sum.saturating_add(&part.resources))
+    /// Adjusts all stored times to the new clock.
+    pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
+        self.terms.rebase_times(cx, set);
+        self.queue.rebase(set);
+        self.shortfalls.rebase(set);
+        self.allocations.rebase_times(cx, set);
     }
 }

@@ -19,39 +19,45 @@
 //!                       └────────────────────────────────────────────────────────┘
 //! ```
 //!
+//! The manager dispatches the inputs to four parts. Each owns its state, and gets the parts that it uses as arguments:
+//!
+//! ```text
+//! Seller ──► Custodian ──► Capacity ◄── Buyer
+//! ```
+//!
+//! | part | subject | files |
+//! |---|---|---|
+//! | `capacity/` | allocations, and the only functions that take and free capacity | `allocations.rs`, `granting.rs` |
+//! | | this node's offers, its GPUs and its container engine | `offers.rs`, `engine.rs`, `announcing.rs` |
+//! | | what the lending terms and the owner's outside programs leave for guests | `terms.rs` |
+//! | | room that is kept for waiting orders; turns and notices | `queue.rs`, `reviewing.rs` |
+//! | | storage and CPU beyond a reservation | `storage.rs`, `spare_cpu.rs`, `usage.rs` |
+//! | | orders for which a cluster has had no room | `shortfalls.rs` |
+//! | `custody/` | keeping data after a contract, also after an upgrade or a restore | `recovery.rs` |
+//! | `selling/` | sold and relayed allocations, and ending them early | `ending.rs`, `evictions.rs`, `gpu_faults.rs` |
+//! | `buying/` | from a selector to a signed contract and a virtual node | `searching.rs`, `peering.rs` |
+//! | | requests for this node's own capacity | `local.rs` |
+//! | | asking full providers to make room | `standing_by.rs`, `waitlists.rs` |
+//! | | a search's attempts, and why it found no capacity | `request.rs` |
+//! | | choosing between sellers, and recording their failures | `sellers.rs`, `setbacks.rs` |
+//! | | the operator's orders | `operator_orders.rs` |
+//!
+//! The other files define records and rules that the parts use:
+//!
 //! | subject | files |
 //! |---|---|
-//! | this node's available capacity | `capacity.rs` |
-//! | granting and freeing it | `capacity/allocations.rs` |
-//! | offering it | `capacity/offers.rs` |
-//! | from a selector to a signed contract and a virtual node | `manager/acquire.rs`, `manager/virtual_node.rs` |
-//! | keeping data after a contract ends | `manager/custody.rs` |
-//! | recovering data after an upgrade or a restore | `manager/recovery.rs` |
-//! | orders that reuse kept data | `manager/returning.rs` |
-//! | storage that is kept, or written beyond a reservation | `capacity/storage.rs` |
+//! | allocations | `allocation.rs` |
+//! | the operator's offers, and the endpoints of offered services | `offer.rs`, `offer/file.rs`, `offer/access.rs` |
 //! | notice, lending hours and pause | `lending.rs`, `hours.rs` |
 //! | which guests make room, and for whom | `preemption.rs` |
-//! | giving notice, and ending the contract | `capacity/guests.rs`, `manager/notices.rs` |
-//! | room that is kept for waiting orders | `capacity/standby.rs`, `capacity/admission.rs` |
-//! | the owner's programs outside Tombolo | `outside.rs` |
-//! | workloads that the owner has evicted | `eviction.rs`, `manager/evictions.rs` |
-//! | sold capacity that a cluster has taken back | `manager/displacement.rs`, `capacity/shortfalls.rs` |
-//! | faulty GPUs | `manager/gpus.rs` |
-//! | a search's attempts, and why it found no capacity | `request.rs` |
 //! | ranking candidates, rating peers | `rank.rs`, `rating.rs` |
-//! | sellers that are tried last | `setbacks.rs` |
-//! | recording sellers' failures | `manager/faults.rs` |
-//! | the operator's offers | `offer.rs`, `offer/file.rs` |
-//! | endpoints of offered services | `offer/access.rs` |
 
 mod allocation;
-#[path = "buying/attempt.rs"]
-mod attempt;
+mod buying;
 mod capacity;
 mod conditions;
 mod config;
-#[path = "selling/eviction.rs"]
-mod eviction;
+mod custody;
 pub mod gpus;
 mod hours;
 mod lending;
@@ -59,29 +65,19 @@ mod manager;
 mod max_price;
 pub mod messages;
 pub mod offer;
-mod operator_order;
-#[path = "capacity/terms/outside.rs"]
-mod outside;
-#[path = "buying/packing.rs"]
-mod packing;
 mod preemption;
 mod rank;
 mod rating;
-#[path = "buying/request.rs"]
-mod request;
-#[path = "buying/setbacks.rs"]
-mod setbacks;
-#[path = "buying/standby_round.rs"]
-mod standby_round;
+mod selling;
 
 #[cfg(test)]
 mod tests;
 
 pub use allocation::{Allocation, Custody, Expiry, Guest, KeptData, Role, Status, Tenure};
+pub use buying::Choice;
 pub use capacity::{Account, Excess, StandbyOrder, configured_offers};
 pub use conditions::conditions;
 pub use config::{Config, Weights};
-pub use eviction::{EVICTION_PREFIX, Eviction};
 pub use hours::{BadHours, Hours};
 pub use lending::{DEFAULT_NOTICE, FIRM_PROPERTY, LENDING_KEY, Lending, LendingChange, MAX_NOTICE, Pause};
 pub use manager::Manager;
@@ -90,4 +86,4 @@ pub use max_price::MaxPrice;
 pub use messages::{Effect, EvictionCommand, EvictionOrder, Input};
 pub use rank::{Ranked, Why};
 pub use rating::Rating;
-pub use request::Choice;
+pub use selling::{EVICTION_PREFIX, Eviction};

@@ -6,7 +6,7 @@ use kernel::{DomainKey, FlavourId, NodeId, Resources, Time};
 use manager_messages::ClusterId;
 use rear_proto::{Epoch, flavour::Party, lending::LendingTerms, local::Candidate, price::Rate};
 
-use crate::{packing::PackingCost, setbacks::Source};
+use super::{packing::PackingCost, setbacks::Source};
 
 /// A candidate to try.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,21 +10,22 @@
 //! Adopt ─► Adopting ──────────────────► Peering   │      after a restart
 //! Release, from any stage ─────────────────────────┴──► Released, once all is given back
 //! ```
-//! This module contains the states; the transitions are in `acquire.rs`, `virtual_node.rs` and `release.rs`.
+//! This module contains the states; the transitions are in `searching.rs`, `peering.rs` and `releasing.rs`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, Quantity, Resource, Resources, Span, Time};
 use manager_messages::{ClusterId, DataPlace, OfferQuery, RemoteData, SearchOptions};
-use rear_proto::{Code, Mode, Refusal, Selector, Trace, price::Rate, selector::Filter, story::Action, stub::Stub};
+use rear_proto::{
+    Code, Flavour, Mode, Refusal, Selector, Trace, price::Rate, selector::Filter, story::Action, stub::Stub,
+};
 
-use crate::{
+use super::{
     attempt::Attempt,
-    capacity::report_step,
-    messages::Context,
     setbacks::{Setbacks, Source},
     standby_round::{Scope, StandbyRound},
 };
+use crate::{capacity::report_step, messages::Context};
 
 /// Maximum number of reasons in a summary of refusals: about as many as a person reads.
 const REASONS: usize = 3;
@@ -153,6 +154,14 @@ pub(crate) struct Probe {
     pub(crate) available: Resources,
     /// The capacity that an owner could get there by preempting guests.
     pub(crate) reclaimable: Option<Resources>,
+}
+
+impl Probe {
+    /// Returns the room in an offer without its guests, if it has any. Their data stays.
+    pub(super) fn reclaimable(offer: &Flavour) -> Option<Resources> {
+        Some(Resources { storage: offer.available.storage, ..offer.without_guests().available })
+            .filter(|it| *it != offer.available)
+    }
 }
 
 impl Request {

@@ -6,7 +6,7 @@ use kernel::{FlavourId, Span, Time};
 use manager_messages::{Outlook, Site};
 use rear_proto::{Code, Flavour, Refusal, lending::LendingTerms};
 
-use crate::{attempt::Attempt, packing::PackingCost};
+use super::{attempt::Attempt, packing::PackingCost};
 
 /// The most offers at which a borrower waits. With only one, a single long task could hold it up.
 const MAX_LENDERS: usize = 4;

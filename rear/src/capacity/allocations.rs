@@ -1,356 +1,200 @@
-//! Allocations, with the only functions that take and free capacity.
+//! The table of allocations, and how much of each own flavour they take.
+//!
+//! Unused sales that are over their share of an offer *yield*: they count as available, until an order displaces them.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{
-    AllocationId, ClockCorrection, FlavourId, Quantity, Rebase as _, Resources, Span,
+    AllocationId, ClockCorrection, DomainKey, FlavourId, Quantity, Resources,
     planted::{self, Bug},
 };
-use manager_messages::{Customer, ToContract, is_storage_only};
-use rear_proto::{
-    Code, Epoch, Flavour, Refusal, Row, Table, Trace, partition,
-    price::{Currency, Money, Period, Rate},
-    story::Action,
-};
+use rear_proto::{Flavour, Row, Table, operator::ZoneId, unused::UnusedSales};
 
-use super::{Capacity, Consumer, StandbyOrder, admission};
 use crate::{
-    allocation::{Allocation, Custody, Guest, KeptData, Role, Status},
+    allocation::{Allocation, Guest, Status},
+    config::Config,
     messages::{Context, Effect},
+    preemption::sum,
 };
 
-/// A grant of capacity.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Grant {
-    pub(crate) price: Rate,
-    pub(crate) epoch: Epoch,
-    pub(crate) notice: Option<Span>,
-    /// Whether it had been granted before.
-    pub(crate) repeated: bool,
+/// The drivers let every pod write this much, so a few small files must not keep others from reserving all storage.
+const UNCHARGED: u64 = 256 << 20;
+
+#[derive(Debug, Default)]
+pub(crate) struct Allocations {
+    living: BTreeMap<AllocationId, Allocation>,
+    /// The allocations of each own flavour, whether it is still offered or not.
+    parts: BTreeSet<(FlavourId, AllocationId)>,
+    /// The allocations that are unused after their firm time; Contract names them again after a restart.
+    unused: UnusedSales<FlavourId>,
+    /// All bytes of the allocations that may write beyond their storage; the Virtual Fabric names them again after a restart.
+    written: BTreeMap<AllocationId, u64>,
+    /// Recently freed allocations, oldest first; only for display.
+    released: VecDeque<Allocation>,
+    released_shown: usize,
 }
 
-impl Capacity {
+impl Allocations {
+    pub(super) fn new(config: &Config) -> Self {
+        Self { released_shown: config.released_shown, ..Self::default() }
+    }
+
+    pub(crate) fn get(&self, id: &AllocationId) -> Option<&Allocation> {
+        self.living.get(id)
+    }
+
+    /// Returns the allocations that are not freed.
+    pub(crate) fn living(&self) -> impl ExactSizeIterator<Item = &Allocation> {
+        self.living.values()
+    }
+
     /// Returns the allocations, recently freed ones last.
-    pub(crate) fn allocations(&self) -> impl Iterator<Item = &Allocation> {
+    pub(crate) fn with_released(&self) -> impl Iterator<Item = &Allocation> {
         // A customer that returns to its data gets the same id again.
-        self.allocations.values().chain(self.released.iter().filter(|it| !self.allocations.contains_key(&it.id)))
+        self.living().chain(self.released.iter().filter(|freed| !self.living.contains_key(&freed.id)))
     }
 
-    pub(crate) fn live_allocations(&self) -> impl Iterator<Item = &Allocation> {
-        self.allocations.values()
+    pub(super) fn parts_of(&self, id: &FlavourId) -> impl Iterator<Item = &Allocation> {
+        let all = (*id, AllocationId([0; 16]))..=(*id, AllocationId([0xff; 16]));
+        self.parts.range(all).filter_map(|(_, allocation)| self.get(allocation))
     }
 
-    pub(crate) fn allocation(&self, id: &AllocationId) -> Option<&Allocation> {
-        self.allocations.get(id)
+    /// Returns the allocations of this node's capacity that have not ended.
+    pub(crate) fn present(&self) -> impl Iterator<Item = &Allocation> {
+        self.parts.iter().filter_map(|(_, id)| self.get(id)).filter(|it| it.status != Status::Released)
     }
 
-    /// Takes a partition of an own flavour; nothing else takes its capacity. Repeating a granted request returns the
-    /// same grant and changes nothing. The consumer may have seen an older epoch; only the available capacity matters.
+    /// Returns the allocations whose contracts have a notice, and have not ended.
+    pub(super) fn present_guests(&self) -> impl Iterator<Item = (&Allocation, Guest)> {
+        self.present().filter_map(|it| Some((it, it.guest?)))
+    }
+
+    pub(crate) fn kept(&self) -> impl Iterator<Item = &Allocation> {
+        self.living().filter(|it| it.status == Status::Kept)
+    }
+
+    pub(super) fn kept_of(&self, flavour: &FlavourId) -> impl Iterator<Item = &Allocation> {
+        self.parts_of(flavour).filter(|it| it.status == Status::Kept)
+    }
+
+    pub(super) fn of_partner(&self, partner: DomainKey, zone: &ZoneId) -> impl Iterator<Item = &Allocation> {
+        self.living().filter(move |it| it.share().is_some_and(|it| it.partner == partner && it.zone == *zone))
+    }
+
+    /// Returns the flavour of each allocation of this node's capacity.
+    pub(super) fn flavours(&self) -> impl Iterator<Item = &FlavourId> {
+        self.parts.iter().map(|(flavour, _)| flavour)
+    }
+
+    /// Returns the capacity of a flavour that is allocated and not freed.
+    pub(super) fn taken(&self, id: &FlavourId) -> Resources {
+        let parts = self.parts_of(id).filter(|part| part.status != Status::Kept || !planted::is(Bug::SellKept));
+        sum(parts.map(|part| part.resources))
+    }
+
+    /// Returns the capacity of a flavour that no new order can have.
+    pub(super) fn used(&self, id: &FlavourId) -> Resources {
+        let firm = self.taken(id).saturating_sub(&self.unused.yielding(id));
+        let writers = self
+            .written
+            .keys()
+            .filter_map(|writer| self.get(writer))
+            .filter(|writer| writer.role.flavour() == Some(*id));
+        let unreserved = writers.map(|writer| self.unreserved(writer)).fold(Quantity::ZERO, Quantity::saturating_add);
+        Resources { storage: firm.storage.saturating_add(unreserved), ..firm }
+    }
+
+    /// Returns the bytes that count for an allocation beyond its storage.
+    pub(super) fn unreserved(&self, allocation: &Allocation) -> Quantity {
+        let bytes = self.written(&allocation.id);
+        let charged = if bytes > UNCHARGED { bytes } else { 0 };
+        Quantity::bytes(charged).saturating_sub(allocation.resources.storage)
+    }
+
+    /// Returns the storage of a flavour that belongs to kept data, or to owners who have returned to theirs.
+    pub(super) fn for_data(&self, flavour: &FlavourId) -> Quantity {
+        let parts = self.parts_of(flavour).filter(|it| it.kept.is_some() || !it.custody.assured.is_zero());
+        sum(parts.map(|part| part.resources)).storage
+    }
+
+    pub(super) fn written(&self, id: &AllocationId) -> u64 {
+        self.written.get(id).copied().unwrap_or_default()
+    }
+
+    /// Returns the capacity that would be free without guests, and without the allocations that are being cleared.
+    pub(super) fn without_guests(&self, offered: &Flavour) -> Resources {
+        let passing = sum(self.parts_of(&offered.id).filter(|it| it.is_preemptible()).map(|it| self.reclaimable(it)));
+        let firm = self.used(&offered.id).saturating_sub(&passing);
+        offered.available.saturating_add(&passing).min(&offered.base.saturating_sub(&firm))
+    }
+
+    /// Returns the capacity that others gain when an allocation ends. An unused sale that yields counts as available already.
     ///
-    /// # Errors
-    /// `NotFound`; for other nodes also `BelowMinimum`, `NotAStep`, `TooLarge`, `PriceTooLow` and `CurrencyMismatch`;
-    /// `Unavailable`; `QuotaExceeded`; `Closed` or `KeyReused` if the id was used before.
-    pub(crate) fn take(
-        &mut self,
-        cx: &mut Context<'_>,
-        id: AllocationId,
-        flavour: FlavourId,
-        part: Resources,
-        consumer: Consumer<'_>,
-        trace: Trace,
-    ) -> Result<Grant, Refusal> {
-        let kept = match self.allocations.get(&id) {
-            Some(old) if old.status == Status::Kept => Some(old.clone()),
-            Some(old) => return repeated_grant(old, flavour, &part, consumer),
-            None => None,
-        };
-        // An empty partition runs nothing, so it leads an owner to its data even if nothing is free or on offer.
-        let visited = kept.as_ref().filter(|_| part.is_zero());
-        let flavour = visited.and_then(|it| it.role.flavour()).unwrap_or(flavour);
-        let (price, guest) = match (visited, consumer) {
-            (Some(_), Consumer::Remote { ceiling, .. }) => (Rate { amount: Money(0), ..ceiling }, None),
-            (Some(_), Consumer::Local { .. }) => {
-                (Rate { amount: Money(0), currency: Currency::EUR, period: Period::Hour }, None)
-            }
-            (None, _) => self.make_room(cx, flavour, &part, consumer, kept.as_ref())?,
-        };
-        let epoch = self.next_epoch();
-        let (role, status) = match consumer {
-            Consumer::Remote { buyer, .. } => (Role::Node { flavour, buyer, price, granted: epoch }, Status::Inactive),
-            Consumer::Local { origin } => (Role::Local { flavour, origin }, Status::Active),
-        };
-        let (name, customer, workload) = match consumer {
-            Consumer::Remote { name, customer, workload, .. } => (Some(name), Some(customer.clone()), workload),
-            Consumer::Local { .. } => (None, Some(Customer::Domain), None),
-        };
-        // After a loan, an order no longer names the terms under which the data counts.
-        let customer = visited.and_then(|it| it.custody.customer.clone()).or(customer);
-        let before =
-            kept.as_ref().map(|it| Custody { assured: it.custody.assured.max(part.storage), ..it.custody.clone() });
-        let custody = Custody { name, customer, ..before.unwrap_or_default() };
-        cx.emit_all(name.map(|name| Effect::Contract(ToContract::DataAt { name, allocation: Some(id) })));
-        if matches!(consumer, Consumer::Remote { .. }) {
-            report_step(cx, trace, Action::FlavourReduced);
+    /// A slot's files go once its results are fetched. A guest with data keeps it, and is assured of its storage.
+    pub(super) fn reclaimable(&self, allocation: &Allocation) -> Resources {
+        let yields = allocation.role.flavour().is_some_and(|flavour| self.unused.yields(&allocation.id, &flavour));
+        if yields {
+            Resources::default()
+        } else if allocation.is_slot || allocation.is_stateless || allocation.status == Status::Released {
+            allocation.resources
+        } else {
+            Resources { storage: Quantity::ZERO, ..allocation.resources }
         }
-        let earlier = kept.as_ref().and_then(|kept| kept.role.flavour()).filter(|earlier| *earlier != flavour);
-        if let Some(earlier) = earlier {
+    }
+
+    pub(super) fn unused(&self) -> &UnusedSales<FlavourId> {
+        &self.unused
+    }
+
+    pub(super) fn unused_mut(&mut self) -> &mut UnusedSales<FlavourId> {
+        &mut self.unused
+    }
+
+    pub(super) fn insert(&mut self, allocation: Allocation) {
+        let id = allocation.id;
+        let flavour = allocation.role.flavour();
+        // An owner may return to its data through another offer.
+        if let Some(earlier) = self.living.insert(id, allocation).and_then(|earlier| earlier.role.flavour()) {
             self.parts.remove(&(earlier, id));
         }
-        let is_slot = kept.as_ref().is_some_and(|it| it.is_slot);
-        // The data keeps its time until its user is certainly back.
-        let kept = kept.and_then(|kept| kept.kept).filter(|_| status == Status::Inactive);
-        let devices = self.choose_devices(&flavour, part.gpu);
-        let tenure = match consumer {
-            Consumer::Remote { holder, .. } if guest.is_some() || consumer.borrower().is_none() => {
-                holder.and_then(|it| self.begin_tenure(cx.now, flavour, it))
-            }
-            Consumer::Remote { .. } | Consumer::Local { .. } => None,
-        };
-        let has_devices = !devices.is_empty();
-        let mut allocation = Allocation {
-            id,
-            role,
-            status,
-            contract: None,
-            resources: part,
-            kept,
-            devices,
-            custody,
-            is_slot,
-            is_stateless: false,
-            guest,
-            workload,
-            tenure,
-        };
-        allocation.promise(self.promise);
-        self.put(cx, allocation);
-        if let Some(earlier) = earlier {
-            self.changed(cx, earlier);
+        if let Some(flavour) = flavour {
+            self.parts.insert((flavour, id));
         }
-        self.announce(cx, flavour, epoch);
-        if has_devices {
-            self.announce_gpus(cx, Some(flavour));
-        }
-        self.note_served(cx, id, consumer.borrower(), consumer.standby());
-        Ok(Grant { price, epoch, notice: guest.map(|it| it.notice), repeated: false })
     }
 
-    /// Checks an order against its offer, displaces unused sales for it, and returns its price and its terms as a guest.
-    fn make_room(
-        &mut self,
-        cx: &mut Context<'_>,
-        flavour: FlavourId,
-        part: &Resources,
-        consumer: Consumer<'_>,
-        kept: Option<&Allocation>,
-    ) -> Result<(Rate, Option<Guest>), Refusal> {
-        if kept.is_none() {
-            self.check_engine(&flavour, part)?;
-        }
-        let mut offered = self
-            .unpaused(&flavour)
-            .ok_or_else(|| Refusal::new(Code::NotFound, format!("offer {flavour} is not available from this node")))?;
-        self.check_shortfalls(cx.now, flavour, part, consumer, kept)?;
-        let is_extra = is_storage_only(part) && kept.is_some_and(|it| it.is_slot);
-        if is_extra {
-            self.check_extra_collector(&offered)?;
-        } else if matches!(consumer, Consumer::Remote { is_probe, .. } if !is_probe || part.is_zero()) {
-            partition::check(&offered, part).map_err(|refusal| match refusal.code() {
-                // The offer of a cluster is only what its own pods leave at present.
-                Code::TooLarge if offered.properties.is_from_cluster() => {
-                    Refusal::new(Code::Unavailable, refusal.text())
-                }
-                _ => refusal,
-            })?;
-        }
-        let price = price_for(&offered, part, consumer)?;
-        let borrower = consumer.borrower();
-        // A buyer that returns to its data is assured of the storage.
-        let wanted = kept.map_or(*part, |_| Resources { storage: Quantity::ZERO, ..*part });
-        let room = self.room_for(&offered, borrower, consumer.standby());
-        let is_collector = is_extra
-            || room.holds(&wanted).is_err() && kept.is_some_and(|it| admission::is_collector(&offered, part, it));
-        if let Some(closed) = self.closure_of(&offered).filter(|_| borrower.is_some() && !is_collector) {
-            return Err(Refusal::new(Code::Unavailable, closed.cause.sentence()));
-        }
-        if let Consumer::Remote { excess: Some(_), .. } = consumer {
-            let mut refusal = Refusal::new(Code::Unavailable, "the borrower's domain has used up its quota");
-            refusal.retry_after = self.queue_order(cx, flavour, wanted, consumer);
-            return Err(refusal);
-        }
-        offered.available = if is_collector { self.room_for(&offered, None, None) } else { room };
-        let storage = self.storage_for(&offered, part.storage, consumer, kept)?;
-        let available = Resources { storage, ..offered.available };
-        if let Err(shortage) = available.holds(part)
-            && !planted::is(Bug::SkipHoldCheck)
-        {
-            let mut refusal = Refusal::new(Code::Unavailable, format!("offer {flavour}: {shortage}"));
-            if available.holds(&wanted).is_err() {
-                refusal.retry_after = self.queue_order(cx, flavour, wanted, consumer);
-            }
-            return Err(refusal);
-        }
-        self.displace(cx, flavour, &available, part, consumer)?;
-        let guest = |(domain, notice)| Guest { domain, notice, since: cx.now, is_collector, leaving: None };
-        Ok((price, borrower.zip(self.notice_of(&offered)).map(guest)))
-    }
-
-    /// Has guests, or else the buyer's colleagues, make room for a standby order. Returns when to repeat it, if they do.
-    fn queue_order(
-        &mut self,
-        cx: &mut Context<'_>,
-        flavour: FlavourId,
-        part: Resources,
-        consumer: Consumer<'_>,
-    ) -> Option<Span> {
-        let Consumer::Remote { standby: Some(id), is_probe: false, holder, excess, .. } = consumer else { return None };
-        let order = StandbyOrder::new(cx.now, id, flavour, part, consumer.borrower());
-        // Other domains can't help against a quota.
-        let pause = if excess.is_none() { self.stand_by(cx, order) } else { None };
-        pause.or_else(|| self.await_turn(cx, order, holder?, excess))
-    }
-
-    /// Frees an allocation of any type; returns `None` if there is no such allocation.
-    pub(crate) fn free(&mut self, cx: &mut Context<'_>, id: &AllocationId) -> Option<Allocation> {
-        let mut freed = self.allocations.remove(id)?;
+    pub(super) fn remove(&mut self, id: &AllocationId) -> Option<Allocation> {
+        let freed = self.living.remove(id)?;
         self.unused.remove(id);
-        self.writers.remove(id);
-        self.occupants.remove(id);
-        self.burstable.remove(id);
-        cx.emit_all(freed.custody.name.map(|name| Effect::Contract(ToContract::DataAt { name, allocation: None })));
-        cx.emit(Effect::Keep(Row::drop(Table::Allocations, id.as_bytes())));
         if let Some(flavour) = freed.role.flavour() {
             self.parts.remove(&(flavour, *id));
-            self.changed(cx, flavour);
         }
-        if !std::mem::take(&mut freed.devices).is_empty() {
-            self.announce_gpus(cx, freed.role.flavour());
-        }
-        freed.status = Status::Released;
-        self.released.retain(|earlier| earlier.id != freed.id);
-        self.released.push_back(freed.clone());
-        while self.released.len() > self.released_shown {
+        self.released.retain(|earlier| earlier.id != *id);
+        self.released.push_back(Allocation { status: Status::Released, devices: Vec::new(), ..freed.clone() });
+        if self.released.len() > self.released_shown {
             self.released.pop_front();
         }
         Some(freed)
     }
 
-    /// Reduces an allocation to the storage that its data takes.
-    pub(crate) fn keep(&mut self, cx: &mut Context<'_>, id: &AllocationId, kept: KeptData) {
-        let Some(allocation) = self.allocations.get(id).cloned() else { return };
-        self.writers.remove(id);
-        self.occupants.remove(id);
-        self.burstable.remove(id);
-        let (flavour, storage) = (allocation.role.flavour(), Quantity::bytes(kept.bytes));
-        let assured = allocation.custody.assured.max(allocation.resources.storage);
-        let custody = Custody { assured, ..allocation.custody };
-        let resources = Resources { storage, ..Resources::default() };
-        let (status, kept) = (Status::Kept, Some(kept));
-        let had_devices = !allocation.devices.is_empty();
-        self.put(
-            cx,
-            Allocation {
-                status,
-                contract: None,
-                resources,
-                kept,
-                devices: Vec::new(),
-                custody,
-                guest: None,
-                tenure: None,
-                ..allocation
-            },
-        );
-        if had_devices {
-            self.announce_gpus(cx, flavour);
-        }
-        if let Some(flavour) = flavour {
-            self.changed(cx, flavour);
-        }
-    }
-
-    /// Adjusts all stored times to the new clock.
-    pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
-        self.guests.rebase_times(cx, set);
-        self.standbys.rebase(set);
-        self.turns.rebase(set);
-        self.shortfalls.rebase(set);
-        for (id, allocation) in &mut self.allocations {
-            if set.rebase_changes(allocation) {
-                cx.emit(Effect::Keep(Row::put(Table::Allocations, id.as_bytes(), allocation)));
-            }
-        }
-    }
-
-    /// Stores a new or changed allocation. New ones that take capacity here are created by `take` alone.
-    pub(crate) fn put(&mut self, cx: &mut Context<'_>, allocation: Allocation) {
-        cx.emit(Effect::Keep(Row::put(Table::Allocations, allocation.id.as_bytes(), &allocation)));
-        self.restore_allocation(allocation);
-    }
-
-    /// Changes an allocation, and stores it if that makes a difference.
-    pub(crate) fn update(&mut self, cx: &mut Context<'_>, id: &AllocationId, change: impl FnOnce(&mut Allocation)) {
-        let Some(before) = self.allocations.get(id) else { return };
-        let mut allocation = before.clone();
-        change(&mut allocation);
-        if allocation != *before {
-            self.put(cx, allocation);
-        }
-    }
-
-    /// Sets an allocation's status without storing it: after a restart no allocation is active.
-    pub(crate) fn set_status(&mut self, id: &AllocationId, status: Status) {
-        if let Some(allocation) = self.allocations.get_mut(id) {
+    pub(super) fn set_status(&mut self, id: &AllocationId, status: Status) {
+        if let Some(allocation) = self.living.get_mut(id) {
             allocation.status = status;
         }
     }
 
-    pub(crate) fn restore_allocation(&mut self, allocation: Allocation) {
-        if let Some(flavour) = allocation.role.flavour() {
-            self.parts.insert((flavour, allocation.id));
-            self.guests.is_stale = true;
-        }
-        self.allocations.insert(allocation.id, allocation);
+    pub(super) fn note_written(&mut self, id: AllocationId, bytes: u64) {
+        self.written.insert(id, bytes);
     }
-}
 
-/// Reports a completed step, if the trace is followed.
-pub(crate) fn report_step(cx: &mut Context<'_>, trace: Trace, action: Action) {
-    match trace {
-        Trace::None => {}
-        Trace::Own(_) | Trace::Served(_) => cx.emit(Effect::StepDone(trace, action)),
+    pub(super) fn forget_written(&mut self, id: &AllocationId) {
+        self.written.remove(id);
     }
-}
 
-/// Checks the ceiling, and returns the price.
-fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer<'_>) -> Result<Rate, Refusal> {
-    let price = flavour.price_of(part).ok_or_else(|| {
-        Refusal::new(Code::TooLarge, format!("offer {}: the price of {part} is too large to compute", flavour.id))
-    })?;
-    let Consumer::Remote { ceiling, .. } = consumer else { return Ok(price) };
-    match price.within(&ceiling) {
-        Some(true) => Ok(price),
-        Some(false) if planted::is(Bug::IgnoreCeiling) => Ok(price),
-        Some(false) => Err(Refusal::new(
-            Code::PriceTooLow,
-            format!("offer {}: {price} for {part} exceeds the maximum price of {ceiling}", flavour.id),
-        )),
-        None => Err(Refusal::new(
-            Code::CurrencyMismatch,
-            format!("offer {} is priced in {}, not in {}", flavour.id, price.currency, ceiling.currency),
-        )),
-    }
-}
-
-/// Answers a repeated request.
-fn repeated_grant(old: &Allocation, of: FlavourId, part: &Resources, consumer: Consumer<'_>) -> Result<Grant, Refusal> {
-    match (&old.role, consumer) {
-        _ if old.status == Status::Released => {
-            Err(Refusal::new(Code::Closed, format!("allocation {} has been released", old.id)))
+    pub(super) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
+        for (id, allocation) in &mut self.living {
+            if set.rebase_changes(allocation) {
+                cx.emit(Effect::Keep(Row::put(Table::Allocations, id.as_bytes(), allocation)));
+            }
         }
-        (Role::Node { flavour, buyer, price, granted }, Consumer::Remote { buyer: requester, .. })
-            if *flavour == of && *buyer == requester && old.resources == *part =>
-        {
-            Ok(Grant { price: *price, epoch: *granted, notice: old.guest.map(|it| it.notice), repeated: true })
-        }
-        _ => Err(Refusal::new(Code::KeyReused, format!("allocation {} was already used for another order", old.id))),
     }
 }

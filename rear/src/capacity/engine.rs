@@ -6,16 +6,16 @@ use kernel::{FlavourId, Quantity, Resources};
 use manager_messages::EngineState;
 use rear_proto::{Code, Flavour, Kind, Refusal, lending::LendingTerms, library};
 
-use super::Capacity;
-use crate::messages::Context;
+use super::allocations::Allocations;
+use crate::{config::Config, offer::Offer};
 
 const COMPONENTS: &str = "wasm";
 
 /// What the runtime has reported about the container engine.
 #[derive(Debug)]
 pub(crate) struct Engine {
-    pub(crate) state: Option<EngineState>,
-    pub(crate) is_full: bool,
+    state: Option<EngineState>,
+    is_full: bool,
 }
 
 /// The reason for a pause.
@@ -28,39 +28,39 @@ pub(super) enum Pause {
 }
 
 impl Engine {
-    const fn pause(&self) -> Option<Pause> {
+    pub(super) fn new(config: &Config) -> Self {
+        Self { state: config.engine.clone(), is_full: false }
+    }
+
+    pub(crate) const fn state(&self) -> Option<&EngineState> {
+        self.state.as_ref()
+    }
+
+    pub(crate) const fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    pub(crate) fn note_state(&mut self, state: EngineState) {
+        self.state = Some(state);
+    }
+
+    pub(crate) fn note_disk(&mut self, has_room: bool) {
+        self.is_full = !has_room;
+    }
+
+    pub(super) const fn pause(&self) -> Option<Pause> {
         match self.state {
             _ if self.is_full => Some(Pause::FullDisk),
             Some(EngineState::Testing | EngineState::Unusable { .. }) => Some(Pause::Unusable),
             Some(EngineState::Ready { .. }) | None => None,
         }
     }
-}
 
-impl Capacity {
-    /// Applies a report, and announces the offers that it changes.
-    pub(crate) fn change_engine(&mut self, cx: &mut Context<'_>, change: impl FnOnce(&mut Engine)) {
-        let before = self.engine.pause();
-        change(&mut self.engine);
-        if self.engine.pause() == before {
-            return;
-        }
-        let offered = self.own.iter().filter(|(_, own)| !own.withdrawn && own.offer.runs_containers());
-        for id in offered.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.changed(cx, id);
-        }
-    }
-
-    pub(super) fn pause_of(&self, id: &FlavourId) -> Option<Pause> {
-        self.engine
-            .pause()
-            .filter(|_| self.own.get(id).is_some_and(|own| !own.withdrawn && own.offer.runs_containers()))
-    }
-
-    /// Returns a paused offer as others see it. If it has nothing to sell, it is only listed for the owners of kept data.
-    pub(super) fn paused(&self, mut flavour: Flavour, pause: Pause) -> Option<Flavour> {
+    /// Returns an offer as others see it during a pause. If it has nothing to sell, it is only listed for the owners of kept data.
+    pub(super) fn restrict(&self, allocations: &Allocations, offer: &Offer, mut flavour: Flavour) -> Option<Flavour> {
+        let Some(pause) = self.pause().filter(|_| offer.runs_containers()) else { return Some(flavour) };
         if pause == Pause::Unusable
-            && self.runs_components(&flavour.id)
+            && runs_components(offer)
             && let Kind::K8Slice(slice) = &mut flavour.kind
         {
             slice.runtimes.retain(|word| word == COMPONENTS || word == library::FILES);
@@ -69,35 +69,22 @@ impl Capacity {
         }
         // Preempting guests would gain nothing.
         LendingTerms::default().write(&mut flavour.properties);
-        let has_data = self.parts_of(&flavour.id).any(|allocation| allocation.kept.is_some());
+        let has_data = allocations.parts_of(&flavour.id).any(|allocation| allocation.kept.is_some());
         has_data.then(|| Flavour { available: Resources::default(), ..flavour })
     }
 
     /// Refuses a new allocation that a pause excludes.
-    pub(super) fn check_engine(&self, id: &FlavourId, part: &Resources) -> Result<(), Refusal> {
-        let reason = match self.pause_of(id) {
+    pub(super) fn check(&self, id: &FlavourId, offer: &Offer, part: &Resources) -> Result<(), Refusal> {
+        let reason = match self.pause().filter(|_| offer.runs_containers()) {
             None => return Ok(()),
-            Some(Pause::Unusable) if self.runs_components(id) && part.gpu.is_zero() => return Ok(()),
+            Some(Pause::Unusable) if runs_components(offer) && part.gpu.is_zero() => return Ok(()),
             Some(Pause::Unusable) => "its container engine is unavailable",
             Some(Pause::FullDisk) => "its disk is nearly full",
         };
         Err(Refusal::new(Code::Unavailable, format!("offer {id}: {reason}")))
     }
-
-    fn runs_components(&self, id: &FlavourId) -> bool {
-        let kind = self.own.get(id).map(|own| &own.offer.kind);
-        matches!(kind, Some(Kind::K8Slice(slice)) if slice.runtimes.iter().any(|word| word == COMPONENTS))
-    }
 }
 
-impl crate::Manager {
-    /// Returns whether the offers with containers pause, because the disk of the container engine is below its floor.
-    pub const fn is_engine_full(&self) -> bool {
-        self.capacity.engine.is_full
-    }
-
-    /// Returns the state of Docker or Podman, if this node uses one of them.
-    pub const fn engine(&self) -> Option<&EngineState> {
-        self.capacity.engine.state.as_ref()
-    }
+fn runs_components(offer: &Offer) -> bool {
+    matches!(&offer.kind, Kind::K8Slice(slice) if slice.runtimes.iter().any(|word| word == COMPONENTS))
 }

@@ -1,46 +1,108 @@
-//! The flavours that this node offers. Every change gets a new epoch, and is announced to the Discovery Manager.
+//! The flavours that this node offers, fitted to the GPUs of this machine.
+//!
+//! A GPU belongs to one allocation, until that is freed or has only data left.
 
-use std::collections::BTreeSet;
+mod own_flavour;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{
-    FlavourId, NodeId, Quantity, Span,
+    DomainKey, FlavourId, NodeId, Quantity, Resources, Span,
     planted::{self, Bug},
 };
-use manager_messages::ToDiscovery;
 use rear_proto::{
-    Epoch, Flavour, Refusal, Row, Table,
+    Code, Epoch, Flavour, Refusal, Row, Table,
     flavour::{Domain, Party},
-    gpu,
+    gpu::{self, Device},
     stub::Stub,
 };
 
-use super::{Capacity, OwnFlavour};
+use super::allocations::Allocations;
 use crate::{
+    config::Config,
+    gpus::GpuShortage,
     messages::{Context, Effect},
     offer::Offer,
 };
 
+pub(crate) use self::own_flavour::OwnFlavour;
+pub use self::own_flavour::configured_offers;
+
 /// A stub never changes, so supernodes need to hear of it only rarely.
 const STUB_LIFETIME: Span = Span::secs(300);
 
-impl Capacity {
-    /// Returns the current state of an own flavour, if it is offered.
-    pub(crate) fn flavour(&self, id: &FlavourId) -> Option<Flavour> {
-        let flavour = self.with_terms(self.unpaused(id)?);
-        match self.pause_of(id) {
-            Some(pause) => self.paused(flavour, pause),
-            None => Some(flavour),
+#[derive(Debug)]
+pub(crate) struct Offers {
+    me: NodeId,
+    domain: Domain,
+    addresses: Vec<String>,
+    /// Boxed, since a map allocates room for eleven entries at once, and most nodes have one flavour.
+    own: BTreeMap<FlavourId, Box<OwnFlavour>>,
+    /// The GPUs of this machine; `None` if offers are not checked against them.
+    devices: Option<Vec<Device>>,
+    /// Whether nothing is offered for now, not even to this node's own intents.
+    draining: bool,
+    /// The current epoch. Its count of changes covers all flavours, so that a flavour that returns has a newer epoch.
+    epoch: Epoch,
+}
+
+impl Offers {
+    pub(super) fn new(me: NodeId, domain: DomainKey, config: &Config) -> Self {
+        Self {
+            me,
+            domain: Domain { key: domain, name: String::new() },
+            addresses: Vec::new(),
+            own: BTreeMap::new(),
+            devices: config.gpus.clone(),
+            draining: config.drained,
+            epoch: Epoch::default(),
         }
     }
 
-    /// Returns the same with all free capacity, whatever the state of the container engine and the terms for guests.
-    pub(super) fn unpaused(&self, id: &FlavourId) -> Option<Flavour> {
+    pub(crate) fn me(&self) -> NodeId {
+        self.me
+    }
+
+    pub(crate) fn domain(&self) -> &Domain {
+        &self.domain
+    }
+
+    pub(crate) const fn is_draining(&self) -> bool {
+        self.draining
+    }
+
+    /// Returns the own flavours, including withdrawn ones.
+    pub(super) fn all(&self) -> impl Iterator<Item = (&FlavourId, &OwnFlavour)> {
+        self.own.iter().map(|(id, own)| (id, own.as_ref()))
+    }
+
+    /// Returns the offers that the operator has not withdrawn.
+    pub(crate) fn listed(&self) -> impl Iterator<Item = (FlavourId, &Offer)> {
+        self.all().filter(|(_, own)| !own.withdrawn).map(|(id, own)| (*id, &own.offer))
+    }
+
+    /// Returns an offer, even if it is withdrawn.
+    pub(crate) fn get(&self, id: &FlavourId) -> Option<&Offer> {
+        self.own.get(id).map(|own| &own.offer)
+    }
+
+    pub(super) fn get_listed(&self, id: &FlavourId) -> Option<&Offer> {
+        self.own.get(id).filter(|own| !own.withdrawn).map(|own| &own.offer)
+    }
+
+    /// Returns the part of an offer that this machine can supply.
+    pub(super) fn base(&self, offer: &Offer) -> Resources {
+        self.devices_for(offer).map_or(offer.base, |devices| offer.fitted(devices).base)
+    }
+
+    /// Returns an offered flavour with all free capacity, whatever the state of the container engine and the terms for guests.
+    pub(super) fn unpaused(&self, allocations: &Allocations, id: &FlavourId) -> Option<Flavour> {
         let own = self.own.get(id).filter(|own| !own.withdrawn && !self.draining)?;
         let Some(devices) = self.devices_for(&own.offer) else {
-            return Some(self.as_flavour(id, &own.offer, own.epoch));
+            return Some(self.as_flavour(allocations, id, &own.offer, own.epoch));
         };
-        let mut flavour = self.as_flavour(id, &own.offer.fitted(devices), own.epoch);
-        let free = self.free_devices(&own.offer, |it| self.unused.yields(&it.id, id)).unwrap_or_default().len();
+        let mut flavour = self.as_flavour(allocations, id, &own.offer.fitted(devices), own.epoch);
+        let free = self.free_devices(allocations, &own.offer, Some(id)).unwrap_or_default().len();
         flavour.available.gpu = flavour.available.gpu.min(Quantity::units(free as u64));
         // Without the GPUs that the machine lacks, nothing may be left to buy.
         let least = flavour.policies.partitionable.map(|rule| rule.min).unwrap_or_default();
@@ -48,7 +110,7 @@ impl Capacity {
     }
 
     /// Returns an offer in the form for other nodes.
-    fn as_flavour(&self, id: &FlavourId, offer: &Offer, epoch: Epoch) -> Flavour {
+    fn as_flavour(&self, allocations: &Allocations, id: &FlavourId, offer: &Offer, epoch: Epoch) -> Flavour {
         let mut flavour = Flavour {
             id: *id,
             epoch,
@@ -57,7 +119,7 @@ impl Capacity {
             provider: Party { node: self.me, addresses: self.addresses.clone() },
             kind: offer.kind.clone(),
             base: offer.base,
-            available: self.available(id, &offer.base),
+            available: offer.base.saturating_sub(&allocations.used(id)),
             properties: offer.properties.clone(),
             policies: offer.policies.clone(),
             price: offer.price.clone(),
@@ -71,17 +133,30 @@ impl Capacity {
         flavour
     }
 
-    /// Checks an offer against the limits of other nodes, which reject a whole response for one invalid flavour.
-    pub(crate) fn check_for_others(&self, offer: &Offer) -> Result<(), Refusal> {
-        let shown = self.devices_for(offer).map(|devices| offer.fitted(devices)).filter(|it| it.base == offer.base);
-        let mut flavour = self.as_flavour(&offer.flavour(&self.me), shown.as_ref().unwrap_or(offer), Epoch::default());
-        // The domain is checked elsewhere, and may be unknown yet.
-        flavour.domain.name.clone_from(&offer.name);
-        flavour.validate()
+    /// Returns the stub for a flavour that is not offered, as long as other nodes have data in it.
+    pub(super) fn stub(&self, allocations: &Allocations, id: FlavourId, epoch: Epoch) -> Option<Flavour> {
+        allocations.parts_of(&id).find(|it| (it.kept.is_some() || it.is_data_only()) && !it.is_local())?;
+        let provider = Party { node: self.me, addresses: self.addresses.clone() };
+        Some(Flavour {
+            id,
+            epoch,
+            ..Stub::Withdrawn.flavour(origin(&id), provider, self.domain.clone(), STUB_LIFETIME)
+        })
     }
 
-    pub(crate) fn flavours(&self) -> impl Iterator<Item = Flavour> {
-        self.own.keys().filter_map(|id| self.flavour(id))
+    /// Checks an offer of the operator.
+    pub(crate) fn check(&self, allocations: &Allocations, offer: &Offer) -> Result<(), Refusal> {
+        offer.check().map_err(|wrong| Refusal::new(Code::Malformed, wrong.to_string()))?;
+        // Other nodes reject a whole response for one invalid flavour.
+        let shown =
+            self.devices_for(offer).map(|devices| offer.fitted(devices)).filter(|shown| shown.base == offer.base);
+        let mut flavour =
+            self.as_flavour(allocations, &offer.flavour(&self.me), shown.as_ref().unwrap_or(offer), Epoch::default());
+        // The domain is checked elsewhere, and may be unknown yet.
+        flavour.domain.name.clone_from(&offer.name);
+        flavour.validate()?;
+        let Some(shortage) = self.gpu_shortage(offer) else { return Ok(()) };
+        Err(Refusal::new(Code::Malformed, format!("offer '{}' {shortage}: {}", offer.name, shortage.remedy())))
     }
 
     /// Returns whether an offer is for this node's own capacity, whichever node shows it.
@@ -100,91 +175,113 @@ impl Capacity {
         flavour.domain.key == self.domain.key
     }
 
-    pub(crate) fn own(&self, id: &FlavourId) -> Option<&OwnFlavour> {
-        self.own.get(id).map(Box::as_ref)
+    /// Returns the GPUs of this machine.
+    pub(crate) fn devices(&self) -> &[Device] {
+        self.devices.as_deref().unwrap_or_default()
     }
 
-    /// Offers a flavour, or changes its offer. Allocated capacity stays allocated.
-    pub(crate) fn offer(&mut self, cx: &mut Context<'_>, offer: Offer, by_hand: bool) -> FlavourId {
+    /// Returns the devices against which an offer is checked; `None` if it needs none.
+    pub(super) fn devices_for(&self, offer: &Offer) -> Option<&[Device]> {
+        self.devices.as_deref().filter(|_| offer.needs_devices())
+    }
+
+    /// Returns the reason why this machine can't supply the GPUs of an offer.
+    pub(crate) fn gpu_shortage(&self, offer: &Offer) -> Option<GpuShortage> {
+        offer.gpu_shortage(self.listed().map(|(_, other)| other), self.devices_for(offer)?)
+    }
+
+    /// Returns the healthy devices of an offer that no allocation has, except one that yields to orders for a flavour.
+    /// `None` if it needs none.
+    pub(super) fn free_devices(
+        &self,
+        allocations: &Allocations,
+        offer: &Offer,
+        yields_to: Option<&FlavourId>,
+    ) -> Option<Vec<String>> {
+        let own = offer.devices(self.devices_for(offer)?);
+        let keeping = allocations
+            .living()
+            .filter(|allocation| !yields_to.is_some_and(|id| allocations.unused().yields(&allocation.id, id)));
+        let taken: Vec<_> = keeping.flat_map(|allocation| allocation.devices.clone()).collect();
+        // A device that an allocation has under an unknown name may be any of them.
+        let is_certain = self.devices().iter().filter(|device| device.is_among(&taken)).count() == taken.len();
+        let free = own.into_iter().filter(|device| is_certain && device.fault.is_none() && !device.is_among(&taken));
+        Some(free.map(|device| device.name.clone()).collect())
+    }
+
+    /// Replaces the GPUs of this machine; returns whether more than their usage has changed.
+    pub(super) fn set_devices(&mut self, devices: Vec<Device>) -> bool {
+        let same = |(old, new): (&Device, &Device)| *old == Device { usage: old.usage, ..new.clone() };
+        let is_known =
+            self.devices.as_ref().is_some_and(|old| old.len() == devices.len() && old.iter().zip(&devices).all(same));
+        self.devices = Some(devices);
+        !is_known
+    }
+
+    /// Stores an offer of the operator; returns whether that changes anything.
+    pub(super) fn add(&mut self, cx: &mut Context<'_>, offer: Offer) -> bool {
         let id = offer.flavour(&self.me);
-        let own = Box::new(OwnFlavour { offer, by_hand, withdrawn: false, epoch: Epoch::default() });
-        let same = |old: &OwnFlavour| old.offer == own.offer && old.by_hand == by_hand && !old.withdrawn;
-        if self.own.get(&id).is_some_and(|old| same(old)) {
-            return id;
+        if self.own.get(&id).is_some_and(|old| old.offer == offer && old.by_hand && !old.withdrawn) {
+            return false;
         }
-        cx.emit(Effect::Keep(Row::put(Table::Flavours, id.as_bytes(), &*own)));
-        self.own.insert(id, own);
-        self.changed(cx, id);
-        id
+        self.put(cx, id, OwnFlavour { offer, by_hand: true, withdrawn: false, epoch: Epoch::default() });
+        true
     }
 
     /// Withdraws a flavour. A configured one is stored as withdrawn.
-    pub(crate) fn withdraw(&mut self, cx: &mut Context<'_>, id: &FlavourId) -> bool {
+    pub(super) fn withdraw(&mut self, cx: &mut Context<'_>, id: &FlavourId) -> bool {
         let Some(own) = self.own.get_mut(id).filter(|own| !own.withdrawn) else { return false };
         if own.by_hand {
             self.forget(cx, id);
         } else {
             own.withdrawn = true;
             cx.emit(Effect::Keep(Row::put(Table::Flavours, id.as_bytes(), &**own)));
-            self.changed(cx, *id);
         }
         true
     }
 
-    /// Removes a flavour that is no longer offered.
-    pub(crate) fn forget(&mut self, cx: &mut Context<'_>, id: &FlavourId) {
-        if self.own.remove(id).is_some() {
-            cx.emit(Effect::Keep(Row::drop(Table::Flavours, id.as_bytes())));
-            self.changed(cx, *id);
-        }
+    pub(super) fn forget(&mut self, cx: &mut Context<'_>, id: &FlavourId) {
+        self.own.remove(id);
+        cx.emit(Effect::Keep(Row::drop(Table::Flavours, id.as_bytes())));
     }
 
-    /// Offers nothing from now on, or everything again.
-    pub(crate) fn drain(&mut self, cx: &mut Context<'_>, on: bool) {
-        if std::mem::replace(&mut self.draining, on) != on {
-            self.announce_all(cx);
-        }
+    fn put(&mut self, cx: &mut Context<'_>, id: FlavourId, own: OwnFlavour) {
+        cx.emit(Effect::Keep(Row::put(Table::Flavours, id.as_bytes(), &own)));
+        self.restore(id, own);
     }
 
-    pub(crate) const fn is_draining(&self) -> bool {
-        self.draining
-    }
-
-    /// Updates this node's domain and addresses.
-    pub(crate) fn name(&mut self, cx: &mut Context<'_>, domain: Domain, addresses: Vec<String>) {
-        if self.domain == domain && self.addresses == addresses {
-            return;
-        }
-        (self.domain, self.addresses) = (domain, addresses);
-        self.announce_all(cx);
-    }
-
-    pub(crate) fn restore_flavour(&mut self, id: FlavourId, own: OwnFlavour) {
+    pub(super) fn restore(&mut self, id: FlavourId, own: OwnFlavour) {
         self.own.insert(id, Box::new(own));
     }
 
-    /// Applies the configured offers after a start, and announces all flavours with new epochs.
-    pub(crate) fn start(&mut self, cx: &mut Context<'_>, starts: u32, configured: &[Offer]) {
+    /// Returns whether that changes anything.
+    pub(super) fn set_draining(&mut self, on: bool) -> bool {
+        std::mem::replace(&mut self.draining, on) != on
+    }
+
+    /// Updates this node's domain and addresses; returns whether they have changed.
+    pub(super) fn name(&mut self, domain: Domain, addresses: Vec<String>) -> bool {
+        let has_changed = self.domain != domain || self.addresses != addresses;
+        self.domain = domain;
+        self.addresses = addresses;
+        has_changed
+    }
+
+    /// Begins the epochs of a run, and returns the stored flavours that are no longer configured.
+    pub(super) fn start(&mut self, starts: u32, configured: &[Offer]) -> Vec<FlavourId> {
         self.epoch = Epoch { starts, changes: 0 };
-        let configured_ids: BTreeSet<_> = configured.iter().map(|offer| offer.flavour(&self.me)).collect();
-        let obsolete = |id: &FlavourId, own: &OwnFlavour| (!own.by_hand && !configured_ids.contains(id)).then_some(*id);
-        for id in self.own.iter().filter_map(|(id, own)| obsolete(id, own)).collect::<Vec<_>>() {
-            self.forget(cx, &id);
+        let ids: BTreeSet<_> = configured.iter().map(|offer| offer.flavour(&self.me)).collect();
+        self.all().filter(|(id, own)| !own.by_hand && !ids.contains(id)).map(|(id, _)| *id).collect()
+    }
+
+    /// Stores a configured offer. It stays withdrawn if it was.
+    pub(super) fn configure(&mut self, cx: &mut Context<'_>, offer: &Offer) {
+        let id = offer.flavour(&self.me);
+        let stored = self.own.get(&id);
+        let withdrawn = stored.is_some_and(|own| own.withdrawn);
+        if stored.is_none_or(|own| own.offer != *offer || own.by_hand) {
+            self.put(cx, id, OwnFlavour { offer: offer.clone(), by_hand: false, withdrawn, epoch: Epoch::default() });
         }
-        for offer in configured {
-            let id = offer.flavour(&self.me);
-            let stored = self.own.get(&id);
-            let withdrawn = stored.is_some_and(|own| own.withdrawn);
-            if stored.is_none_or(|own| own.offer != *offer || own.by_hand) {
-                let own =
-                    Box::new(OwnFlavour { offer: offer.clone(), by_hand: false, withdrawn, epoch: Epoch::default() });
-                cx.emit(Effect::Keep(Row::put(Table::Flavours, id.as_bytes(), &*own)));
-                self.own.insert(id, own);
-            }
-        }
-        self.supply_devices(cx);
-        self.guests.refresh(cx);
-        self.announce_all(cx);
     }
 
     pub(super) fn next_epoch(&mut self) -> Epoch {
@@ -192,38 +289,9 @@ impl Capacity {
         self.epoch
     }
 
-    pub(super) fn changed(&mut self, cx: &mut Context<'_>, flavour: FlavourId) {
-        let epoch = self.next_epoch();
-        self.announce(cx, flavour, epoch);
-    }
-
-    pub(super) fn announce(&mut self, cx: &mut Context<'_>, id: FlavourId, epoch: Epoch) {
-        self.is_room_stale = true;
-        self.guests.is_stale = true;
-        if let Some(own) = self.own.get_mut(&id) {
+    pub(super) fn set_epoch(&mut self, id: &FlavourId, epoch: Epoch) {
+        if let Some(own) = self.own.get_mut(id) {
             own.epoch = epoch;
-        }
-        cx.emit(Effect::Discovery(match self.flavour(&id).or_else(|| self.stub(id, epoch)) {
-            Some(flavour) => ToDiscovery::OwnChanged(Box::new(flavour)),
-            None => ToDiscovery::OwnGone(id),
-        }));
-    }
-
-    /// Returns the stub for a flavour that is not offered, as long as other nodes have data in it.
-    fn stub(&self, id: FlavourId, epoch: Epoch) -> Option<Flavour> {
-        self.parts_of(&id).find(|it| (it.kept.is_some() || it.is_data_only()) && !it.is_local())?;
-        let provider = Party { node: self.me, addresses: self.addresses.clone() };
-        Some(Flavour {
-            id,
-            epoch,
-            ..Stub::Withdrawn.flavour(origin(&id), provider, self.domain.clone(), STUB_LIFETIME)
-        })
-    }
-
-    pub(crate) fn announce_all(&mut self, cx: &mut Context<'_>) {
-        let in_use = self.parts.iter().map(|(flavour, _)| flavour);
-        for id in self.own.keys().chain(in_use).copied().collect::<BTreeSet<_>>() {
-            self.changed(cx, id);
         }
     }
 }

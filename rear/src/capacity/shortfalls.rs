@@ -6,7 +6,7 @@
 use kernel::{AllocationId, FlavourId, Key, NodeId, Quantity, Resources, Span, Time};
 use rear_proto::Refusal;
 
-use super::{Capacity, Consumer};
+use super::{allocations::Allocations, consumer::Consumer, offers::Offers};
 use crate::allocation::{Allocation, Role};
 
 /// The first pause, which doubles with each shortfall: enough for a slow provisioner of volumes.
@@ -16,9 +16,13 @@ const LONGEST_PAUSE: Span = Span::secs(86_400);
 /// Every order is compared with all of them. Beyond this number, the oldest is forgotten.
 const MAX_SHORTFALLS: usize = 256;
 
+/// The shortfalls, oldest first.
+#[derive(Debug, Default)]
+pub(super) struct Shortfalls(Vec<Shortfall>);
+
 /// An allocation that has ended for lack of room.
 #[derive(Debug)]
-pub(super) struct Shortfall {
+struct Shortfall {
     user: User,
     allocation: AllocationId,
     size: Resources,
@@ -29,10 +33,11 @@ pub(super) struct Shortfall {
 }
 
 kernel::rebase!(Shortfall: until);
+kernel::rebase!(Shortfalls: 0);
 
 /// The party behind an order, as far as the order tells.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct User {
+pub(super) struct User {
     flavour: FlavourId,
     /// `None` for this node.
     buyer: Option<NodeId>,
@@ -40,6 +45,13 @@ struct User {
 }
 
 impl User {
+    pub(super) const fn ordering(flavour: FlavourId, consumer: Consumer<'_>) -> Self {
+        match consumer {
+            Consumer::Remote { buyer, workload, .. } => Self { flavour, buyer: Some(buyer), workload },
+            Consumer::Local { origin } => Self { flavour, buyer: None, workload: Some(origin) },
+        }
+    }
+
     const fn of(allocation: &Allocation) -> Option<Self> {
         match allocation.role {
             Role::Node { flavour, buyer, .. } => {
@@ -58,58 +70,59 @@ pub(crate) fn no_room() -> Refusal {
     )
 }
 
-impl Capacity {
-    pub(crate) fn note_shortfall(&mut self, now: Time, id: AllocationId) {
-        let Some((allocation, user)) = self.allocations.get(&id).and_then(|it| Some((it, User::of(it)?))) else {
+impl Shortfalls {
+    pub(super) fn note(&mut self, offers: &Offers, allocations: &Allocations, now: Time, id: AllocationId) {
+        let Some((allocation, user)) = allocations.get(&id).and_then(|it| Some((it, User::of(it)?))) else {
             return;
         };
         // Kept data counts against the storage of an offer, although its owner needs no more.
         let size = Resources { storage: Quantity::ZERO, ..allocation.resources };
-        let roomy = self.roomy(&size, Some(allocation)).collect();
-        self.shortfalls.retain(|it| now.since(it.until) < LONGEST_PAUSE);
-        let earlier = self.shortfalls.iter().position(|it| it.user == user).map(|at| self.shortfalls.remove(at));
+        let roomy = roomy(offers, allocations, &size, Some(allocation)).collect();
+        self.0.retain(|it| now.since(it.until) < LONGEST_PAUSE);
+        let earlier = self.0.iter().position(|it| it.user == user).map(|at| self.0.remove(at));
         let pause = match earlier {
             // The replicas of a workload fail together, which counts once.
             Some(earlier) if earlier.until > now => earlier.pause,
             Some(earlier) => earlier.pause.times(2).min(LONGEST_PAUSE),
             None => FIRST_PAUSE,
         };
-        if self.shortfalls.len() >= MAX_SHORTFALLS {
-            self.shortfalls.remove(0);
+        if self.0.len() >= MAX_SHORTFALLS {
+            self.0.remove(0);
         }
-        self.shortfalls.push(Shortfall { user, allocation: id, size, roomy, pause, until: now + pause });
+        self.0.push(Shortfall { user, allocation: id, size, roomy, pause, until: now + pause });
     }
 
     /// Checks an order against the shortfalls. `kept` is the allocation with the data to which it returns.
-    pub(super) fn check_shortfalls(
+    pub(super) fn check(
         &self,
+        offers: &Offers,
+        allocations: &Allocations,
         now: Time,
-        flavour: FlavourId,
+        user: User,
         part: &Resources,
-        consumer: Consumer<'_>,
         kept: Option<&Allocation>,
     ) -> Result<(), Refusal> {
-        let user = match consumer {
-            Consumer::Remote { buyer, workload, .. } => User { flavour, buyer: Some(buyer), workload },
-            Consumer::Local { origin } => User { flavour, buyer: None, workload: Some(origin) },
-        };
         let repeats = |it: &Shortfall| {
             it.user == user
                 && it.until > now
                 && (user.workload.is_some() || kept.is_none_or(|kept| kept.id == it.allocation))
                 && part.holds(&it.size).is_ok()
-                && self.roomy(&it.size, None).all(|id| it.roomy.contains(&id))
+                && roomy(offers, allocations, &it.size, None).all(|id| it.roomy.contains(&id))
         };
-        if self.shortfalls.iter().any(repeats) { Err(no_room()) } else { Ok(()) }
+        if self.0.iter().any(repeats) { Err(no_room()) } else { Ok(()) }
     }
+}
 
-    /// Returns the offers that have room for a size, once an allocation has ended.
-    fn roomy(&self, size: &Resources, ending: Option<&Allocation>) -> impl Iterator<Item = FlavourId> {
-        let offered = self.own.iter().filter(|(_, own)| !own.withdrawn);
-        offered.filter_map(move |(id, own)| {
-            let freed = ending.filter(|it| it.role.flavour() == Some(*id)).map(|it| it.resources).unwrap_or_default();
-            let room = self.base(&own.offer).saturating_sub(&self.used(id).saturating_sub(&freed));
-            room.holds(size).is_ok().then_some(*id)
-        })
-    }
+/// Returns the offers that have room for a size, once an allocation has ended.
+fn roomy(
+    offers: &Offers,
+    allocations: &Allocations,
+    size: &Resources,
+    ending: Option<&Allocation>,
+) -> impl Iterator<Item = FlavourId> {
+    offers.listed().filter_map(move |(id, offer)| {
+        let freed = ending.filter(|it| it.role.flavour() == Some(id)).map(|it| it.resources).unwrap_or_default();
+        let room = offers.base(offer).saturating_sub(&allocations.used(&id).saturating_sub(&freed));
+        room.holds(size).is_ok().then_some(id)
+    })
 }

@@ -2,22 +2,24 @@
 //!
 //! A shortage refuses new volumes and limits further writing. It never deletes data, or keeps an owner from it.
 
+mod budgets;
+
 use std::collections::BTreeMap;
 
 use kernel::{AllocationId, DomainKey, FlavourId, NodeId, Quantity};
 use manager_messages::{Customer, Share, ToVfabric};
 use rear_proto::{Code, Flavour, Refusal, operator::ZoneId};
 
-use super::{Capacity, Consumer};
+use super::{allocations::Allocations, consumer::Consumer, offers::Offers};
 use crate::{
     allocation::{Allocation, Expiry, Status},
+    config::Config,
     messages::{Context, Effect},
+    preemption::sum,
 };
 
 /// Maximum number of kept allocations: each has a row, even if it takes no storage.
 const MAX_KEPT: u64 = 4096;
-/// The drivers let every pod write this much, so a few small files must not keep others from reserving all storage.
-const UNCHARGED: u64 = 256 << 20;
 
 /// A limit on kept data that has been passed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,11 +30,18 @@ pub enum Excess {
     Number(u64),
 }
 
+#[derive(Debug, Default)]
+pub(crate) struct Storage {
+    /// The part of an offer's storage that kept data may take, in per cent.
+    kept_storage: u64,
+    writers: BTreeMap<AllocationId, Writer>,
+    /// The allocations in use whose partners have a storage limit.
+    occupants: BTreeMap<AllocationId, budgets::Occupant>,
+}
+
 /// An allocation whose workloads may write beyond its storage.
 #[derive(Debug)]
-pub(super) struct Writer {
-    /// All their bytes.
-    bytes: u64,
+struct Writer {
     /// The most that they may have beyond the storage.
     room: u64,
     /// Whether the Virtual Fabric waits to be told the room.
@@ -54,13 +63,19 @@ struct Sums<'a> {
     of_shares: BTreeMap<(DomainKey, &'a ZoneId), Quantity>,
 }
 
-impl Capacity {
+impl Storage {
+    pub(super) fn new(config: &Config) -> Self {
+        Self { kept_storage: config.kept_storage.min(100), ..Self::default() }
+    }
+
     /// Returns the storage that is available to an order, which may return to `kept` data.
     ///
     /// # Errors
     /// `QuotaExceeded` if its customer has or keeps too much.
     pub(super) fn storage_for(
         &self,
+        offers: &Offers,
+        allocations: &Allocations,
         offered: &Flavour,
         wanted: Quantity,
         consumer: Consumer<'_>,
@@ -71,17 +86,19 @@ impl Capacity {
                 (Keeper::Partner(share.partner), Some(share))
             }
             Consumer::Remote { buyer, .. } => (Keeper::Node(buyer), None),
-            Consumer::Local { .. } => (Keeper::Node(self.me), None),
+            Consumer::Local { .. } => (Keeper::Node(offers.me()), None),
         };
         match kept {
             Some(kept) if is_assured(kept, wanted) => return Ok(offered.available.storage.max(wanted)),
             Some(_) => {}
-            None => self.check_kept(&offered.id, wanted, keeper)?,
+            None => self.check_kept(offers, allocations, &offered.id, wanted, keeper)?,
         }
         let own = kept.map_or(Quantity::ZERO, |kept| kept.resources.storage);
         if let Some(share) = share.filter(|_| !wanted.is_zero()) {
             let limit = Quantity::bytes(share.storage);
-            let used = self.used_by(share).max(self.occupied_by(share.partner, &share.zone)).saturating_sub(own);
+            let used = used_by(allocations, share)
+                .max(self.occupied_by(allocations, share.partner, &share.zone))
+                .saturating_sub(own);
             if wanted > limit.saturating_sub(used) {
                 let used = used.to_units().div_ceil(1 << 20);
                 let text = format!(
@@ -92,25 +109,35 @@ impl Capacity {
             }
         }
         Ok(match kept.filter(|kept| kept.role.flavour() == Some(offered.id)) {
-            Some(_) => offered.base.storage.saturating_sub(self.used(&offered.id).storage.saturating_sub(own)),
+            Some(_) => offered.base.storage.saturating_sub(allocations.used(&offered.id).storage.saturating_sub(own)),
             None => offered.available.storage,
         })
     }
 
     /// Beyond a limit on kept data, refuses those who have at least an equal part of that limit.
-    fn check_kept(&self, flavour: &FlavourId, wanted: Quantity, keeper: Keeper) -> Result<(), Refusal> {
+    fn check_kept(
+        &self,
+        offers: &Offers,
+        allocations: &Allocations,
+        flavour: &FlavourId,
+        wanted: Quantity,
+        keeper: Keeper,
+    ) -> Result<(), Refusal> {
         let keeps_most = |limit: u64, amounts: &mut dyn Iterator<Item = (&Allocation, u64)>| {
             let mut sums = BTreeMap::<Keeper, u64>::new();
             for (allocation, amount) in amounts.filter(|(_, amount)| *amount > 0) {
-                let sum = sums.entry(self.keeper(allocation)).or_default();
+                let sum = sums.entry(Keeper::of(offers.me(), allocation)).or_default();
                 *sum = sum.saturating_add(amount);
             }
             sums.get(&keeper).is_some_and(|own| *own >= limit / sums.len() as u64)
         };
-        let mut sizes = self.kept_of(flavour).map(|it| (it, it.resources.storage.to_units()));
-        let refused = if self.keeps_too_many() && keeps_most(MAX_KEPT, &mut self.kept().map(|it| (it, 1))) {
+        let mut sizes = allocations.kept_of(flavour).map(|it| (it, it.resources.storage.to_units()));
+        let refused = if keeps_too_many(allocations) && keeps_most(MAX_KEPT, &mut allocations.kept().map(|it| (it, 1)))
+        {
             "workloads"
-        } else if !wanted.is_zero() && self.exceeded_part(flavour).is_some_and(|limit| keeps_most(limit, &mut sizes)) {
+        } else if !wanted.is_zero()
+            && self.exceeded_part(offers, allocations, flavour).is_some_and(|limit| keeps_most(limit, &mut sizes))
+        {
             "volumes"
         } else {
             return Ok(());
@@ -123,146 +150,94 @@ impl Capacity {
     }
 
     /// Returns the limits on kept data that have been passed.
-    pub(crate) fn excesses(&self) -> impl Iterator<Item = Excess> {
-        let offers = self.own.iter().filter(|(id, _)| self.exceeded_part(id).is_some());
-        let number = self.keeps_too_many().then_some(Excess::Number(MAX_KEPT));
+    pub(crate) fn excesses(&self, offers: &Offers, allocations: &Allocations) -> impl Iterator<Item = Excess> {
+        let offers = offers.all().filter(|(id, _)| self.exceeded_part(offers, allocations, id).is_some());
+        let number = keeps_too_many(allocations).then_some(Excess::Number(MAX_KEPT));
         offers.map(|(_, own)| Excess::Storage(own.offer.name.clone())).chain(number)
     }
 
-    fn keeps_too_many(&self) -> bool {
-        self.allocations.len() as u64 >= MAX_KEPT && self.kept().count() as u64 >= MAX_KEPT
-    }
-
     /// Returns the bytes that kept data may take of an offer, if it takes more.
-    fn exceeded_part(&self, flavour: &FlavourId) -> Option<u64> {
-        let limit = self.offered_storage(flavour)?.to_units().saturating_mul(self.kept_storage) / 100;
-        (sum(self.kept_of(flavour).map(|it| it.resources.storage)).to_units() > limit).then_some(limit)
+    fn exceeded_part(&self, offers: &Offers, allocations: &Allocations, flavour: &FlavourId) -> Option<u64> {
+        let limit = offered_storage(offers, flavour)?.to_units().saturating_mul(self.kept_storage) / 100;
+        (sum(allocations.kept_of(flavour).map(|data| data.resources)).storage.to_units() > limit).then_some(limit)
     }
 
-    /// Returns the storage of an offer, if it states any.
-    fn offered_storage(&self, flavour: &FlavourId) -> Option<Quantity> {
-        self.own.get(flavour).map(|own| own.offer.base.storage).filter(|storage| !storage.is_zero())
-    }
-
-    pub(crate) fn kept(&self) -> impl Iterator<Item = &Allocation> {
-        self.allocations.values().filter(|it| it.status == Status::Kept)
-    }
-
-    fn kept_of(&self, flavour: &FlavourId) -> impl Iterator<Item = &Allocation> {
-        self.parts_of(flavour).filter(|it| it.status == Status::Kept)
-    }
-
-    fn keeper(&self, allocation: &Allocation) -> Keeper {
-        let node = allocation.role.buyer().or_else(|| allocation.is_local().then_some(self.me));
-        allocation
-            .share()
-            .map(|share| Keeper::Partner(share.partner))
-            .or(node.map(Keeper::Node))
-            .unwrap_or(Keeper::Unknown)
-    }
-
-    /// Returns the storage of a flavour that belongs to kept data, or to owners who have returned to theirs.
-    pub(super) fn for_data(&self, flavour: &FlavourId) -> Quantity {
-        let parts = self.parts_of(flavour).filter(|it| it.kept.is_some() || !it.custody.assured.is_zero());
-        sum(parts.map(|it| it.resources.storage))
-    }
-
-    /// Returns the bytes that count for a flavour beyond the storage of its allocations.
-    pub(super) fn unreserved_of(&self, flavour: &FlavourId) -> Quantity {
-        let writers = self.writers.keys().filter_map(|id| self.allocations.get(id));
-        sum(writers.filter(|it| it.role.flavour() == Some(*flavour)).map(|it| self.unreserved(it)))
-    }
-
-    fn unreserved(&self, allocation: &Allocation) -> Quantity {
-        let bytes = self.writers.get(&allocation.id).map(|writer| writer.bytes).filter(|bytes| *bytes > UNCHARGED);
-        Quantity::bytes(bytes.unwrap_or_default()).saturating_sub(allocation.resources.storage)
-    }
-
-    /// Returns the storage that a partner has on this machine. A sale that is ending may have yielded to the next order.
-    fn used_by(&self, share: &Share) -> Quantity {
-        let own = self.allocations.values().filter(|it| it.share().is_some_and(|other| other.is_same(share)));
-        sum(own
-            .filter(|it| it.status != Status::Released)
-            .map(|it| it.resources.storage.saturating_add(self.unreserved(it))))
-    }
-
-    /// Applies the present terms of partners to their allocations.
-    pub(crate) fn apply_shares(&mut self, cx: &mut Context<'_>, shares: &[Share]) {
-        let changed = |it: &Allocation| {
-            let before = it.share()?;
-            Some((it.id, shares.iter().find(|share| share.is_same(before) && *share != before)?))
-        };
-        for (id, share) in self.allocations.values().filter_map(changed).collect::<Vec<_>>() {
-            self.update(cx, &id, |it| it.custody.customer = Some(Customer::Partner(share.clone())));
-            self.open_budget(id);
-            self.is_room_stale = true;
-        }
-    }
-
-    /// Notes the bytes that the workloads of an allocation have on the disk.
-    pub(crate) fn written(&mut self, cx: &mut Context<'_>, id: AllocationId, bytes: u64) {
-        let Some(allocation) = self.allocations.get(&id).filter(|it| it.status != Status::Kept) else {
-            return cx.emit(Effect::Vfabric(ToVfabric::Room { allocation: id, bytes: 0 }));
-        };
-        let before = self.unreserved(allocation);
+    /// Follows an allocation whose workloads have this many bytes on the disk.
+    pub(super) fn note_writer(&mut self, id: AllocationId, bytes: u64) {
         // Workloads may always start with the files that they have.
-        let room = self.writers.get(&id).map_or(bytes, |writer| writer.room);
-        self.writers.insert(id, Writer { bytes, room, has_asked: true });
-        self.is_room_stale = true;
-        if let Some(flavour) = allocation.role.flavour().filter(|_| self.unreserved(allocation) != before) {
-            self.changed(cx, flavour);
-        }
+        self.writers.entry(id).or_insert(Writer { room: bytes, has_asked: true }).has_asked = true;
     }
 
-    pub(crate) fn storage_limit(&self, allocation: &Allocation) -> u64 {
+    pub(super) fn forget(&mut self, id: &AllocationId) {
+        self.writers.remove(id);
+        self.occupants.remove(id);
+    }
+
+    pub(crate) fn storage_limit(&self, offers: &Offers, allocations: &Allocations, allocation: &Allocation) -> u64 {
         let reserved = allocation.resources.storage.to_units();
-        let most = reserved.saturating_add(self.free_for(allocation, &mut Sums::default()));
-        most.min(self.left_for(allocation)).max(reserved)
-    }
-
-    /// Returns the bytes that its offer and its share leave for an allocation, beyond its storage.
-    fn free_for<'a>(&self, allocation: &'a Allocation, sums: &mut Sums<'a>) -> u64 {
-        let offer = allocation.role.flavour().and_then(|flavour| {
-            let limit = self.offered_storage(&flavour)?;
-            Some((limit, *sums.of_offers.entry(flavour).or_insert_with(|| self.used(&flavour).storage)))
-        });
-        let share = allocation.share().map(|share| {
-            let used = sums.of_shares.entry((share.partner, &share.zone)).or_insert_with(|| self.used_by(share));
-            (Quantity::bytes(share.storage), *used)
-        });
-        let own = self.unreserved(allocation);
-        let free = offer.into_iter().chain(share).map(|(limit, used)| limit.saturating_sub(used.saturating_sub(own)));
-        free.min().map_or(u64::MAX, Quantity::to_units)
+        let most = reserved.saturating_add(free_for(offers, allocations, allocation, &mut Sums::default()));
+        most.min(self.left_for(allocations, allocation)).max(reserved)
     }
 
     /// Tells the Virtual Fabric the room of the writers that have asked, or whose room has changed.
-    pub(crate) fn report_room(&mut self, cx: &mut Context<'_>) {
-        if !std::mem::take(&mut self.is_room_stale) {
-            return;
-        }
-        self.report_budgets(cx);
-        self.report_spare_cpu(cx);
+    pub(super) fn report_room(&mut self, cx: &mut Context<'_>, offers: &Offers, allocations: &Allocations) {
         let mut sums = Sums::default();
-        for id in self.writers.keys().copied().collect::<Vec<_>>() {
-            let Some(allocation) = self.allocations.get(&id) else { continue };
-            let free = self.free_for(allocation, &mut sums);
-            let Some(writer) = self.writers.get_mut(&id) else { continue };
+        for (&id, writer) in &mut self.writers {
+            let Some(allocation) = allocations.get(&id) else { continue };
+            let free = free_for(offers, allocations, allocation, &mut sums);
             // Bytes that were within the room stay so, whatever others have taken since.
-            let permitted = writer.bytes.saturating_sub(allocation.resources.storage.to_units()).min(writer.room);
+            let permitted =
+                allocations.written(&id).saturating_sub(allocation.resources.storage.to_units()).min(writer.room);
             let room = free.max(permitted);
             if writer.has_asked || writer.room != room {
-                (writer.room, writer.has_asked) = (room, false);
+                *writer = Writer { room, has_asked: false };
                 cx.emit(Effect::Vfabric(ToVfabric::Room { allocation: id, bytes: room }));
             }
         }
     }
 }
 
+impl Keeper {
+    fn of(me: NodeId, allocation: &Allocation) -> Self {
+        let node = allocation.role.buyer().or_else(|| allocation.is_local().then_some(me));
+        allocation.share().map(|share| Self::Partner(share.partner)).or(node.map(Self::Node)).unwrap_or(Self::Unknown)
+    }
+}
+
+fn keeps_too_many(allocations: &Allocations) -> bool {
+    allocations.living().len() as u64 >= MAX_KEPT && allocations.kept().count() as u64 >= MAX_KEPT
+}
+
+/// Returns the storage of an offer, if it states any.
+fn offered_storage(offers: &Offers, flavour: &FlavourId) -> Option<Quantity> {
+    offers.get(flavour).map(|offer| offer.base.storage).filter(|storage| !storage.is_zero())
+}
+
+/// Returns the storage that a partner has on this machine. A sale that is ending may have yielded to the next order.
+fn used_by(allocations: &Allocations, share: &Share) -> Quantity {
+    let own = allocations.living().filter(|it| it.share().is_some_and(|other| other.is_same(share)));
+    let staying = own.filter(|sale| sale.status != Status::Released);
+    staying
+        .map(|sale| sale.resources.storage.saturating_add(allocations.unreserved(sale)))
+        .fold(Quantity::ZERO, Quantity::saturating_add)
+}
+
+/// Returns the bytes that its offer and its share leave for an allocation, beyond its storage.
+fn free_for<'a>(offers: &Offers, allocations: &Allocations, allocation: &'a Allocation, sums: &mut Sums<'a>) -> u64 {
+    let offer = allocation.role.flavour().and_then(|flavour| {
+        let limit = offered_storage(offers, &flavour)?;
+        Some((limit, *sums.of_offers.entry(flavour).or_insert_with(|| allocations.used(&flavour).storage)))
+    });
+    let share = allocation.share().map(|share| {
+        let used = sums.of_shares.entry((share.partner, &share.zone)).or_insert_with(|| used_by(allocations, share));
+        (Quantity::bytes(share.storage), *used)
+    });
+    let own = allocations.unreserved(allocation);
+    let free = offer.into_iter().chain(share).map(|(limit, used)| limit.saturating_sub(used.saturating_sub(own)));
+    free.min().map_or(u64::MAX, Quantity::to_units)
+}
+
 /// Returns whether the owner of kept data has had this much storage before, or may have.
 fn is_assured(kept: &Allocation, wanted: Quantity) -> bool {
     wanted <= kept.custody.assured.max(kept.resources.storage) || kept.kept.is_some_and(|it| it.expiry == Expiry::Never)
-}
-
-fn sum(amounts: impl Iterator<Item = Quantity>) -> Quantity {
-    amounts.fold(Quantity::ZERO, Quantity::saturating_add)
 }

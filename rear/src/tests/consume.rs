@@ -378,7 +378,8 @@ fn removed_node_gets_no_orders() {
     let mut n = Node::new(Config::default());
     n.handle(acquire(SELECTOR, Mode::Direct));
     let key = placed_order(&n.handle(found(vec![candidate(2), candidate(3), candidate(4)]))).key;
-    let first = n.manager.requests[&request(1)].search.as_ref().unwrap().current.clone().unwrap().seller.node;
+    let search = n.manager.buyer().requests().get(&request(1)).unwrap().search.as_ref().unwrap();
+    let first = search.current.as_ref().unwrap().seller.node;
     let [gone, left] = [node(2), node(3), node(4)].into_iter().filter(|it| *it != first).collect::<Vec<_>>()[..] else {
         panic!("expected two other candidates")
     };
@@ -404,7 +405,8 @@ fn last_removed_nodes_are_remembered() {
         // A repeated removal takes no other node's place.
         n.handle(Input::Manager(ToRear::MemberGone { node, removed: true }));
     }
-    let is_remembered = |number: u16| n.manager.removed.iter().any(|node| node.0[..2] == number.to_be_bytes());
+    let is_remembered =
+        |number: u16| n.manager.buyer().sellers().removed().iter().any(|node| node.0[..2] == number.to_be_bytes());
     assert!((0..1024).all(is_remembered) && !is_remembered(1024));
 }
 
@@ -458,7 +460,7 @@ fn the_cheapest_seller_is_tried_last_for_hours_after_it_has_not_started_a_worklo
     check(&n.handle(Input::Manager(ToRear::GiveUp { request: request(1) })), "End(Lost)");
     n.handle(ended(key, 1, EndReason::Lost));
     // Other replicas have not tried it themselves.
-    n.manager.avoided.clear();
+    n.manager.buyer_mut().sellers_mut().avoid_none();
     for (hours, seller) in [(4, 3), (1, 2)] {
         n.advance(Span::secs(hours * 3600));
         n.handle(acquire(SELECTOR, Mode::Direct));
@@ -485,7 +487,7 @@ fn a_seller_that_keeps_refusing_its_own_offer_is_rated_for_it_and_tried_last() {
         first.seller.node.0[0]
     });
     assert_eq!(sellers, [2, 2, 2, 3]);
-    assert!(n.manager.ratings.of(&node(2)).unwrap().score_millis() < 500);
+    assert!(n.manager.buyer().sellers().ratings().of(&node(2)).unwrap().score_millis() < 500);
 }
 
 #[test]
@@ -516,17 +518,17 @@ fn an_undelivered_offer_of_a_partner_costs_neither_its_neighbours_nor_the_supern
     n.handle(Input::Manager(ToRear::Avoid { request: request(1) }));
     check(&n.handle(Input::Manager(ToRear::GiveUp { request: request(1) })), "End(Released)");
     n.handle(ended(key, 1, EndReason::Released));
-    n.manager.avoided.clear();
+    n.manager.buyer_mut().sellers_mut().avoid_none();
     n.handle(acquire(SELECTOR, Mode::Direct));
     assert_eq!(placed_order(&n.handle(all())).flavour, FlavourId([11; 16]));
 }
 
 #[test]
 fn among_sellers_with_setbacks_the_worst_is_last_however_cheap_it_is() {
-    use crate::setbacks::{Fault, Source};
+    use crate::buying::{Fault, Source};
     let mut n = Node::new(Config::default());
-    n.manager.setbacks.note_fault(n.now, Source::Member(node(2)), Fault::Undelivered);
-    n.manager.setbacks.note_fault(n.now, Source::Member(node(3)), Fault::Refused);
+    n.manager.buyer_mut().sellers_mut().setbacks_mut().note_fault(n.now, Source::Member(node(2)), Fault::Undelivered);
+    n.manager.buyer_mut().sellers_mut().setbacks_mut().note_fault(n.now, Source::Member(node(3)), Fault::Refused);
     n.handle(acquire(SELECTOR, Mode::Direct));
     n.handle(cheap_and_usual(&n));
     n.handle(discovered());

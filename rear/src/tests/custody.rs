@@ -216,7 +216,7 @@ fn a_sale_of_an_earlier_version_gets_a_name_and_the_same_terms() {
         crate::Role::Node { flavour: n.edge(), buyer: node(7), price: rate("0EUR/h"), granted: Epoch::default() };
     let row = (allocation(1), role, crate::Status::Inactive, Some(contract(1)), part("1Gi"));
     let old = rear_proto::Record::migrate(2, &rear_proto::wire::codec::encode(&row)).unwrap();
-    n.manager.capacity.restore_allocation(old);
+    n.manager.capacity_mut().restore_allocation(old);
     n.manager.complete_sales(|_, _| (Customer::Domain, Some(allocation(9))));
     let mut out = Vec::new();
     n.manager.start(NOW, 2, &mut out);

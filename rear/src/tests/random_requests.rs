@@ -190,7 +190,7 @@ proptest! {
             prop_assert!(n.manager.pending() == 0 || busy + waits > 0);
             // The manager knows the order of every live contract.
             for (key, _) in &world.live {
-                prop_assert!(n.manager.bought.contains_key(key));
+                prop_assert!(n.manager.buyer().has_bought(key));
             }
         }
         world.released.clear();
@@ -204,7 +204,6 @@ proptest! {
         prop_assert_eq!(world.released, (1..4).map(request).collect::<Vec<_>>());
         prop_assert!(world.ordered.is_empty() && world.held.is_empty() && world.live.is_empty());
         prop_assert_eq!((n.manager.pending(), n.row_count(Table::Allocations)), (0, 0));
-        prop_assert!(n.manager.users.is_empty() && n.manager.orders.is_empty());
-        prop_assert!(n.manager.bought.is_empty() && n.manager.by_contract.is_empty());
+        prop_assert!(n.manager.buyer().has_empty_indexes());
     }
 }

@@ -56,7 +56,7 @@ fn the_number_of_kept_allocations_is_limited() {
     let kept = n.manager.kept().next().unwrap().clone();
     for number in 1..4096_u128 {
         n.manager
-            .capacity
+            .capacity_mut()
             .restore_allocation(crate::Allocation { id: AllocationId(number.to_le_bytes()), ..kept.clone() });
     }
     assert!(n.manager.excesses().eq([Excess::Number(4096)]));

@@ -114,7 +114,7 @@ fn the_number_of_standby_orders_is_limited() {
     let mut n = lent(&["4"]);
     let order = |id: u128| StandbyOrder::new(n.now, Key(id.to_le_bytes()), n.edge(), resources("1m", "0"), None);
     for order in (0..1025).map(order).collect::<Vec<_>>() {
-        n.manager.capacity.stand_by(&mut kernel::Context::new(n.now, &mut Vec::new()), order);
+        n.manager.capacity_mut().stand_by(&mut kernel::Context::new(n.now, &mut Vec::new()), order);
     }
     assert_eq!(n.manager.standbys().count(), 1024);
 }

@@ -13,16 +13,25 @@ use rear_proto::{
     stub::Stub,
 };
 
-use super::{Manager, probe::reclaimable};
-use crate::{rank::Ranked, request::Search};
+use super::Sellers;
+use crate::{
+    buying::request::{Probe, Search},
+    capacity::Offers,
+    rank::Ranked,
+};
 
-impl Manager {
+impl Sellers {
     /// Ranks the paths to the offer with the data, each with the partition to order. Stubs come last.
-    pub(super) fn paths_to_data(&self, search: &Search, candidates: Vec<Candidate>) -> Vec<(Candidate, Match)> {
-        let (stubs, mut offers): (Vec<_>, Vec<_>) =
+    pub(super) fn paths_to_data(
+        &self,
+        offers: &Offers,
+        search: &Search,
+        candidates: Vec<Candidate>,
+    ) -> Vec<(Candidate, Match)> {
+        let (stubs, mut paths): (Vec<_>, Vec<_>) =
             candidates.into_iter().partition(|it| Stub::of(&it.flavour).is_some());
         let mut fits = BTreeMap::new();
-        for Candidate { flavour, .. } in &mut offers {
+        for Candidate { flavour, .. } in &mut paths {
             fits.extend(search.fit(flavour).map(|fit| ((flavour.provider.node, flavour.id), fit)));
             flavour.available = flavour.base;
         }
@@ -37,18 +46,18 @@ impl Manager {
             (stub, Match { price, partition: Resources::default() })
         };
         let stubs = stubs.into_iter().filter(|_| search.is_idle()).map(for_nothing);
-        self.rank(&search.selector, offers).into_iter().filter_map(with_fit).chain(stubs).collect()
+        self.rank(offers, &search.selector, paths).into_iter().filter_map(with_fit).chain(stubs).collect()
     }
 }
 
 impl Search {
     /// Notes the facts about the offer with the data that may explain a failure.
-    pub(super) fn note_offers(&mut self, candidates: &[Candidate]) {
+    pub(crate) fn note_offers(&mut self, candidates: &[Candidate]) {
         self.stub = candidates.iter().find_map(|it| Stub::of(&it.flavour));
         let latest = candidates.iter().filter(|it| Stub::of(&it.flavour).is_none()).max_by_key(|it| it.seen);
         if let Some((probe, Candidate { flavour, .. })) = self.probe.as_mut().zip(latest) {
             probe.available = flavour.available;
-            probe.reclaimable = reclaimable(flavour);
+            probe.reclaimable = Probe::reclaimable(flavour);
             if let Err(shortage) = flavour.base.holds(&self.need()) {
                 let text = format!("the provider's offer is too small, even when none of it is in use ({shortage})");
                 self.note_refusal(flavour.provider.node, Refusal::new(Code::TooLarge, text));
@@ -56,12 +65,12 @@ impl Search {
         }
     }
 
-    fn need(&self) -> Resources {
+    pub(crate) fn need(&self) -> Resources {
         Resources { storage: self.storage, ..self.selector.need() }
     }
 
     /// Returns the order for an offer. A probe orders only the difference, but must be able to pay for the whole.
-    fn fit(&self, flavour: &Flavour) -> Option<Match> {
+    pub(crate) fn fit(&self, flavour: &Flavour) -> Option<Match> {
         let whole = match self.probe {
             Some(_) => partition::covering(flavour, &self.need()).ok()?,
             None if self.options.only_collects

@@ -1,0 +1,150 @@
+//! Changes of the offers. Every change gets a new epoch, and is announced to the Discovery Manager.
+
+use std::collections::BTreeSet;
+
+use kernel::FlavourId;
+use manager_messages::ToDiscovery;
+use rear_proto::{Code, Epoch, Flavour, Refusal, flavour::Domain, gpu::Device};
+
+use super::{Capacity, engine::Engine, offers::OwnFlavour};
+use crate::{
+    allocation::{Allocation, Status},
+    messages::{Context, Effect},
+    offer::Offer,
+};
+
+impl Capacity {
+    /// Returns the current state of an own flavour, if it is offered.
+    pub(crate) fn flavour(&self, id: &FlavourId) -> Option<Flavour> {
+        let flavour = self.queue.with_terms(
+            &self.offers,
+            &self.allocations,
+            &self.terms,
+            self.offers.unpaused(&self.allocations, id)?,
+        );
+        self.engine.restrict(&self.allocations, self.offers.get(id)?, flavour)
+    }
+
+    pub(crate) fn flavours(&self) -> impl Iterator<Item = Flavour> {
+        self.offers.listed().filter_map(|(id, _)| self.flavour(&id))
+    }
+
+    /// Offers a flavour for the operator, or changes its offer. Allocated capacity stays allocated.
+    pub(crate) fn offer(&mut self, cx: &mut Context<'_>, offer: Offer) -> Result<FlavourId, Refusal> {
+        self.offers.check(&self.allocations, &offer)?;
+        let id = offer.flavour(&self.offers.me());
+        if self.offers.add(cx, offer) {
+            self.changed(cx, id);
+        }
+        Ok(id)
+    }
+
+    pub(crate) fn withdraw(&mut self, cx: &mut Context<'_>, id: FlavourId) -> Result<(), Refusal> {
+        if !self.offers.withdraw(cx, &id) {
+            return Err(Refusal::new(Code::NotFound, format!("offer {id} is not available from this node")));
+        }
+        self.changed(cx, id);
+        Ok(())
+    }
+
+    /// Offers nothing from now on, or everything again.
+    pub(crate) fn drain(&mut self, cx: &mut Context<'_>, on: bool) {
+        if self.offers.set_draining(on) {
+            self.announce_all(cx);
+        }
+    }
+
+    /// Updates this node's domain and addresses.
+    pub(crate) fn name(&mut self, cx: &mut Context<'_>, domain: Domain, addresses: Vec<String>) {
+        if self.offers.name(domain, addresses) {
+            self.announce_all(cx);
+        }
+    }
+
+    pub(crate) fn restore_flavour(&mut self, id: FlavourId, own: OwnFlavour) {
+        self.offers.restore(id, own);
+    }
+
+    /// Applies the configured offers after a start, and announces all flavours with new epochs.
+    pub(crate) fn start(&mut self, cx: &mut Context<'_>, starts: u32, configured: &[Offer]) {
+        for id in self.offers.start(starts, configured) {
+            self.offers.forget(cx, &id);
+            self.changed(cx, id);
+        }
+        for offer in configured {
+            self.offers.configure(cx, offer);
+        }
+        self.supply_devices(cx);
+        self.terms.refresh(cx);
+        self.announce_all(cx);
+    }
+
+    /// Applies a report, and announces the offers that it changes.
+    pub(crate) fn change_engine(&mut self, cx: &mut Context<'_>, change: impl FnOnce(&mut Engine)) {
+        let before = self.engine.pause();
+        change(&mut self.engine);
+        if self.engine.pause() == before {
+            return;
+        }
+        let affected = self.offers.listed().filter(|(_, offer)| offer.runs_containers());
+        self.all_changed(cx, affected.map(|(id, _)| id).collect());
+    }
+
+    /// Replaces the GPUs of this machine.
+    pub(crate) fn set_devices(&mut self, cx: &mut Context<'_>, devices: Vec<Device>) {
+        if self.offers.set_devices(devices) {
+            self.supply_devices(cx);
+            self.announce_gpus(cx, None);
+        }
+    }
+
+    /// Gives devices to the allocations of versions that sold GPUs without any.
+    fn supply_devices(&mut self, cx: &mut Context<'_>) {
+        let lacks =
+            |it: &&Allocation| it.devices.is_empty() && !it.resources.gpu.is_zero() && it.status != Status::Released;
+        for allocation in self.allocations.living().filter(lacks).cloned().collect::<Vec<_>>() {
+            let Some(flavour) = allocation.role.flavour() else { continue };
+            let devices = self.choose_devices(&flavour, allocation.resources.gpu);
+            if !devices.is_empty() && devices.len() as u64 == allocation.resources.gpu.to_units() {
+                self.put(cx, Allocation { devices, ..allocation });
+            }
+        }
+    }
+
+    /// Announces the flavours with GPUs, since several may sell from the same devices.
+    pub(super) fn announce_gpus(&mut self, cx: &mut Context<'_>, except: Option<FlavourId>) {
+        let with_gpus =
+            self.offers.all().filter(|(id, own)| Some(**id) != except && self.offers.devices_for(&own.offer).is_some());
+        self.all_changed(cx, with_gpus.map(|(id, _)| *id).collect());
+    }
+
+    pub(super) fn changed(&mut self, cx: &mut Context<'_>, flavour: FlavourId) {
+        let epoch = self.offers.next_epoch();
+        self.announce(cx, flavour, epoch);
+    }
+
+    pub(super) fn announce(&mut self, cx: &mut Context<'_>, id: FlavourId, epoch: Epoch) {
+        self.is_room_stale = true;
+        self.terms.request_review();
+        self.offers.set_epoch(&id, epoch);
+        cx.emit(Effect::Discovery(
+            match self.flavour(&id).or_else(|| self.offers.stub(&self.allocations, id, epoch)) {
+                Some(flavour) => ToDiscovery::OwnChanged(Box::new(flavour)),
+                None => ToDiscovery::OwnGone(id),
+            },
+        ));
+    }
+
+    pub(super) fn all_changed(&mut self, cx: &mut Context<'_>, flavours: Vec<FlavourId>) {
+        for flavour in flavours {
+            self.changed(cx, flavour);
+        }
+    }
+
+    pub(super) fn announce_all(&mut self, cx: &mut Context<'_>) {
+        let own = self.offers.all().map(|(id, _)| id);
+        for id in own.chain(self.allocations.flavours()).copied().collect::<BTreeSet<_>>() {
+            self.changed(cx, id);
+        }
+    }
+}

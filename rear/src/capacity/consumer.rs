@@ -1,0 +1,44 @@
+//! Who asks for capacity of this node.
+
+use kernel::{AllocationId, DomainKey, Key, NodeId, Resources};
+use manager_messages::{Customer, Holder};
+use rear_proto::price::Rate;
+
+/// The party that takes capacity.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Consumer<'a> {
+    /// Another node: needs a price within its ceiling and, unless it only probes, a valid partition.
+    Remote {
+        buyer: NodeId,
+        ceiling: Rate,
+        is_probe: bool,
+        workload: Option<Key>,
+        name: AllocationId,
+        customer: &'a Customer,
+        domain: DomainKey,
+        standby: Option<Key>,
+        holder: Option<Holder>,
+        /// The amounts by which the order exceeds its domain's quota.
+        excess: Option<&'a Resources>,
+    },
+    /// This node: any amount that fits, without a price.
+    Local { origin: Key },
+}
+
+impl Consumer<'_> {
+    /// Returns its domain, unless it is an owner of this machine.
+    pub(super) const fn borrower(&self) -> Option<DomainKey> {
+        match self {
+            Self::Remote { customer: Customer::Partner(_) | Customer::Foreign, domain, .. } => Some(*domain),
+            Self::Remote { customer: Customer::Domain, .. } | Self::Local { .. } => None,
+        }
+    }
+
+    /// Returns the id under which room may be kept for it.
+    pub(super) const fn standby(&self) -> Option<Key> {
+        match self {
+            Self::Remote { standby, .. } => *standby,
+            Self::Local { origin } => Some(*origin),
+        }
+    }
+}

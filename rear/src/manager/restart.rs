@@ -1,0 +1,129 @@
+//! Restores the parts from their rows, and gives back the allocations that nobody claims after a start.
+
+use kernel::{
+    AllocationId, ContractId, FlavourId, NodeId, Time,
+    planted::{self, Bug},
+};
+use manager_messages::{Customer, Keep, RemoteData};
+use rear_proto::{Code, RecordError, Refusal, Table, message::EndReason, record};
+
+use super::Manager;
+use crate::{
+    allocation::{Allocation, Role, Status},
+    messages::{Context, Effect},
+    selling::{EVICTION_PREFIX, is_forwarding},
+};
+
+impl Manager {
+    /// Restores a stored row.
+    ///
+    /// # Errors
+    /// When the row can't be read.
+    pub fn restore(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
+        let wrong =
+            || RecordError { table: table.name(), why: format!("unexpected key length of {} bytes", key.len()) };
+        match table {
+            Table::Starts if key.starts_with(EVICTION_PREFIX) => {
+                self.seller.evictions_mut().restore(record::decode(table, value)?);
+            }
+            Table::Starts => self.capacity.restore_lending(record::decode(table, value)?),
+            Table::Flavours => {
+                let id = FlavourId(key.try_into().map_err(|_| wrong())?);
+                self.capacity.restore_flavour(id, record::decode(table, value)?);
+            }
+            Table::Allocations => {
+                let allocation: Allocation = record::decode(table, value)?;
+                self.buyer.virtual_nodes_mut().index(&allocation);
+                self.capacity.restore_allocation(allocation);
+            }
+            Table::Ratings => {
+                let peer = NodeId(key.try_into().map_err(|_| wrong())?);
+                self.buyer.ratings_mut().restore(peer, record::decode(table, value)?);
+            }
+            other => {
+                let why = "the table does not belong to REAR".to_owned();
+                return Err(RecordError { table: other.name(), why });
+            }
+        }
+        Ok(())
+    }
+
+    /// Before the start: completes the allocations that an earlier version has stored. For a buyer and its contract, `identify`
+    /// returns the customer and the name of its data.
+    pub fn complete_sales(
+        &mut self,
+        identify: impl Fn(NodeId, Option<ContractId>) -> (Customer, Option<AllocationId>),
+    ) {
+        self.custodian.complete_sales(&mut self.capacity, identify);
+    }
+
+    /// Before the start: notes where the data of bought contracts is, for the requests that adopt them.
+    pub fn restore_places(&mut self, place: impl Fn(&ContractId) -> Option<RemoteData>) {
+        self.buyer.virtual_nodes_mut().restore_places(&self.capacity, place);
+    }
+
+    /// Starts the manager: announces own flavours, and reconciles the stored allocations.
+    ///
+    /// Released allocations are cleared again. All others keep their capacity, and sales become inactive.
+    /// Virtual nodes, local uses and relayed allocations have to be claimed within [`crate::Config::settle`].
+    pub fn start(&mut self, now: Time, starts: u32, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
+        self.buyer.start(now, starts);
+        self.capacity.start(cx, starts, &self.config.offers);
+        let stored: Vec<Allocation> = self.capacity.allocations().living().cloned().collect();
+        for allocation in stored {
+            match (&allocation.role, allocation.status) {
+                (Role::Node { .. } | Role::Local { .. }, Status::Kept) if planted::is(Bug::ForgetKept) => {
+                    self.seller.free(cx, &mut self.capacity, allocation.id);
+                }
+                (Role::VirtualNode { .. }, _) => {
+                    self.buyer.virtual_nodes_mut().await_confirmation(allocation.id);
+                    self.capacity.set_status(&allocation.id, Status::Inactive);
+                }
+                (Role::Forwarding { .. }, _) => {
+                    self.seller.await_confirmation(allocation.id);
+                    self.capacity.set_status(&allocation.id, Status::Inactive);
+                }
+                (Role::Node { .. }, Status::Active) => {
+                    self.capacity.set_status(&allocation.id, Status::Inactive);
+                    self.custodian.resume(cx, &mut self.capacity, &allocation);
+                }
+                (Role::Node { .. } | Role::Local { .. } | Role::Found { .. }, _) => {
+                    self.custodian.resume(cx, &mut self.capacity, &allocation)
+                }
+            }
+        }
+        self.resume_notices(cx);
+        self.seller.enforce_evictions(cx, &self.capacity);
+    }
+
+    /// After a start: gives back allocations that no contract has confirmed or no intent has claimed.
+    pub(super) fn free_unclaimed(&mut self, cx: &mut Context<'_>) {
+        let mut unconfirmed = self.buyer.settle(cx);
+        unconfirmed.append(&mut self.seller.settle());
+        for id in unconfirmed {
+            if is_forwarding(&self.capacity, &id) {
+                self.seller.free(cx, &mut self.capacity, id);
+            } else {
+                let refusal = Refusal::new(Code::NotFound, "its contract was not found");
+                self.buyer.drop_virtual_node(cx, &mut self.capacity, id, EndReason::Forgotten, &refusal);
+            }
+        }
+        let unclaimed = |id: &AllocationId| self.buyer.requests().users_of(id).is_empty();
+        let is_used = |a: &&Allocation| !matches!(a.status, Status::Released | Status::Kept);
+        let live = self.capacity.allocations().living().filter(is_used).filter(|a| unclaimed(&a.id));
+        let unclaimed: Vec<_> = live.map(|allocation| (allocation.id, allocation.role.clone())).collect();
+        for (id, role) in unclaimed {
+            match role {
+                Role::VirtualNode { key, origin: Some(_), .. } => {
+                    self.buyer.end_order(cx, &mut self.capacity, key, None, EndReason::Released);
+                }
+                Role::Local { .. } => self.custodian.release(cx, &mut self.capacity, id, Keep::Wanted),
+                Role::VirtualNode { origin: None, .. }
+                | Role::Node { .. }
+                | Role::Forwarding { .. }
+                | Role::Found { .. } => {}
+            }
+        }
+    }
+}

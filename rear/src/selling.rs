@@ -1,0 +1,219 @@
+//! The allocations that this node sells or relays, from the order to the end.
+//!
+//! ```text
+//! Contract ── Reserve ──► taken, Granted ── Bind ──► has a contract ── Close ──► Released ── Clear ──► V. Fabric
+//!                │                                                                              │
+//!                └──► Denied             without a contract, Close frees it at once     Freed ◄── Cleared
+//! ```
+//! A relayed allocation takes no capacity:
+//! ```text
+//! Contract ── Forward ──► Inactive ── Bind ──► has a contract ── Forwarding ──► Active ── Close ──► freed at once
+//!                            ▲                                                    │
+//!                            └───────────────────── a restart ────────────────────┘  dropped, unless confirmed by
+//!                                                                                    Contract within `Config::settle`
+//! ```
+
+mod ending;
+mod eviction;
+mod evictions;
+mod gpu_faults;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kernel::{
+    AllocationId, ContractId, FlavourId, NodeId, Resources, Ticket,
+    planted::{self, Bug},
+};
+use manager_messages::{Customer, Keep, ToContract, ToVfabric};
+use rear_proto::{Trace, story::Action};
+
+use self::evictions::Evictions;
+use crate::{
+    allocation::{Allocation, Expiry, Role, Status},
+    capacity::{Capacity, Consumer, report_step},
+    custody::{self, Custodian},
+    messages::{CommandResponse, Context, Effect},
+    rating::Ratings,
+};
+
+pub use self::eviction::{EVICTION_PREFIX, Eviction};
+pub(crate) use self::{
+    ending::{is_in_use, send_notice},
+    gpu_faults::GpuFaults,
+};
+
+#[derive(Debug, Default)]
+pub(crate) struct Seller {
+    /// The allocations that this node is ending, with the tickets of the operators that wait for their capacity.
+    ending: BTreeMap<AllocationId, Vec<Ticket>>,
+    /// After a start: relayed allocations that no contract has confirmed yet.
+    unconfirmed: BTreeSet<AllocationId>,
+    evictions: Evictions,
+}
+
+impl Seller {
+    pub(crate) fn evictions(&self) -> &Evictions {
+        &self.evictions
+    }
+
+    pub(crate) fn evictions_mut(&mut self) -> &mut Evictions {
+        &mut self.evictions
+    }
+
+    #[expect(clippy::too_many_arguments, reason = "they are the fields of one message")]
+    pub(crate) fn reserve(
+        &self,
+        cx: &mut Context<'_>,
+        capacity: &mut Capacity,
+        allocation: AllocationId,
+        flavour: FlavourId,
+        partition: Resources,
+        consumer: Consumer<'_>,
+        trace: Trace,
+    ) {
+        if let Consumer::Remote { customer: Customer::Partner(share), .. } = consumer {
+            // Behind a supernode, an order may be the first news of a changed limit.
+            capacity.apply_shares(cx, std::slice::from_ref(share));
+        }
+        let admitted = self.evictions.check(capacity, cx.now, allocation, &partition, consumer);
+        match admitted.and_then(|()| capacity.take(cx, allocation, flavour, partition, consumer, trace)) {
+            Ok(grant) => {
+                if !grant.repeated {
+                    report_step(cx, trace, Action::ReservedAtSeller);
+                }
+                cx.emit(Effect::Contract(ToContract::Granted {
+                    allocation,
+                    price: grant.price,
+                    epoch: grant.epoch,
+                    notice: grant.notice,
+                }));
+            }
+            Err(refusal) => cx.emit(Effect::Contract(ToContract::Denied { allocation, refusal })),
+        }
+    }
+
+    /// Creates an allocation of type Forwarding; after a start, this message confirms a stored one.
+    pub(crate) fn forward(
+        &mut self,
+        cx: &mut Context<'_>,
+        capacity: &mut Capacity,
+        id: AllocationId,
+        buyer: NodeId,
+        seller: NodeId,
+        resources: Resources,
+    ) {
+        self.unconfirmed.remove(&id);
+        if capacity.allocation(&id).is_none() {
+            capacity.put(cx, Allocation::new(id, Role::Forwarding { buyer, seller }, resources));
+        }
+    }
+
+    /// Records that the relay is in use.
+    pub(crate) fn forwarding(&mut self, capacity: &mut Capacity, id: AllocationId) {
+        if is_forwarding(capacity, &id) {
+            self.unconfirmed.remove(&id);
+            capacity.set_status(&id, Status::Active);
+        }
+    }
+
+    pub(crate) fn bind(
+        &mut self,
+        cx: &mut Context<'_>,
+        capacity: &mut Capacity,
+        ratings: &mut Ratings,
+        id: AllocationId,
+        contract: ContractId,
+    ) {
+        let Some(allocation) = capacity.allocation(&id).cloned() else { return };
+        let (buyer, seller) = match allocation.role {
+            Role::Node { buyer, .. } => (buyer, None),
+            Role::Forwarding { buyer, seller } => (buyer, Some(seller)),
+            Role::VirtualNode { .. } | Role::Local { .. } | Role::Found { .. } => return,
+        };
+        self.unconfirmed.remove(&id);
+        if allocation.contract == Some(contract) || allocation.status == Status::Released {
+            return;
+        }
+        for peer in std::iter::once(buyer).chain(seller) {
+            ratings.note_contract(cx, peer);
+        }
+        capacity.put(cx, Allocation { contract: Some(contract), ..allocation });
+    }
+
+    /// Records that a buyer has opened its peering, and responds each time, since a buyer may open it again.
+    pub(crate) fn peered(&self, cx: &mut Context<'_>, capacity: &mut Capacity, id: AllocationId, trace: Trace) {
+        let provided = capacity.allocation(&id).filter(|allocation| matches!(allocation.role, Role::Node { .. }));
+        match provided.map(|allocation| allocation.status) {
+            Some(Status::Inactive) => {
+                // The owner of kept data is back. Without capacity, that doesn't stop the data's time.
+                capacity.update(cx, &id, |it| {
+                    it.kept = it.kept.filter(|kept| it.is_data_only() && kept.expiry != Expiry::Never);
+                });
+                capacity.set_status(&id, Status::Active);
+                report_step(cx, trace, Action::ProviderActivated);
+            }
+            Some(Status::Active) => {}
+            Some(Status::Released | Status::Kept) | None => return,
+        }
+        self.evictions.send_bars(cx, capacity, id);
+        capacity.open_budget(cx, id);
+        let (kept_for, becomes_overdue) = custody::terms(capacity, &id);
+        cx.emit(Effect::Vfabric(ToVfabric::Activated { allocation: id, kept_for, becomes_overdue, trace }));
+        send_notice(cx, capacity, id);
+    }
+
+    /// Ends an allocation of type Node or Forwarding. If it may have workloads, those are removed first.
+    pub(crate) fn close(
+        &mut self,
+        cx: &mut Context<'_>,
+        capacity: &mut Capacity,
+        custodian: &Custodian,
+        id: AllocationId,
+    ) {
+        let Some(allocation) = capacity.allocation(&id) else {
+            // It was freed before: repeat the response.
+            cx.emit(Effect::Contract(ToContract::Freed { allocation: id }));
+            return;
+        };
+        match allocation.role {
+            Role::VirtualNode { .. } | Role::Local { .. } | Role::Found { .. } => {}
+            Role::Node { .. } if matches!(allocation.status, Status::Released | Status::Kept) => {}
+            Role::Node { .. }
+                if (allocation.contract.is_some() || allocation.kept.is_some()) && !planted::is(Bug::FreeEarly) =>
+            {
+                // No reason for the end removes data: the buyer may be a relay, and customers undeploy through their channels.
+                custodian.release(cx, capacity, id, Keep::All);
+            }
+            Role::Node { .. } | Role::Forwarding { .. } => self.free(cx, capacity, id),
+        }
+    }
+
+    /// Frees an allocation of type Node or Forwarding, and reports that.
+    pub(crate) fn free(&mut self, cx: &mut Context<'_>, capacity: &mut Capacity, id: AllocationId) {
+        self.unconfirmed.remove(&id);
+        capacity.free(cx, &id);
+        cx.emit(Effect::Contract(ToContract::Freed { allocation: id }));
+        self.report_evicted(cx, id);
+    }
+
+    /// Answers the operators' commands to end this allocation.
+    pub(crate) fn report_evicted(&mut self, cx: &mut Context<'_>, id: AllocationId) {
+        for ticket in self.ending.remove(&id).unwrap_or_default() {
+            cx.emit(Effect::Respond { ticket, result: Ok(CommandResponse::Released) });
+        }
+    }
+
+    pub(crate) fn await_confirmation(&mut self, id: AllocationId) {
+        self.unconfirmed.insert(id);
+    }
+
+    /// Stops waiting after a start, and returns the relayed allocations that no contract has confirmed.
+    pub(crate) fn settle(&mut self) -> BTreeSet<AllocationId> {
+        std::mem::take(&mut self.unconfirmed)
+    }
+}
+
+/// Returns whether an allocation is of type Forwarding.
+pub(crate) fn is_forwarding(capacity: &Capacity, id: &AllocationId) -> bool {
+    capacity.allocation(id).is_some_and(|allocation| matches!(allocation.role, Role::Forwarding { .. }))
+}
