@@ -1,0 +1,511 @@
+//! Requests: the stage that each has reached, and the candidates that it has left.
+//!
+//! ```text
+//! LookUp ──► Local
+//! Acquire ─► Finding ─► Reserving ─► Peering ─► Ready ─► Over
+//!             ▲  │         │ ▲         │          │
+//!             │  ▼         │ └ Held ─► Purchasing │      Held, Purchasing: mode hold only
+//!         Discovering ◄────┴───────────┘          │      after a refusal or a loss: the next candidate, or a discovery
+//! Use ────────────────────────────────► Peering   │      with a contract that the operator made
+//! Adopt ─► Adopting ──────────────────► Peering   │      after a restart
+//! Release, from any stage ─────────────────────────┴──► Released, once all is given back
+//! ```
+//! This module contains the states; the transitions are in `searching.rs`, `peering.rs` and `releasing.rs`.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, Quantity, Resource, Resources, Span, Time};
+use manager_messages::{ClusterId, DataPlace, OfferQuery, RemoteData, SearchOptions};
+use rear_proto::{
+    Code, Flavour, Mode, Refusal, Selector, Trace, price::Rate, selector::Filter, story::Action, stub::Stub,
+};
+
+use super::{
+    attempt::Attempt,
+    setbacks::{Setbacks, Source},
+    standby_round::{Scope, StandbyRound},
+};
+use crate::{capacity::report_step, messages::Context};
+
+/// Maximum number of reasons in a summary of refusals: about as many as a person reads.
+const REASONS: usize = 3;
+
+/// A request of the orchestrator.
+#[derive(Debug)]
+pub(crate) struct Request {
+    /// Identifies the request after a restart; `None` if it uses a contract that the operator made.
+    pub(crate) origin: Option<Key>,
+    pub(crate) trace: Trace,
+    pub(crate) stage: Stage,
+    /// The search for capacity, until the request is ready.
+    pub(crate) search: Option<Search>,
+    /// The offer that it has bought, with the seller.
+    pub(crate) bought: Option<(NodeId, FlavourId)>,
+    /// The party that answers for that offer.
+    pub(crate) source: Option<Source>,
+    /// The cluster behind that offer.
+    pub(crate) cluster: Option<ClusterId>,
+    /// The result of its search, once it has ordered something.
+    pub(crate) choice: Option<Choice>,
+    /// Where its data is, once it has a contract.
+    pub(crate) place: Option<DataPlace>,
+    /// Orders and contracts that are being ended.
+    pub(crate) ending: BTreeSet<Key>,
+    /// Whether the orchestrator has released the request.
+    pub(crate) releasing: bool,
+    /// Whether it was adopted after a restart: the orchestrator considers it placed.
+    pub(crate) adopted: bool,
+    reported: BTreeSet<Action>,
+}
+
+kernel::rebase!(Request: search);
+
+/// The result of a search, for people.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Choice {
+    /// Number of suitable offers that it has found.
+    pub offers: usize,
+    /// The domain of the chosen one.
+    pub domain: DomainKey,
+}
+
+/// The stage of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stage {
+    /// Waits for candidates from the index.
+    Finding,
+    /// Waits for a discovery.
+    Discovering,
+    /// Waits for a seller's response.
+    Reserving(Key),
+    /// A seller holds the capacity.
+    Held(Key),
+    /// Waits for the seller to sell the held capacity.
+    Purchasing(Key),
+    /// Waits for the Contract Manager to confirm the contract.
+    Adopting(ContractId),
+    /// Waits for the peering with this virtual node.
+    Peering(AllocationId),
+    /// Uses this virtual node.
+    Ready(AllocationId, EndNotice),
+    /// Uses this allocation of an own flavour.
+    Local(AllocationId),
+    /// Has nothing.
+    Over,
+}
+
+/// Whether the orchestrator was notified that the contract ends soon.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EndNotice {
+    NotSent,
+    Sent,
+}
+
+/// The needs of a request, and the candidates that are left.
+#[derive(Debug)]
+pub(crate) struct Search {
+    pub(crate) selector: Selector,
+    pub(crate) mode: Mode,
+    pub(crate) term: Span,
+    /// How long the contract should last without contact.
+    pub(crate) away: Span,
+    /// The data that it needs: only offers with this origin are suitable.
+    pub(crate) data: Option<RemoteData>,
+    /// The storage for it, which its provider grants even if it has none left for others.
+    pub(crate) storage: Quantity,
+    pub(crate) ceiling: Option<Rate>,
+    pub(crate) options: SearchOptions,
+    pub(crate) standby: StandbyRound,
+    /// Set if it only tests whether the place with that data could grow.
+    pub(crate) probe: Option<Probe>,
+    /// Set if only a stub is left of the offer with that data.
+    pub(crate) stub: Option<Stub>,
+    /// Candidates to try, best first.
+    pub(crate) queue: VecDeque<Attempt>,
+    /// Candidates that are only tried when no discovery finds another.
+    pub(crate) postponed: VecDeque<Attempt>,
+    /// Sellers and flavours that were tried.
+    pub(crate) tried: BTreeSet<(NodeId, FlavourId)>,
+    /// When outdated offers that failed had last been reported; they are tried again after a later report.
+    outdated: BTreeMap<(NodeId, FlavourId), Time>,
+    /// Flavours to exclude from the next discovery.
+    excluded: BTreeSet<FlavourId>,
+    /// Capacity that its owner has refused: no path to it is tried.
+    refused_by_owner: BTreeSet<(NodeId, FlavourId)>,
+    /// Number of discoveries so far.
+    pub(crate) rounds: u32,
+    /// Whether a candidate was tried since the last discovery: otherwise another one is useless.
+    pub(crate) has_tried: bool,
+    /// Number of endpoints that did not respond to the last discovery.
+    pub(crate) silent: u32,
+    /// The candidate whose order is open.
+    pub(crate) current: Option<Attempt>,
+    refusals: Vec<(NodeId, Refusal)>,
+}
+
+kernel::rebase!(Search: outdated, queue, postponed, current);
+
+/// The amounts by which a probe is judged.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Probe {
+    /// The partition of the present contract.
+    pub(crate) present: Resources,
+    /// The capacity that its offer shows as free.
+    pub(crate) available: Resources,
+    /// The capacity that an owner could get there by preempting guests.
+    pub(crate) reclaimable: Option<Resources>,
+}
+
+impl Probe {
+    /// Returns the room in an offer without its guests, if it has any. Their data stays.
+    pub(super) fn reclaimable(offer: &Flavour) -> Option<Resources> {
+        Some(Resources { storage: offer.available.storage, ..offer.without_guests().available })
+            .filter(|it| *it != offer.available)
+    }
+}
+
+impl Request {
+    pub(crate) const fn new(origin: Option<Key>, trace: Trace, stage: Stage) -> Self {
+        Self {
+            origin,
+            trace,
+            stage,
+            search: None,
+            bought: None,
+            source: None,
+            cluster: None,
+            choice: None,
+            place: None,
+            ending: BTreeSet::new(),
+            releasing: false,
+            adopted: false,
+            reported: BTreeSet::new(),
+        }
+    }
+
+    /// Reports a step of this request's story, only the first time.
+    pub(crate) fn report_once(&mut self, cx: &mut Context<'_>, action: Action) {
+        if self.reported.insert(action) {
+            report_step(cx, self.trace, action);
+        }
+    }
+
+    /// Returns the key of the order that is open or held.
+    pub(crate) const fn order(&self) -> Option<Key> {
+        match self.stage {
+            Stage::Reserving(key) | Stage::Held(key) | Stage::Purchasing(key) => Some(key),
+            Stage::Finding
+            | Stage::Discovering
+            | Stage::Adopting(_)
+            | Stage::Peering(_)
+            | Stage::Ready(..)
+            | Stage::Local(_)
+            | Stage::Over => None,
+        }
+    }
+
+    /// Returns the allocation that it uses.
+    pub(crate) const fn allocation(&self) -> Option<AllocationId> {
+        match self.stage {
+            Stage::Peering(allocation) | Stage::Ready(allocation, _) | Stage::Local(allocation) => Some(allocation),
+            Stage::Finding
+            | Stage::Discovering
+            | Stage::Reserving(_)
+            | Stage::Held(_)
+            | Stage::Purchasing(_)
+            | Stage::Adopting(_)
+            | Stage::Over => None,
+        }
+    }
+}
+
+impl Search {
+    pub(crate) fn new(
+        mut selector: Selector,
+        mode: Mode,
+        term: Span,
+        away: Span,
+        data: Option<RemoteData>,
+        ceiling: Option<Rate>,
+    ) -> Self {
+        let ceiling = lower(ceiling, selector.ceiling());
+        let storage = selector.need().storage;
+        if data.is_some() {
+            // Its provider may have no storage left for others.
+            selector.filters.retain(|filter| !matches!(filter, Filter::Amount(Resource::Storage, _)));
+        }
+        Self {
+            selector,
+            mode,
+            term,
+            away,
+            data,
+            storage,
+            ceiling,
+            options: SearchOptions::default(),
+            standby: StandbyRound::default(),
+            probe: None,
+            stub: None,
+            queue: VecDeque::new(),
+            postponed: VecDeque::new(),
+            tried: BTreeSet::new(),
+            outdated: BTreeMap::new(),
+            excluded: BTreeSet::new(),
+            refused_by_owner: BTreeSet::new(),
+            rounds: 0,
+            has_tried: false,
+            silent: 0,
+            current: None,
+            refusals: Vec::new(),
+        }
+    }
+
+    /// Returns whether it only wants to reach its data, and will run nothing.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.data.is_some() && self.storage.is_zero() && self.selector.need().is_zero()
+    }
+
+    /// Returns the query for its candidates.
+    pub(crate) fn query(&self) -> OfferQuery {
+        match self.data {
+            Some(data) => OfferQuery::WithData(data.origin),
+            None => OfferQuery::Matching(self.selector.clone()),
+        }
+    }
+
+    /// Returns the query that also finds the offers where it could stand by.
+    pub(crate) fn standby_query(&self) -> OfferQuery {
+        if self.options.stands_by && self.data.is_none() {
+            OfferQuery::Standby(self.selector.clone())
+        } else {
+            self.query()
+        }
+    }
+
+    pub(crate) fn note_refusal(&mut self, seller: NodeId, refusal: Refusal) {
+        self.refusals.push((seller, refusal));
+    }
+
+    /// Adds a candidate to the queue, unless it was tried or its owner has refused.
+    pub(crate) fn enqueue(&mut self, attempt: Attempt) {
+        if self.is_worth_trying(&attempt) {
+            self.queue.push_back(attempt);
+        }
+    }
+
+    /// Returns the next candidate. Those with a setback or an unwanted notice come after all others, also after those that
+    /// a discovery may still find, and the longest pause last.
+    pub(crate) fn next(&mut self, may_discover: bool, now: Time, setbacks: &Setbacks) -> Option<Attempt> {
+        if self.standby.scope != Scope::None {
+            self.standby.spared.drain(..).rev().for_each(|attempt| self.queue.push_front(attempt));
+        }
+        self.queue.retain(|attempt| !self.standby.supersedes(attempt));
+        self.postponed.retain(|attempt| !self.standby.supersedes(attempt));
+        while let Some(attempt) = self.queue.pop_front() {
+            self.postponed.retain(|other| (other.seller.node, other.flavour) != (attempt.seller.node, attempt.flavour));
+            // Only one provider has the data, and an order that goes on by another path or term has had its turn.
+            let goes_on = attempt.is_plain || attempt.is_detour;
+            // A notice is a reason to look further, but not to pay.
+            let is_unwanted =
+                attempt.has_notice || attempt.is_priced() && self.postponed.iter().any(|it| it.has_notice);
+            let is_last = setbacks.is_last(now, attempt.source) || self.options.prefers_firm && is_unwanted;
+            if self.data.is_some() || goes_on || !is_last {
+                return Some(attempt);
+            }
+            self.postponed.push_back(attempt);
+        }
+        self.postponed.make_contiguous().sort_by_key(|attempt| setbacks.pause_left(now, attempt.source));
+        if may_discover { None } else { self.postponed.pop_front() }
+    }
+
+    pub(crate) fn is_worth_trying(&self, attempt: &Attempt) -> bool {
+        let name = (attempt.seller.node, attempt.flavour);
+        let is_newer = self.outdated.get(&name).is_some_and(|seen| attempt.seen > *seen);
+        (is_newer || !self.tried.contains(&name)) && !self.refused_by_owner.contains(&attempt.capacity)
+    }
+
+    /// Records why the current candidate failed, and which others that excludes. After a relay's refusal or a timeout,
+    /// other paths to the same capacity are still tried. They are dropped only if the owner itself has refused and
+    /// their sellers name it as the owner; so no node can spoil another's offer by copying it.
+    pub(crate) fn record_failure(&mut self, me: NodeId, refusal: Refusal) {
+        let Some(attempt) = self.current.take() else { return self.note_refusal(me, refusal) };
+        if refusal.code() == Code::TooLarge && self.away > Span::ZERO && !attempt.is_plain {
+            return self.queue.push_front(Attempt { is_plain: true, ..attempt });
+        }
+        // An order that runs nothing needs no room, and the offer may have shown more than is left.
+        if self.is_idle()
+            && !attempt.partition.is_zero()
+            && matches!(refusal.code(), Code::Unavailable | Code::QuotaExceeded)
+        {
+            return self.queue.push_front(Attempt { partition: Resources::default(), ..attempt });
+        }
+        let refusal = if attempt.partition.is_zero() && refusal.code() == Code::BelowMinimum {
+            Refusal::new(
+                refusal.code(),
+                "the provider no longer has the data, or must upgrade Tombolo before you can access the data",
+            )
+        } else {
+            explained(refusal, &self.selector.need(), &attempt.partition)
+        };
+        let responded = !attempt.silent && !concerns_path(refusal.code());
+        // A known offer may be outdated, above all at a relay, whose other side changes. If a discovery reports it
+        // again, it is worth another attempt.
+        let is_outdated = match refusal.code() {
+            _ if refusal.is_eviction() => false,
+            Code::NotFound => true,
+            Code::Unavailable | Code::Closed | Code::Expired => self.rounds == 0 && !attempt.direct,
+            _ => false,
+        };
+        if is_outdated {
+            self.outdated.insert((attempt.seller.node, attempt.flavour), attempt.seen);
+        } else if attempt.direct || responded {
+            // Another relay may show the same offer with the same id.
+            self.excluded.insert(attempt.flavour);
+        }
+        if attempt.direct && responded && refusal.code() == Code::Unavailable {
+            self.refused_by_owner.insert(attempt.capacity);
+            self.queue.retain(|other| other.capacity != attempt.capacity);
+            self.postponed.retain(|other| other.capacity != attempt.capacity);
+        }
+        // A supernode that doesn't find the offer has lost its owner, or is of an earlier version.
+        let has_missed_owner = !responded || !attempt.direct && refusal.code() == Code::NotFound;
+        self.note_refusal(attempt.seller.node, refusal);
+        if let Some(detour) = attempt.detour().filter(|_| has_missed_owner) {
+            self.queue.push_front(detour);
+        }
+    }
+
+    /// Returns the flavours to exclude from a discovery.
+    pub(crate) fn excluded(&self) -> Vec<FlavourId> {
+        let postponed = self.postponed.iter().map(|attempt| attempt.flavour);
+        self.excluded.iter().copied().chain(postponed).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// Summarises the refusals: the most informative code, the number of attempts, and the last reasons.
+    pub(crate) fn refusal(&self) -> Refusal {
+        if let Some(stub) = self.stub.filter(|_| !self.is_idle()) {
+            let (code, problem) = if stub == Stub::NotShared {
+                (Code::NotShared, "the loan has ended: the provider no longer shares its machine with you")
+            } else {
+                (Code::Unavailable, "the provider is being drained, or has withdrawn its offer")
+            };
+            return Refusal::new(
+                code,
+                format!("{problem}; use `tombolo volume export` to download the data that the provider still has"),
+            );
+        }
+        if let Some((_, eviction)) = self.refusals.iter().find(|(_, refusal)| refusal.is_eviction()) {
+            return eviction.clone();
+        }
+        let silent = match self.silent {
+            0 => String::new(),
+            1 => "; one node did not respond to the search".to_owned(),
+            n => format!("; {n} nodes did not respond to the search"),
+        };
+        if self.refusals.is_empty() {
+            let text = match self.selector.service() {
+                Some(service) => format!(
+                    "no node offers a service '{service}' with room for another user: check the name, or ask the \
+                     service's operator to raise `seats` in its offer{silent}"
+                ),
+                None => match crate::conditions(&self.selector) {
+                    conditions if conditions.is_empty() => format!("no offer found{silent}"),
+                    conditions => format!("no offer found for '{conditions}'{silent}"),
+                },
+            };
+            return Refusal::new(Code::Unavailable, text);
+        }
+        let code = self.refusals.iter().map(|(_, refusal)| refusal.code()).min_by_key(|code| uninformativeness(*code));
+        let mut reasons = Vec::new();
+        for (seller, refusal) in self.refusals.iter().rev() {
+            let reason = format!("{}: {}", seller.short(), refusal.text());
+            if reasons.len() < REASONS && !reasons.contains(&reason) {
+                reasons.push(reason);
+            }
+        }
+        let has_response = self.refusals.iter().all(|(_, refusal)| refusal.code() != Code::Timeout);
+        let outcome = if has_response { "refused" } else { "unsuccessful" };
+        let outcome = match self.tried.len() {
+            0 => "no offer was suitable".to_owned(),
+            1 => format!("the only reservation request was {outcome}"),
+            n => format!("all {n} reservation requests were {outcome}"),
+        };
+        let text = format!("{outcome}: {}{silent}", reasons.join("; "));
+        let mut refusal = Refusal::new(code.unwrap_or(Code::Unavailable), text);
+        refusal.retry_after = self.refusals.iter().filter_map(|(_, refusal)| refusal.retry_after).min();
+        refusal
+    }
+}
+
+/// Adds to a refusal why the ordered amount is larger than the amount needed.
+fn explained(refusal: Refusal, need: &Resources, ordered: &Resources) -> Refusal {
+    let text = refusal.text();
+    let rounded = Resource::ALL.into_iter().find(|resource| {
+        let amount = ordered.of(*resource);
+        amount > need.of(*resource) && text.contains(&format!("{resource}: {amount} wanted"))
+    });
+    let Some(resource) = rounded.filter(|_| !refusal.is_eviction()) else { return refusal };
+    let (needed, amount) = (need.of(resource), ordered.of(resource));
+    let text = format!(
+        "{text} (the request for {resource} {needed} was rounded up to {amount}, the next size that the offer \
+         allows)"
+    );
+    let mut explained = Refusal::new(refusal.code(), text);
+    explained.retry_after = refusal.retry_after;
+    explained
+}
+
+/// Returns the lower of two ceilings; with different currencies the first, so that prices in the other one are too
+/// high.
+fn lower(a: Option<Rate>, b: Option<Rate>) -> Option<Rate> {
+    match (a, b) {
+        (Some(a), Some(b)) if b.within(&a) == Some(true) => Some(b),
+        (Some(a), _) => Some(a),
+        (None, b) => b,
+    }
+}
+
+/// Returns whether a refusal concerns the seller or the path to it, not the offer.
+const fn concerns_path(code: Code) -> bool {
+    match code {
+        Code::Timeout
+        | Code::Overloaded
+        | Code::Storage
+        | Code::ClockSkew
+        | Code::UnsupportedVersion
+        | Code::Malformed
+        | Code::LoopDetected
+        | Code::HopLimit
+        | Code::KeyReused
+        | Code::NotAMember
+        | Code::Closed
+        | Code::Expired => true,
+        Code::Unavailable
+        | Code::NotFound
+        | Code::BelowMinimum
+        | Code::NotAStep
+        | Code::TooLarge
+        | Code::PriceTooLow
+        | Code::CurrencyMismatch
+        | Code::NotShared
+        | Code::QuotaExceeded => false,
+    }
+}
+
+/// Ranks codes by how little they help the user; the lowest is the most informative.
+const fn uninformativeness(code: Code) -> u8 {
+    match code {
+        // The user can change the request.
+        Code::PriceTooLow | Code::CurrencyMismatch => 0,
+        Code::BelowMinimum | Code::NotAStep | Code::TooLarge => 1,
+        // The user has to ask another party.
+        Code::NotAMember | Code::NotShared | Code::QuotaExceeded => 2,
+        // Something is broken.
+        Code::ClockSkew | Code::Storage | Code::UnsupportedVersion | Code::Malformed => 3,
+        Code::LoopDetected | Code::HopLimit | Code::KeyReused => 4,
+        // A later attempt may succeed.
+        Code::Overloaded | Code::Expired | Code::Closed | Code::NotFound => 5,
+        Code::Timeout => 6,
+        Code::Unavailable => 7,
+    }
+}
