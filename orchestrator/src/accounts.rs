@@ -60,7 +60,7 @@ impl Accounts {
 
 /// Returns the services whose accounts this node lacks: the request, the place and the name of each.
 fn missing_accounts(set: &ReplicaSet) -> impl Iterator<Item = (RequestId, Placement, String)> {
-    set.used_services().filter_map(|replica| {
+    set.replicas.used_services().filter_map(|replica| {
         let (on, run) = replica.sold()?;
         let is_missing = run.status == Status::Running && run.ports.is_none();
         is_missing.then_some((replica.request()?, on, replica.workload().name.clone()))

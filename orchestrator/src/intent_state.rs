@@ -63,24 +63,24 @@ impl IntentState {
             batch.tend_job(cx, &mut self.set, &mut self.placer);
             batch.update_spending(cx, &self.set);
         }
-        self.placer.queue.update_line(cx, &self.set);
+        self.placer.queue.update_line(cx, &self.set, self.placer.swaps_contract(&self.set));
         self.placer.withdraw_standbys(cx, &self.set);
-        self.set.tend_idle_data(cx);
+        self.placer.tend_data(cx, &mut self.set);
         if self.phase() == Phase::Deleted {
-            self.set.explain(None);
+            self.set.reasons.clear();
         }
-        if !self.set.is_over()
+        if !self.is_over()
             && let Some(batch) = &mut self.batch
         {
             batch.save_job(cx, &mut self.set);
         }
         if std::mem::take(&mut cx.is_dirty) {
-            if self.set.is_over() {
+            if self.is_over() {
                 self.drop_rows(cx);
             } else {
                 self.set.update_inventory(cx.now);
                 cx.emit(Effect::Keep(Row::put(Table::Intents, self.set.id().as_bytes(), &self.record())));
-                self.set.save_exits(cx);
+                self.set.replicas.save_exits(cx);
             }
         }
         self.accounts.request_accounts(cx, &self.set);
@@ -88,6 +88,11 @@ impl IntentState {
             self.check_schedules_now(cx);
             cx.emit(Effect::Changed { intent: self.set.id() });
         }
+    }
+
+    /// Returns whether the intent was deleted, and nothing of it is left.
+    pub(crate) fn is_over(&self) -> bool {
+        self.set.is_over() && self.placer.visits.are_released()
     }
 
     pub(crate) fn intent(&self) -> &Intent {
@@ -102,6 +107,7 @@ impl IntentState {
     pub(crate) fn follow_clock(&mut self, cx: &mut Context<'_>, correction: &ClockCorrection) {
         self.set.rebase_times(cx, correction);
         self.placer.queue.rebase(correction);
+        self.placer.visits.rebase(correction);
         self.batch.rebase(correction);
         self.relocation.iter_mut().for_each(|it| it.rebase(correction));
         self.accounts.rebase(correction);

@@ -29,7 +29,7 @@ use crate::{
     },
     replica::{
         capacity::CapacityState,
-        finished::{MAX_LOG_BYTES, SHORT_LOG, replica_of},
+        list::{MAX_LOG_BYTES, SHORT_LOG, replica_of},
         state::Assignment,
     },
     view::IntentView,
@@ -84,7 +84,7 @@ impl Manager {
         if table == Table::Ended {
             let (id, replica) = replica_of(key)?;
             // The intent's own row is read first. Without it, this row means nothing.
-            return self.intents.get_mut(&id).map_or(Ok(()), |state| state.set.restore_exit(replica, value));
+            return self.intents.get_mut(&id).map_or(Ok(()), |state| state.set.replicas.restore_exit(replica, value));
         }
         if table == Table::Tasks {
             let (id, number) = task_row_of(key)?;
@@ -154,7 +154,7 @@ impl Manager {
         state.close(&mut context);
         state.set.watch_starts(&mut context);
         let capacity = before.and_then(|before| Some(state.set.capacity()).filter(|capacity| *capacity != before));
-        if state.set.is_over() {
+        if state.is_over() {
             deleted.extend(intents.remove(&id).map(|state| state.view(me)));
             while deleted.len() > config.deleted_shown {
                 deleted.pop_front().iter().for_each(|gone| revisions.forget(&gone.id));
@@ -185,7 +185,7 @@ impl Manager {
     ) {
         let Some(owner) = self.requests.owner(request) else { return };
         self.with(cx, owner.intent, |state, cx| {
-            if state.set.is_current(owner.replica, request) {
+            if state.set.replicas.is_current(owner.replica, request) {
                 act(state, cx, owner.replica);
             }
         });
@@ -201,20 +201,20 @@ impl Manager {
 
     /// Shortens the logs of the oldest intents, and then drops them, while all logs together exceed [`MAX_LOG_BYTES`].
     fn bound_logs(&mut self, cx: &mut kernel::Context<'_, Effect>) {
-        let mut total: usize = self.intents.values().map(|state| state.set.log_bytes()).sum();
+        let mut total: usize = self.intents.values().map(|state| state.set.replicas.log_bytes()).sum();
         if total <= MAX_LOG_BYTES {
             return;
         }
-        let with_logs = self.intents.iter().filter(|(_, state)| state.set.log_bytes() > 0);
-        let oldest: BTreeSet<_> = with_logs.map(|(id, state)| (state.set.arrived(), *id)).collect();
+        let with_logs = self.intents.iter().filter(|(_, state)| state.set.replicas.log_bytes() > 0);
+        let oldest: BTreeSet<_> = with_logs.map(|(id, state)| (state.set.timeline.arrived(), *id)).collect();
         for lines in [SHORT_LOG, 0] {
             for (_, id) in &oldest {
                 if total <= MAX_LOG_BYTES {
                     return;
                 }
-                let bytes = |manager: &Self| manager.intents.get(id).map_or(0, |state| state.set.log_bytes());
+                let bytes = |manager: &Self| manager.intents.get(id).map_or(0, |state| state.set.replicas.log_bytes());
                 total -= bytes(self);
-                self.with(cx, *id, |state, cx| state.set.shorten_logs(cx, lines));
+                self.with(cx, *id, |state, cx| state.set.replicas.shorten_logs(cx, lines));
                 total += bytes(self);
             }
         }
@@ -274,7 +274,7 @@ impl Manager {
             ToOrchestrator::Ended { request, reason, text } => {
                 let Some(owner) = self.requests.owner(request) else { return };
                 self.with(cx, owner.intent, |state, cx| {
-                    if state.set.is_current(owner.replica, request) {
+                    if state.set.replicas.is_current(owner.replica, request) {
                         state.ended(cx, owner.replica, reason, text);
                     } else {
                         state.stopped(cx, request, false);
@@ -294,7 +294,7 @@ impl Manager {
             ToOrchestrator::Released { request } => {
                 let Some(owner) = self.requests.owner(request) else { return };
                 let mut was_used = false;
-                self.with(cx, owner.intent, |state, cx| was_used = state.set.released(cx, request));
+                self.with(cx, owner.intent, |state, cx| was_used = state.released(cx, request));
                 // Intents that give back reservations would wake each other without a pause.
                 if was_used { self.line.nudge_all() } else { self.retry_sooner(cx, Some(owner.intent)) }
             }
@@ -310,7 +310,7 @@ impl Manager {
             ToOrchestrator::VolumeUse { request, used } => {
                 let Some(owner) = self.requests.owner(request) else { return };
                 self.with(cx, owner.intent, |state, cx| {
-                    if !state.set.is_current(owner.replica, request) {
+                    if !state.set.replicas.is_current(owner.replica, request) {
                         state.set.note_last_use(cx, request, &used);
                     } else if let Some(&data) = state.set[owner.replica].data() {
                         state.set.note_use(cx, data.place.into(), used);
@@ -318,7 +318,9 @@ impl Manager {
                 });
             }
             ToOrchestrator::VolumeCapacities { request, capacities } => {
-                self.with_replica(cx, request, |state, cx, index| state.set.note_capacities(cx, index, &capacities));
+                self.with_replica(cx, request, |state, cx, index| {
+                    state.set.inventory.note_capacities(cx, &state.set.replicas[index], &capacities)
+                });
             }
             ToOrchestrator::Warnings { request, warnings } => self.with_replica(cx, request, |state, cx, index| {
                 state.set[index].note_warnings(warnings);

@@ -142,7 +142,7 @@ impl Manager {
         let runs = self.known().filter_map(|(id, state)| {
             let run = state.intent().run.as_ref().filter(|run| run.of == intent && run.schedule == schedule)?;
             let awaits_lender = state.placer.queue.expects_capacity(&state.set);
-            Some(PastRun { id, at: run.at, arrived: state.set.arrived(), phase: state.phase(), awaits_lender })
+            Some(PastRun { id, at: run.at, arrived: state.set.timeline.arrived(), phase: state.phase(), awaits_lender })
         });
         runs.collect()
     }

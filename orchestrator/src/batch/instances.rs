@@ -23,7 +23,7 @@ const FALSE_STARTS: u32 = 3;
 impl Batch {
     /// Deploys a task in each slot that has a place, or closes the slot.
     pub(super) fn run_instances(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
-        for index in set.slots() {
+        for index in set.replicas.slots() {
             let replica = &set[index];
             let (State::Placed { place, .. }, Some(slot)) = (replica.state(), replica.slot()) else { continue };
             let node = place.node;

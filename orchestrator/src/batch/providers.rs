@@ -16,14 +16,14 @@ use crate::{
 impl Batch {
     /// Suspends the slots at suspect providers, and opens the tasks again that faulty ones have failed.
     pub(super) fn judge_providers(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
-        let slots = set.slots();
+        let slots = set.replicas.slots();
         let is_stopping = self.is_stopping();
         if self.end.is_some() || is_stopping {
             return;
         }
         let providers = &mut self.providers;
         let may_repeat = !self.runs_once;
-        let responding = set.replicas().iter().filter(|replica| replica.is_slot() && replica.silence().is_none());
+        let responding = set.replicas.iter().filter(|replica| replica.is_slot() && replica.silence().is_none());
         providers.has_alternative =
             responding.filter_map(|it| it.place()).any(|place| !providers.is_suspect(place.node));
         if providers.has_alternative {
@@ -64,7 +64,8 @@ impl Batch {
             return;
         }
         let has_workers = self.has_workers();
-        for index in set.slots_with(|it| it.is_suspended && it.is_idle() && !(has_workers && it.is_unreported)) {
+        for index in set.replicas.slots_with(|it| it.is_suspended && it.is_idle() && !(has_workers && it.is_unreported))
+        {
             let (State::Placed { request, .. } | State::Deployed { request, .. }) = *set[index].state() else {
                 continue;
             };

@@ -7,7 +7,7 @@ use crate::{
     context::Context,
     intent::Image,
     messages::Repair,
-    replica::{data::SLOT_RETRIES, placer::Placer, set::ReplicaSet},
+    replica::{placer::Placer, set::ReplicaSet, state::SLOT_RETRIES},
 };
 
 impl Batch {
@@ -36,7 +36,7 @@ impl Batch {
         self.repair(set, repair, had_ended)?;
 
         if had_ended {
-            set.slots().for_each(|index| reset_slot(set, index));
+            set.replicas.slots().for_each(|index| reset_slot(set, index));
         }
 
         self.table.retry();
@@ -49,7 +49,7 @@ impl Batch {
         self.is_unsaved = true;
         self.show_job_end(set);
         let had_failed = placer.revive(set, cx.now);
-        for index in 0..set.replicas().len() {
+        for index in 0..set.replicas.len() {
             let replica = &set[index];
             if replica.is_closed_slot() && replica.awaits_data() {
                 self.return_to_results(cx, set, placer, index);
@@ -60,7 +60,7 @@ impl Batch {
             }
         }
         placer.advance(cx, set);
-        set.explain(None);
+        set.reasons.clear();
         cx.mark_changed();
         Ok(())
     }
@@ -125,10 +125,10 @@ impl Batch {
             let reason = "stored results are missing or damaged: 'tombolo job retry' computes them again";
             self.note_job_end(cx, set, ended, Status::Failed { reason: reason.into() });
             // The intent's other workloads keep running.
-            match set.failure() {
-                Some(why) if set.replicas().iter().all(|replica| replica.exit().is_some()) => placer.fail(cx, set, why),
+            match set.replicas.failure() {
+                Some(why) if set.replicas.iter().all(|replica| replica.exit().is_some()) => placer.fail(cx, set, why),
                 why => {
-                    set.explain(why);
+                    set.reasons.replace(why);
                     cx.is_dirty = true;
                 }
             }

@@ -17,7 +17,7 @@ use super::state::Batch;
 use crate::{
     context::{Context, TimerKind},
     messages::{Effect, JobOrder},
-    replica::{data::RESULT_RETRIES, set::ReplicaSet},
+    replica::{set::ReplicaSet, state::RESULT_RETRIES},
 };
 
 /// The number in the key of the job's own row. It is read after the blocks.
@@ -53,13 +53,13 @@ impl Batch {
         for (number, block) in self.table.take_unsaved().filter(|_| !planted::is(Bug::ForgetTasks)) {
             cx.emit(Effect::Keep(Row::put(Table::Tasks, key(cx.intent, number), block)));
         }
-        for slot in set.slots_mut() {
+        for slot in set.replicas.slots_mut() {
             self.is_unsaved |= std::mem::take(&mut slot.is_unsaved);
         }
         if !std::mem::take(&mut self.is_unsaved) {
             return;
         }
-        let slots = set.replicas().iter().filter_map(|replica| replica.slot()).map(|slot| SlotRecord {
+        let slots = set.replicas.iter().filter_map(|replica| replica.slot()).map(|slot| SlotRecord {
             number: slot.number,
             task: slot.tasks().next().filter(|_| self.stores_tasks()),
             instance: slot.instance.map(Into::into),
@@ -113,7 +113,7 @@ impl Batch {
     }
 
     fn restore_slot(&mut self, set: &mut ReplicaSet, record: &SlotRecord) {
-        let Some(index) = set.slots().nth(usize::from(record.number).saturating_sub(1)) else { return };
+        let Some(index) = set.replicas.slots().nth(usize::from(record.number).saturating_sub(1)) else { return };
         if record.only_collects {
             set[index].only_collect();
         }
@@ -130,7 +130,7 @@ impl Batch {
 
     /// Prepares the slots after a restart: their workers may have gone on.
     pub(crate) fn resume_job(&mut self, cx: &Context<'_>, set: &mut ReplicaSet) {
-        for index in set.slots() {
+        for index in set.replicas.slots() {
             let replica = &mut set[index];
             replica.seek_results(RESULT_RETRIES);
             let had_place = replica.on().is_some() || replica.awaits_data();

@@ -38,13 +38,13 @@ impl Batch {
     pub(super) fn run_slots(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &mut Placer) {
         let has_workers = self.has_workers();
         self.leave_faulty(cx, set, placer);
-        if set.accounts().is_some() {
+        if set.replicas.accounts().is_some() {
             if has_workers { self.run_workers(cx, set) } else { self.run_instances(cx, set) }
         }
         // A slot that has just closed must be free of its worker before it opens again.
         self.free_lost_slots(cx, set);
         self.open_slots(cx, set, placer);
-        if set.slots().any(|index| set[index].is_running()) {
+        if set.replicas.slots().any(|index| set[index].is_running()) {
             if self.began.is_none() {
                 self.began = Some(cx.now);
                 self.is_unsaved = true;
@@ -56,14 +56,14 @@ impl Batch {
     fn open_slots(&self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &mut Placer) {
         // A slot that fetches results needs no further capacity.
         let seeks = |replica: &Replica| replica.on().is_none() && !replica.is_closed_slot() && !replica.awaits_data();
-        let mut seeking: Vec<_> = set.slots().filter(|index| seeks(&set[*index])).collect();
-        let open = set.slots().filter(|index| !set[*index].is_closed_slot()).count();
+        let mut seeking: Vec<_> = set.replicas.slots().filter(|index| seeks(&set[*index])).collect();
+        let open = set.replicas.slots().filter(|index| !set[*index].is_closed_slot()).count();
         // Each preempting slot has room coming, so another one may search meanwhile.
         seeking.retain(|index| !set[*index].is_preempting() || open > self.table.left() as usize);
         let is_waiting = |index: &usize| matches!(set[*index].state(), State::Waiting { .. });
         let waiting = seeking.iter().filter(|index| is_waiting(index)).count();
         let finished: usize =
-            set.replicas().iter().flat_map(|replica| replica.slot()).map(|slot| slot.finished.len()).sum();
+            set.replicas.iter().flat_map(|replica| replica.slot()).map(|slot| slot.finished.len()).sum();
         let left = (self.table.left() as usize).saturating_sub(finished);
         // Those that wait close first, and of these the ones without a timer.
         seeking.sort_by_key(|index| (!is_waiting(index), !set[*index].is_held(), std::cmp::Reverse(*index)));
@@ -71,13 +71,13 @@ impl Batch {
         let allowed = if placer.queue.is_in_line() && !seeking.is_empty() || waiting > 0 {
             0
         } else {
-            set.placed_slots().clamp(1, MAX_SEARCHES)
+            set.replicas.placed_slots().clamp(1, MAX_SEARCHES)
         };
         let wanted = left.saturating_sub(open).min(allowed.saturating_sub(seeking.len()));
         for index in seeking.into_iter().take(surplus) {
             set.stop_and_release(cx, index);
         }
-        let closed: Vec<_> = set.slots().filter(|index| set[*index].is_closed_slot()).take(wanted).collect();
+        let closed: Vec<_> = set.replicas.slots().filter(|index| set[*index].is_closed_slot()).take(wanted).collect();
         for index in closed {
             reset_slot(set, index);
             match set.slot(index).map(|slot| std::mem::replace(&mut slot.has_searched, true)) {
@@ -92,7 +92,7 @@ impl Batch {
 
     /// Takes the tasks from slots that have lost their place, unless their results may still come.
     pub(super) fn free_lost_slots(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
-        for index in set.slots() {
+        for index in set.replicas.slots() {
             let replica = &mut set[index];
             let deployed = if let State::Deployed { request, .. } = *replica.state() { Some(request) } else { None };
             let is_lost = replica.on().is_none() && !replica.awaits_data();
@@ -208,7 +208,7 @@ impl Batch {
     ) {
         let is_reachable = |slot: &Slot| slot.has_reported || slot.wait != Some(Wait::Worker);
         let works = |replica: &Replica| replica.is_running() && replica.slot().is_some_and(is_reachable);
-        let is_any_running = set.slots().any(|other| works(&set[other]));
+        let is_any_running = set.replicas.slots().any(|other| works(&set[other]));
         // A worker that comes back for its results may have begun its tasks.
         for task in set
             .slot(index)

@@ -165,7 +165,7 @@ impl Batch {
 
     /// Brings the slots and the job up to date, after any event.
     pub(crate) fn tend_job(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &mut Placer) {
-        for slot in set.slots_mut() {
+        for slot in set.replicas.slots_mut() {
             self.has_lent &= !std::mem::take(&mut slot.is_newly_placed);
         }
         self.free_lost_slots(cx, set);
@@ -219,7 +219,7 @@ impl Batch {
             let part = |mean: Span| Span((mean.0 * (SMOOTHING - 1)).saturating_add(end.duration.0) / SMOOTHING);
             self.mean = Some(self.mean.map_or(end.duration, part).min(crate::intent::MAX_TERM));
         }
-        if let Some(index) = holder.filter(|index| *index < set.replicas().len()) {
+        if let Some(index) = holder.filter(|index| *index < set.replicas.len()) {
             let replica = &mut set[index];
             // Another slot has the task if this node had given it twice.
             let is_other = replica.place().map(|place| place.node) != node;
@@ -251,7 +251,7 @@ impl Batch {
 
     /// Gives the final status of the job to its slots, which then count as ended replicas.
     pub(super) fn show_job_end(&self, set: &mut ReplicaSet) {
-        for index in set.slots() {
+        for index in set.replicas.slots() {
             set[index].follow_job(self.end.as_ref().map(|(_, status)| status.clone()));
         }
     }
@@ -259,7 +259,7 @@ impl Batch {
     /// Ends the job, and releases its slots.
     pub(super) fn end_job(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &Placer, status: Status) {
         self.note_job_end(cx, set, cx.now, status);
-        let slots: Vec<_> = set.slots().collect();
+        let slots: Vec<_> = set.replicas.slots().collect();
         let has_tasks_left = self.table.left() > 0;
         for index in &slots {
             // A retry returns to the results that could not be collected.
@@ -290,7 +290,7 @@ impl Batch {
 
     /// Tells the table where the slots are among the replicas of a changed intent.
     pub(crate) fn renumber_slots(&mut self, set: &ReplicaSet) {
-        for (index, replica) in set.replicas().iter().enumerate() {
+        for (index, replica) in set.replicas.iter().enumerate() {
             replica.slot().into_iter().flat_map(|slot| slot.tasks()).for_each(|task| self.table.give(task, index));
         }
     }
@@ -305,7 +305,7 @@ impl Batch {
 
     /// Returns the counts of the job.
     pub(crate) fn counts(&self, set: &ReplicaSet) -> TasksView {
-        let running: Vec<_> = set.replicas().iter().filter_map(Replica::running_task).collect();
+        let running: Vec<_> = set.replicas.iter().filter_map(Replica::running_task).collect();
         let failures = self.table.failures().take(LISTED_FAILURES);
         let rounds = u64::from(self.table.left()).div_ceil(running.len().max(1) as u64);
         let workload = set.intent().job().map(|(component, _)| &component.workload);

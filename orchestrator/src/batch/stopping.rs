@@ -55,7 +55,7 @@ impl Batch {
         self.is_stopped_by_user
             && self.end.is_some()
             && self.table.left() > 0
-            && set.replicas().iter().all(|it| it.is_slot() || it.failure().is_none())
+            && set.replicas.iter().all(|it| it.is_slot() || it.failure().is_none())
     }
 
     pub(super) fn is_stopping(&self) -> bool {
@@ -70,7 +70,7 @@ impl Batch {
         self.stopping = Some(reason);
         self.is_unsaved = true;
         cx.changed = true;
-        for slot in set.slots_mut() {
+        for slot in set.replicas.slots_mut() {
             slot.needs_plan = true;
             slot.waited = Span::ZERO;
         }
@@ -81,16 +81,16 @@ impl Batch {
         let (Some(mut reason), has_workers) = (self.stopping.clone(), self.has_workers()) else { return };
         let is_done =
             |slot: &Slot| if has_workers { !slot.has_reported || slot.has_delivered() } else { slot.is_idle() };
-        set.slots_with(is_done).into_iter().for_each(|index| set.close_slot(cx, index));
-        let open = set.slots_with(|_| true);
-        if set.slots_with(|slot| slot.waited < slot.stop_timeout()).is_empty() {
+        set.replicas.slots_with(is_done).into_iter().for_each(|index| set.close_slot(cx, index));
+        let open = set.replicas.slots_with(|_| true);
+        if set.replicas.slots_with(|slot| slot.waited < slot.stop_timeout()).is_empty() {
             if !open.is_empty() {
                 let remedy = "run 'tombolo job retry' to fetch those results or compute them again";
                 reason = reason.reworded(|text| format!("{text}; some results could not be collected: {remedy}"));
             }
             return self.end_job(cx, set, placer, Status::Failed { reason });
         }
-        if set.accounts().is_some() {
+        if set.replicas.accounts().is_some() {
             for index in open {
                 if has_workers { start_worker(cx, set, index) } else { interrupt_instance(cx, set, index) }
             }

@@ -11,7 +11,7 @@ use crate::{
 impl Batch {
     /// Returns whether tasks are waiting for a slot. Otherwise, each slot closes after its task anyway.
     pub(crate) fn has_backlog(&self, set: &ReplicaSet) -> bool {
-        self.table.left() as usize > set.placed_slots()
+        self.table.left() as usize > set.replicas.placed_slots()
     }
 
     /// Returns whether the job can lend a slot to an intent of the same priority.
@@ -36,7 +36,7 @@ impl Batch {
 
 /// Returns the slots that run tasks: the index of each, and its provider.
 pub(crate) fn working_slots(set: &ReplicaSet) -> impl Iterator<Item = (usize, NodeId)> {
-    set.slots().filter_map(|index| {
+    set.replicas.slots().filter_map(|index| {
         let replica = &set[index];
         replica.slot().filter(|slot| slot.takes_tasks() && replica.silence().is_none())?;
         Some((index, replica.place()?.node))
@@ -45,11 +45,11 @@ pub(crate) fn working_slots(set: &ReplicaSet) -> impl Iterator<Item = (usize, No
 
 /// Resumes the slots that were due to close for another intent.
 pub(crate) fn keep_slots(set: &mut ReplicaSet) {
-    set.slots_mut().for_each(|slot| slot.is_retiring = false);
+    set.replicas.slots_mut().for_each(|slot| slot.is_retiring = false);
 }
 
 /// Returns whether a slot has yet to close for another intent, or its place is not released yet.
 pub(crate) fn is_retiring(set: &ReplicaSet) -> bool {
     let retires = |replica: &Replica| replica.on().is_some() && replica.slot().is_some_and(|it| it.is_retiring);
-    set.replicas().iter().any(retires) || set.is_releasing()
+    set.replicas.iter().any(retires) || set.is_releasing()
 }

@@ -72,7 +72,7 @@ impl Batch {
         let timer = cx.timer(TimerKind::Slots);
         let is_stopping = self.is_stopping();
         let mut shown = None;
-        for index in set.slots() {
+        for index in set.replicas.slots() {
             let wait = self.wait_of(set, index);
             let Some(slot) = set[index].slot() else { continue };
             if wait.or(slot.wait).is_some() {
@@ -81,7 +81,7 @@ impl Batch {
             let is_long = wait == slot.wait && slot.waited >= NOTICEABLE && wait != Some(Wait::Exit);
             shown = shown.max(wait.filter(|wait| is_stopping || is_long || *wait == Wait::Space));
         }
-        let placed = || set.replicas().iter().filter(|it| it.on().is_some()).filter_map(|it| it.slot());
+        let placed = || set.replicas.iter().filter(|it| it.on().is_some()).filter_map(|it| it.slot());
         let only_collects = placed().next().is_some() && placed().all(|slot| slot.only_collects);
         let sentence =
             shown.map(Wait::sentence).or(only_collects.then_some(COLLECTING)).map(|sentence| match &self.stopping {
@@ -94,7 +94,7 @@ impl Batch {
 
     /// Counts the time of each wait, and ends those that have reached their deadline.
     pub(crate) fn check_slots(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &mut Placer) {
-        for index in set.slots() {
+        for index in set.replicas.slots() {
             let wait = self.wait_of(set, index);
             let is_stopping = self.is_stopping();
             let Some(slot) = set.slot(index) else { continue };

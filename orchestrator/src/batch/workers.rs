@@ -41,9 +41,9 @@ impl Batch {
     /// Starts the workers, gives them tasks, and closes the idle ones.
     pub(super) fn run_workers(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
         close_interrupted(cx, set);
-        set.slots().for_each(|index| start_worker(cx, set, index));
-        let connected: Vec<_> = set.slots_with(|slot| slot.connection.is_some());
-        let is_unreported = !set.slots_with(|slot| slot.is_unreported).is_empty();
+        set.replicas.slots().for_each(|index| start_worker(cx, set, index));
+        let connected: Vec<_> = set.replicas.slots_with(|slot| slot.connection.is_some());
+        let is_unreported = !set.replicas.slots_with(|slot| slot.is_unreported).is_empty();
         let until = Some(self.waits_for_reports).filter(|until| is_unreported && *until > cx.now);
         if let Some(until) = until {
             cx.timers.set_earlier(cx.timer(TimerKind::Job), until);
@@ -96,7 +96,7 @@ impl Batch {
         let spare = |slot: &Slot| {
             slot.queue.len().saturating_sub(usize::from(slot.running.is_none() && slot.connection.is_some()))
         };
-        let others = set.slots().filter_map(|other| Some((set[other].slot()?, other)));
+        let others = set.replicas.slots().filter_map(|other| Some((set[other].slot()?, other)));
         let Some((slot, other)) = others.max_by_key(|(slot, _)| spare(slot)) else { return };
         let moved: Vec<_> = slot.queue.iter().rev().take(spare(slot).div_ceil(2)).copied().collect();
         moved.iter().for_each(|task| self.take_back(cx, set, other, *task));
@@ -106,7 +106,7 @@ impl Batch {
     /// Returns the share of a slot, if `lanes` are the slots that have one.
     fn share(&self, set: &ReplicaSet, index: usize, lanes: &[usize]) -> Share {
         let lane = lanes.iter().zip(0..).find(|(other, _)| **other == index).map(|(_, lane)| lane);
-        let works_alone = !self.runs_once && set.away(index) > Span::ZERO;
+        let works_alone = !self.runs_once && set.replicas.away(set.intent(), index) > Span::ZERO;
         let count = u32::try_from(lanes.len()).unwrap_or(u32::MAX);
         lane.filter(|_| works_alone).map(|lane| self.table.share(lane, count)).unwrap_or_default()
     }
@@ -122,7 +122,7 @@ impl Batch {
 
     pub(super) fn send_plans(&self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
         let lanes = lanes(set);
-        for index in set.slots_with(|slot| slot.needs_plan) {
+        for index in set.replicas.slots_with(|slot| slot.needs_plan) {
             let share = self.share(set, index, &lanes);
             let Some(slot) = set[index].slot_mut() else { continue };
             let (Some(request), Some(connection)) = (slot.served, slot.connection) else { continue };
@@ -140,7 +140,7 @@ impl Batch {
         if request <= self.last_of_former {
             return;
         }
-        let index = set.slots_with(|slot| slot.served == Some(request)).first().copied();
+        let index = set.replicas.slots_with(|slot| slot.served == Some(request)).first().copied();
         if matches!(
             news,
             SlotNews::Ended(_)
@@ -312,7 +312,7 @@ pub(super) fn start_worker(cx: &mut Context<'_>, set: &mut ReplicaSet, index: us
 }
 
 fn lanes(set: &ReplicaSet) -> Vec<usize> {
-    set.slots_with(|slot| slot.takes_tasks() && slot.connection.is_some())
+    set.replicas.slots_with(|slot| slot.takes_tasks() && slot.connection.is_some())
 }
 
 /// Returns whether a task runs at a worker, or has finished there.
@@ -323,7 +323,7 @@ fn names(progress: &Progress, task: u32) -> bool {
 /// Closes the slots whose provider has stopped their worker. A worker exits as soon as its results are confirmed.
 fn close_interrupted(cx: &mut Context<'_>, set: &mut ReplicaSet) {
     let has_left = |slot: &Slot| slot.connection.is_none() || slot.waited >= SETTLING;
-    for index in set.slots_with(|slot| {
+    for index in set.replicas.slots_with(|slot| {
         !slot.interrupted.is_empty() && slot.is_idle() && has_left(slot) && !slot.waits_out_shortage()
     }) {
         set.close_slot(cx, index);

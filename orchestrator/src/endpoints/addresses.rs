@@ -53,7 +53,7 @@ impl Endpoints {
         let is_needed = component.replicas > 1 || self.address(name, port).and_then(Address::url).is_some();
         is_needed
             && set.is_live()
-            && set.replicas().iter().any(|replica| replica.component() == *name && replica.exit().is_none())
+            && set.replicas.iter().any(|replica| replica.component() == *name && replica.exit().is_none())
     }
 
     /// Returns the ports whose connections the daemon spreads.
@@ -81,9 +81,9 @@ impl Endpoints {
             let url = if self.is_spread(set, component, name) {
                 self.address(workload, name)?.url()?
             } else {
-                let index = set.replicas().iter().position(|replica| replica.component() == *workload)?;
+                let index = set.replicas.iter().position(|replica| replica.component() == *workload)?;
                 let own = set[index].run().map(|run| &*run.endpoints);
-                &set.old_endpoints(index).or(own)?.iter().find(|endpoint| endpoint.name == *name)?.url
+                &set.replaced.endpoints(index).or(own)?.iter().find(|endpoint| endpoint.name == *name)?.url
             };
             Some(AddressView { workload: workload.clone(), name: name.clone(), url: url.to_owned() })
         };
@@ -118,7 +118,7 @@ impl Endpoints {
         let explain = |why| format!("workload '{workload}': cannot open port '{port}' on this machine: {why}");
         address.opened = Some(opened.map_err(explain));
         cx.changed = true;
-        for index in 0..set.replicas().len() {
+        for index in 0..set.replicas.len() {
             if set[index].component() == workload {
                 self.vacate_address(cx, set, index, port);
             }
@@ -155,7 +155,7 @@ impl Endpoints {
         let mut old = std::mem::take(&mut self.addresses);
         for Component { workload, replicas, .. } in &new.workloads {
             let was_single = set.intent().component(&workload.name).is_some_and(|component| component.replicas == 1);
-            let single = set.replicas().iter().find(|replica| was_single && replica.component() == workload.name);
+            let single = set.replicas.iter().find(|replica| was_single && replica.component() == workload.name);
             for Port { name, .. } in &workload.ports {
                 let key = (workload.name.clone(), name.clone());
                 let last = single.filter(|_| *replicas != 1).and_then(|replica| replica.last_ports().get(name));
@@ -168,13 +168,14 @@ impl Endpoints {
 
     /// Returns the port of this machine on which a replica's port should be reachable.
     pub(crate) fn local_port(&self, set: &ReplicaSet, index: usize, name: &str) -> LocalPort {
-        let Some(replica) = set.replicas().get(index) else { return LocalPort::Free };
+        let Some(replica) = set.replicas.get(index) else { return LocalPort::Free };
         let component = set.intent().workloads.iter().find(|component| component.workload.name == replica.component());
         let chosen = component.and_then(|component| component.local.get(name)).copied();
         let held = self.address(replica.component(), name);
         let address = held.and_then(|address| address.last);
         // The workload keeps its open address until the replacement is ready, which must not take another port meanwhile.
-        let awaited = address.filter(|_| set.is_open_early(index) && held.is_some_and(|it| it.url().is_some()));
+        let awaited = address
+            .filter(|_| set.replaced.is_open_early(&set.replicas, index) && held.is_some_and(|it| it.url().is_some()));
         // A single replica holds the address of its workload; several must leave it free.
         if component.is_none_or(|component| component.replicas == 1)
             && let Some(port) = chosen.or(awaited).map(LocalPort::Chosen).or(address.map(LocalPort::Last))
@@ -183,7 +184,7 @@ impl Endpoints {
         }
         match replica.last_ports().get(name).copied().filter(|last| ![chosen, address].contains(&Some(*last))) {
             // The old replica frees the port soon.
-            Some(last) if set.replaces(index) => LocalPort::Chosen(last),
+            Some(last) if set.replaced.serves_for(index) => LocalPort::Chosen(last),
             Some(last) => LocalPort::Last(last),
             None => LocalPort::Free,
         }
@@ -191,7 +192,7 @@ impl Endpoints {
 
     /// Moves the ports of running replicas to the local ports that a change of the intent has chosen.
     pub(crate) fn move_ports(&self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
-        for index in 0..set.replicas().len() {
+        for index in 0..set.replicas.len() {
             let replica = &set[index];
             let State::Deployed { run, .. } = replica.state() else { continue };
             let is_single = set.intent().component(replica.component()).is_some_and(|it| it.replicas == 1);

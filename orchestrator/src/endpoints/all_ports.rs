@@ -19,7 +19,7 @@ pub(super) fn open_all_ports(set: &ReplicaSet, services: &mut Vec<ServiceView>) 
     let mut taken = BTreeSet::new();
     let open = set.intent().workloads.iter().filter(|it| it.workload.all_ports);
     for component @ Component { workload, replicas, aliases, .. } in open {
-        let own = || set.replicas().iter().enumerate().filter(|(_, replica)| replica.component() == workload.name);
+        let own = || set.replicas.iter().enumerate().filter(|(_, replica)| replica.component() == workload.name);
         // The workload's name is that of a single replica. That of several leads only to running ones.
         let mut backends: Vec<_> = own().filter_map(|(index, _)| backend(set, index, *replicas == 1)).collect();
         if backends.is_empty() {
@@ -53,7 +53,7 @@ pub(super) fn open_all_ports(set: &ReplicaSet, services: &mut Vec<ServiceView>) 
 /// Gives the replicas that run under an earlier name the address of their present one. A provider takes a pod's own address from
 /// the entry with the name under which the pod runs. `reader` is the replica that gets this list.
 pub(super) fn add_kept_names(set: &ReplicaSet, reader: Option<&Replica>, services: &mut Vec<ServiceView>) {
-    for (index, replica) in set.replicas().iter().enumerate() {
+    for (index, replica) in set.replicas.iter().enumerate() {
         let kept = &replica.workload().name;
         let Some(name) = set.address_name(index).filter(|name| name != kept) else { continue };
         let is_reader = reader.is_some_and(|it| it.origin() == replica.origin());

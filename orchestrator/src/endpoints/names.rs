@@ -24,7 +24,7 @@ pub(crate) fn services(set: &ReplicaSet, reader: Option<&Replica>) -> Services {
         let of = |protocol| service.ports.iter().filter(|port| port.protocol == protocol).map(port).collect();
         ServiceView { udp_ports: of(Protocol::Udp), ..ServiceView::new(service.name.clone(), of(Protocol::Tcp)) }
     };
-    let used = set.replicas().iter().filter(|replica| replica.is_service()).map(Replica::service_view);
+    let used = set.replicas.iter().filter(|replica| replica.is_service()).map(Replica::service_view);
     let mut services = intent.services().iter().map(service).chain(used).collect();
     open_all_ports(set, &mut services);
     add_kept_names(set, reader, &mut services);
@@ -33,7 +33,7 @@ pub(crate) fn services(set: &ReplicaSet, reader: Option<&Replica>) -> Services {
 
 /// Returns the ports that a live intent shares, each with its network and its workload.
 pub(crate) fn shared_ports(set: &ReplicaSet) -> impl Iterator<Item = (&str, &str, PortView)> {
-    let is_over = |name: &String| set.replicas().iter().all(|it| it.component() != *name || it.exit().is_some());
+    let is_over = |name: &String| set.replicas.iter().all(|it| it.component() != *name || it.exit().is_some());
     let sharing =
         set.intent().workloads.iter().filter(move |component| {
             !component.shared.is_empty() && set.is_live() && !is_over(&component.workload.name)

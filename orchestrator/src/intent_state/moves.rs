@@ -70,9 +70,9 @@ impl IntentState {
                 return Err(Refusal::new(Code::NotFound, "the old provider no longer has the data"));
             }
         }
-        Part::tend_all(parts, cx, &mut self.set, intent);
+        Part::tend_all(parts, cx, &mut self.set, &mut self.placer.visits, intent);
         cx.set_timer(TimerKind::Move, cx.now + ORDER_RETRY_PAUSE);
-        if let Some(blocked) = parts.iter().find(|it| it.is_blocked(&self.set)) {
+        if let Some(blocked) = parts.iter().find(|it| it.is_blocked(&self.set, &self.placer.visits)) {
             let timeout = if blocked.target.is_some() || blocked.stands_by { OUTAGE_TIMEOUT } else { SEARCH_TIMEOUT };
             let is_late = cx.now.since(*blocked_since.get_or_insert(cx.now)) >= timeout;
             let why = blocked.obstacle.as_deref().unwrap_or("a provider involved in the move is not responding");
@@ -101,7 +101,7 @@ impl IntentState {
         }
         self.relocation = None;
         cx.cancel_timer(TimerKind::Move);
-        parts.into_iter().for_each(|part| part.switch(cx, &mut self.set));
+        parts.into_iter().for_each(|part| part.switch(cx, &mut self.set, &mut self.placer.visits));
         self.update(cx, &revision)
     }
 
@@ -119,7 +119,7 @@ impl IntentState {
         cx.cancel_timer(TimerKind::Move);
         cx.mark_changed();
         let has_found_no_room = parts.iter().any(|part| part.target.is_none() && part.obstacle.is_some());
-        parts.into_iter().for_each(|part| part.discard(cx, &mut self.set));
+        parts.into_iter().for_each(|part| part.discard(cx, &mut self.set, &mut self.placer.visits));
         if let Some(number) = backup {
             return self.placer.fail(cx, &mut self.set, format!("cannot restore backup {number}: {why}"));
         }
@@ -139,19 +139,23 @@ impl IntentState {
 
     pub(crate) fn data_copies(&self) -> impl Iterator<Item = DataCopy> {
         let parts = self.relocation.iter().flat_map(|it| &it.parts);
-        parts.filter_map(|part| part.next_copy(&self.set))
+        parts.filter_map(|part| part.next_copy(&self.set, &self.placer.visits))
     }
 
     pub(crate) fn copying(&mut self, cx: &mut Context<'_>, id: u64, bytes: (u64, u64)) {
         let mut parts = self.relocation.iter_mut().flat_map(|it| &mut it.parts);
-        if let Some(part) = parts.find(|it| it.next_copy(&self.set).is_some_and(|copy| copy.id == id)) {
+        if let Some(part) =
+            parts.find(|it| it.next_copy(&self.set, &self.placer.visits).is_some_and(|copy| copy.id == id))
+        {
             cx.changed |= std::mem::replace(&mut part.bytes, bytes) != bytes;
         }
     }
 
     pub(crate) fn copied(&mut self, cx: &mut Context<'_>, id: u64, result: Result<(), String>) {
         let mut parts = self.relocation.iter_mut().flat_map(|it| &mut it.parts);
-        let Some(part) = parts.find(|it| it.next_copy(&self.set).is_some_and(|copy| copy.id == id)) else {
+        let Some(part) =
+            parts.find(|it| it.next_copy(&self.set, &self.placer.visits).is_some_and(|copy| copy.id == id))
+        else {
             return;
         };
         cx.changed = true;
@@ -181,7 +185,11 @@ impl IntentState {
     /// Returns the status of a move, with the amounts of its running copies.
     pub(super) fn move_progress(&self) -> Option<String> {
         let status = self.move_status()?;
-        let parts = self.relocation.iter().flat_map(|it| &it.parts).filter(|it| it.next_copy(&self.set).is_some());
+        let parts = self
+            .relocation
+            .iter()
+            .flat_map(|it| &it.parts)
+            .filter(|it| it.next_copy(&self.set, &self.placer.visits).is_some());
         let done: u64 = parts.clone().map(|it| it.bytes.0 >> 20).sum();
         let total: u64 = parts.map(|it| it.bytes.1 >> 20).sum();
         Some(if total == 0 { status.to_owned() } else { format!("{status} ({} of {total} MiB)", done.min(total)) })

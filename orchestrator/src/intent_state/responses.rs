@@ -35,7 +35,7 @@ impl IntentState {
         if !matches!(self.set[index].state(), State::Deployed { run, .. } if run.status != status) {
             return;
         }
-        self.set.note_status(cx.now, index, &status);
+        self.set.events.note_status(cx.now, &mut self.set.replicas[index], &status);
         let batch = self.batch.as_mut().filter(|_| self.set[index].is_slot());
         match (self.set.reason_to_leave(index, &status), batch) {
             (Some(reason), Some(batch)) => batch.slot_unstarted(cx, &mut self.set, &mut self.placer, index, &reason),
@@ -45,7 +45,7 @@ impl IntentState {
                 if let Some(batch) = batch {
                     batch.task_backs_off(cx, &mut self.set, &mut self.placer, index);
                 }
-                self.set.update_restart_reason();
+                self.set.reasons.update_restart(&self.set.replicas);
                 self.set.note_running(cx);
             }
         }
@@ -92,7 +92,7 @@ impl IntentState {
     }
 
     pub(crate) fn evicted(&mut self, cx: &mut Context<'_>, index: usize, refusal: &Refusal) {
-        self.set.note_eviction(cx, index, refusal);
+        self.set.events.note_eviction(cx, &mut self.set.replicas[index], refusal);
         if let Some(batch) = self.batch.as_mut().filter(|_| self.set[index].is_slot()) {
             batch.slot_noticed(cx, &mut self.set, index);
         }
@@ -108,7 +108,7 @@ impl IntentState {
     /// Handles the stop of a workload, or the end of its contract. One that was stopped for a restart is deployed again.
     pub(crate) fn stopped(&mut self, cx: &mut Context<'_>, request: RequestId, is_confirmed: bool) {
         let restarts = |it: &Replica| matches!(it.state(), State::Restarting { .. }) && it.request() == Some(request);
-        let Some(index) = self.set.replicas().iter().position(restarts) else {
+        let Some(index) = self.set.replicas.iter().position(restarts) else {
             return self.set.release_stopped(cx, request, is_confirmed);
         };
         if self.set.restart(cx, index, is_confirmed) {
@@ -117,9 +117,17 @@ impl IntentState {
         }
     }
 
+    /// Handles the release of an allocation, and returns whether a workload has stopped there.
+    pub(crate) fn released(&mut self, cx: &mut Context<'_>, request: RequestId) -> bool {
+        self.placer.visits.released(cx, &mut self.set, request);
+        let Some(has_stopped) = self.set.released(cx, request) else { return false };
+        cx.is_dirty |= self.is_over();
+        has_stopped
+    }
+
     /// Moves the replicas whose time to start is over.
     pub(crate) fn check_starts(&mut self, cx: &mut Context<'_>) {
-        for index in 0..self.set.replicas().len() {
+        for index in 0..self.set.replicas.len() {
             let Some(time) = self.set.count_start_check(cx, index) else { continue };
             let why = format!("the provider has not started the workload within {time}");
             match self.batch.as_mut().filter(|_| self.set[index].is_slot()) {

@@ -58,7 +58,7 @@ impl IntentState {
 
     /// Deletes all rows of a forgotten intent.
     pub(crate) fn drop_rows(&self, cx: &mut Context<'_>) {
-        self.set.drop_exits(cx);
+        self.set.replicas.drop_exits(cx);
         if let Some(batch) = &self.batch {
             batch.drop_job(cx);
         }

@@ -123,10 +123,10 @@ impl IntentState {
 
     /// Replaces the job with its `plain` form, which keeps the deadline.
     pub(crate) fn drop_worker(&mut self, cx: &mut Context<'_>, plain: Intent) {
-        let arrived = self.set.arrived();
+        let arrived = self.set.timeline.arrived();
         match self.update(cx, &Revision::submission(plain, false)) {
             Ok(()) => {
-                self.set.backdate(arrived);
+                self.set.timeline.arrive_at(arrived);
                 self.placer.queue.note_dropped_worker();
             }
             Err(_) => self.placer.queue.record_survey(None),

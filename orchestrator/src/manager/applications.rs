@@ -48,7 +48,7 @@ impl Manager {
     pub fn named(&self, name: &str) -> Destination {
         let named =
             self.known().filter(|(_, it)| it.intent().is_named(name) && it.intent().run.is_none() && is_live(it));
-        let newest = named.max_by_key(|(_, it)| it.set.arrived());
+        let newest = named.max_by_key(|(_, it)| it.set.timeline.arrived());
         let (name, _) = split_name(name);
         newest.map_or_else(|| Destination::New(name.to_owned()), |(id, _)| Destination::Live(id, name.to_owned()))
     }
@@ -68,8 +68,10 @@ impl Manager {
 
     /// Returns whether an intent is the same as when it was submitted or changed last, and nothing of it has failed.
     pub fn is_submitted(&self, id: &IntentId, intent: &Intent) -> bool {
-        let Some(state) =
-            self.intents.get(id).filter(|state| state.set.failure().is_none() && !state.set.has_stopped_parts())
+        let Some(state) = self
+            .intents
+            .get(id)
+            .filter(|state| state.set.replicas.failure().is_none() && !state.set.has_stopped_parts())
         else {
             return false;
         };

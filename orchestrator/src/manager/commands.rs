@@ -126,7 +126,7 @@ impl Manager {
     fn forget_oldest_ended(&mut self, cx: &mut kernel::Context<'_, Effect>) -> bool {
         let ended =
             self.intents.iter().filter(|(_, state)| state.set.has_ended() && !state.set.custody.has_data_elsewhere());
-        let Some((_, id)) = ended.map(|(id, state)| (state.set.arrived(), *id)).min() else { return false };
+        let Some((_, id)) = ended.map(|(id, state)| (state.set.timeline.arrived(), *id)).min() else { return false };
         let Some(state) = self.intents.remove(&id) else { return false };
         cx.emit(Effect::Changed { intent: id });
         let Self { config, me, requests, timers, revisions, line, .. } = self;
@@ -207,9 +207,11 @@ impl Manager {
                     state.copied(cx, id, result);
                     Ok(())
                 }
-                Control::OpenData { access, place, writes } => state.set.open_data(cx, access, place, writes),
+                Control::OpenData { access, place, writes } => {
+                    state.placer.visits.open(cx, &state.set, access, place, writes)
+                }
                 Control::CloseData { access } => {
-                    state.set.close_data(cx, access);
+                    state.placer.visits.close(cx, &mut state.set, access);
                     Ok(())
                 }
                 Control::VolumeUse { place, used } => {

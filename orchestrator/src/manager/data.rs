@@ -11,7 +11,7 @@ use crate::{
     intent::Intent,
     intent_state::IntentState,
     messages::Effect,
-    replica::data_orders::OrderNews,
+    replica::custody::orders::OrderNews,
     view::DataRisk,
     volumes::{DataAccess, DataCopy, VolumeView},
 };
@@ -53,18 +53,18 @@ impl Manager {
     }
 
     pub fn data_access(&self, id: &IntentId, access: u64) -> DataAccess {
-        let known = self.intents.get(id).and_then(|state| state.set.data_access(access));
+        let known = self.intents.get(id).and_then(|state| state.placer.visits.access(&state.set, access));
         known.unwrap_or_else(|| DataAccess::Failed(Refusal::new(Code::NotFound, "the volume no longer exists")))
     }
 
     /// Returns the intents whose data may be lost without their owner's command.
     pub fn data_at_risk(&self, now: Time) -> impl Iterator<Item = (IntentId, DataRisk)> {
-        self.known().filter_map(move |(id, state)| Some((id, state.set.data_risk(now)?)))
+        self.known().filter_map(move |(id, state)| Some((id, state.set.custody.data_risk(&state.set.replicas, now)?)))
     }
 
     /// Returns whether `--delete-data` would let a replica of an intent start empty.
     pub fn is_cut_off(&self, id: &IntentId) -> bool {
-        self.intents.get(id).is_some_and(|state| state.set.is_cut_off())
+        self.intents.get(id).is_some_and(|state| state.set.replicas.is_cut_off())
     }
 
     /// Deletes the data for which an intent or one of its runs waits, or that an ended intent has left.
@@ -95,11 +95,13 @@ impl Manager {
             return None;
         };
         let id = self.requests.owner(request)?.intent;
-        if self.intents.get(&id)?.orders_target(request) {
+        let state = self.intents.get(&id)?;
+        if state.orders_target(request) {
             self.with(cx, id, |state, cx| state.target_news(cx, request, message));
             return Some(());
         }
-        let is_local = matches!(self.intents.get(&id)?.set.custody.ordered_data(request)?, DataPlace::Local(_));
+        let place = state.set.custody.ordered_data(request).or_else(|| state.placer.visits.ordered_data(request))?;
+        let is_local = matches!(place, DataPlace::Local(_));
         let news = match message {
             ToOrchestrator::InCluster { .. } => return Some(()),
             ToOrchestrator::LookedUp { local: Some(allocation), .. } => {
@@ -113,7 +115,7 @@ impl Manager {
         let refusal = if let ToOrchestrator::Failed { refusal, .. } = message { Some(refusal) } else { None };
         self.with(cx, id, |state, cx| {
             state.set.custody.order_news(cx, request, news);
-            state.set.visit_news(cx, request, news, refusal);
+            state.placer.visits.order_news(cx, &mut state.set, request, news, refusal);
         });
         Some(())
     }

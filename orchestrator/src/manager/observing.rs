@@ -38,19 +38,19 @@ impl Manager {
 
     /// Returns the latest events of an intent, oldest first.
     pub fn events(&self, id: &IntentId) -> impl Iterator<Item = &Event> {
-        self.intents.get(id).into_iter().flat_map(|state| state.set.events())
+        self.intents.get(id).into_iter().flat_map(|state| state.set.events.iter())
     }
 
     /// Returns the open requests of an intent, each with the name of its replica.
     pub fn requests_of(&self, id: &IntentId) -> impl Iterator<Item = (&str, RequestId)> {
-        let replicas = self.intents.get(id).into_iter().flat_map(|state| state.set.replicas());
+        let replicas = self.intents.get(id).into_iter().flat_map(|state| state.set.replicas.iter());
         replicas.filter_map(|replica| Some((&*replica.workload().name, replica.request()?)))
     }
 
     /// Returns the replicas of an intent whose programs run at a provider that responds.
     pub fn running(&self, id: &IntentId) -> Vec<Running> {
         let state = self.intents.get(id).filter(|state| !state.set.buys_capacity());
-        let replicas = state.into_iter().flat_map(|state| state.set.replicas());
+        let replicas = state.into_iter().flat_map(|state| state.set.replicas.iter());
         let programs = replicas.filter(|replica| !replica.is_service() && replica.silence().is_none());
         let running = programs.filter_map(|replica| {
             let State::Deployed { place, run, .. } = replica.state() else { return None };
@@ -68,7 +68,7 @@ impl Manager {
     /// Returns the programs of an intent that are deployed, or were left with a provider that doesn't respond.
     pub fn deployed(&self, id: &IntentId) -> impl Iterator<Item = (&Workload, Option<RequestId>)> {
         let state = self.intents.get(id).filter(|state| !state.set.buys_capacity());
-        let programs = state.into_iter().flat_map(|state| state.set.replicas()).filter(|it| !it.is_service());
+        let programs = state.into_iter().flat_map(|state| state.set.replicas.iter()).filter(|it| !it.is_service());
         let deployed = programs.filter(|it| matches!(it.state(), State::Deployed { .. }) || it.silence().is_some());
         deployed.map(|replica| (replica.workload(), replica.request()))
     }

@@ -56,7 +56,7 @@ impl Manager {
             let Some(phase) = result.filter(|_| self.intents.get(&run.of).is_some_and(applications::is_live)) else {
                 continue;
             };
-            let order = (state.set.arrived(), run.at);
+            let order = (state.set.timeline.arrived(), run.at);
             let known = latest.entry((run.of, &*run.schedule)).or_insert((order, phase, state.set.id()));
             if known.0 < order {
                 *known = (order, phase, state.set.id());
@@ -69,7 +69,7 @@ impl Manager {
     /// Returns the intents with a silent provider, and for how long it has been silent.
     pub fn silent(&self, now: Time) -> impl Iterator<Item = (IntentId, kernel::Span)> {
         self.intents.values().filter_map(move |state| {
-            let silences = state.set.replicas().iter().filter_map(|replica| replica.silence());
+            let silences = state.set.replicas.iter().filter_map(|replica| replica.silence());
             Some((state.set.id(), silences.map(|silence| silence.lasts(now)).max()?))
         })
     }
@@ -87,7 +87,7 @@ impl Manager {
 
     /// Returns whether a provider is making room for an intent.
     pub fn stands_by(&self, id: &IntentId) -> bool {
-        self.intents.get(id).is_some_and(|state| state.set.replicas().iter().any(|it| it.stands_by()))
+        self.intents.get(id).is_some_and(|state| state.set.replicas.iter().any(|it| it.stands_by()))
     }
 
     /// Returns the counts of an intent's tasks; cheaper than [`intent`](Self::intent).
@@ -126,7 +126,7 @@ impl Manager {
 
     /// Returns the time at which an intent arrived.
     pub fn arrived(&self, id: &IntentId) -> Option<Time> {
-        self.intents.get(id).map(|state| state.set.arrived())
+        self.intents.get(id).map(|state| state.set.timeline.arrived())
     }
 
     /// Returns how long an intent has waited to run, and how long it goes on waiting; one that has run never gives up.
@@ -137,7 +137,7 @@ impl Manager {
 
     /// Returns whether a replica of an intent waits for the provider that has its data.
     pub fn awaits_data(&self, intent: &IntentId) -> bool {
-        self.intents.get(intent).is_some_and(|state| state.set.replicas().iter().any(|it| it.awaits_data()))
+        self.intents.get(intent).is_some_and(|state| state.set.replicas.iter().any(|it| it.awaits_data()))
     }
 
     /// Returns the phase of an intent; cheaper than [`intent`](Self::intent).
@@ -159,12 +159,15 @@ impl Manager {
             let view = self.deleted.iter().rev().find(|view| view.id == *id)?;
             Some((view.times, view.reason.as_deref()))
         };
-        self.intents.get(id).map(|state| (state.set.times(), state.reason())).or_else(deleted)
+        self.intents
+            .get(id)
+            .map(|state| (state.set.timeline.times(&state.set.replicas), state.reason()))
+            .or_else(deleted)
     }
 
     /// Returns the cause for which an intent lacks a place.
     pub fn obstacle(&self, id: &IntentId) -> Option<crate::view::Obstacle> {
-        self.intents.get(id)?.set.obstacle()
+        self.intents.get(id)?.set.reasons.obstacle()
     }
 
     /// Returns how many replicas of an intent have lost their provider since the start of this node.
@@ -202,7 +205,7 @@ impl Manager {
         let state = self.intents.get(&owner.intent)?;
         // A run of a schedule uses the services of its application.
         let application = state.intent().run.as_ref().and_then(|run| self.intents.get(&run.of));
-        let replica = state.set.replicas().get(owner.replica);
+        let replica = state.set.replicas.get(owner.replica);
         let networks = replica.map(|replica| state.intent().networks_of(replica.component()).to_vec());
         let services = state.intent().within.is_none().then(|| services(&application.unwrap_or(state).set, replica))?;
         Some(Services { networks: networks.unwrap_or_default(), ..services })
@@ -234,13 +237,14 @@ impl Manager {
     pub fn accounts_for(&self, request: RequestId) -> Option<Vec<(String, Placement)>> {
         let state =
             self.requests.owner(request).and_then(|owner| Some((self.intents.get(&owner.intent)?, owner.replica)));
-        state.map_or(Some(Vec::new()), |(state, index)| state.set.accounts_for(index))
+        state.map_or(Some(Vec::new()), |(state, index)| state.set.replicas.accounts_for(index))
     }
 
     /// Returns the key of a replica's submission, and the bundle with the registry logins that its provider may use.
     pub fn registry_access(&self, request: RequestId, on: Placement) -> Option<(kernel::Key, Option<Digest>)> {
         let owner = self.requests.owner(request)?;
-        let state = self.intents.get(&owner.intent).filter(|state| state.set.is_current(owner.replica, request))?;
+        let state =
+            self.intents.get(&owner.intent).filter(|state| state.set.replicas.is_current(owner.replica, request))?;
         Some((state.submissions.submission_key(&state.set, self.clock_since), logins(&state.set, owner.replica, on)))
     }
 
@@ -251,7 +255,7 @@ impl Manager {
 
     /// Returns whether the provider of an intent's capacity has given notice. It only tells the workloads that use it.
     pub fn has_notice(&self, capacity: IntentId) -> bool {
-        self.intents.values().any(|state| state.intent().within == Some(capacity) && state.set.has_notice())
+        self.intents.values().any(|state| state.intent().within == Some(capacity) && state.set.replicas.has_notice())
     }
 
     /// Returns the intents that buy capacity for others, each with its id, and whether it is being deleted.
@@ -295,7 +299,9 @@ impl Manager {
     pub fn replaces(&self, request: RequestId, older: RequestId) -> bool {
         let state =
             self.requests.owner(request).and_then(|owner| Some((self.intents.get(&owner.intent)?, owner.replica)));
-        state.is_some_and(|(state, index)| state.set.has_replaced(index, older) && !state.set.is_open_early(index))
+        state.is_some_and(|(state, index)| {
+            state.set.has_replaced(index, older) && !state.set.replaced.is_open_early(&state.set.replicas, index)
+        })
     }
 
     /// Returns the ports of an intent whose connections the daemon spreads over several replicas.
@@ -324,7 +330,7 @@ impl Manager {
     pub fn protocol(&self, request: RequestId, name: &str) -> Protocol {
         let protocol = self.requests.owner(request).and_then(|owner| {
             let state = self.intents.get(&owner.intent)?;
-            Some(state.intent().protocol(state.set.replicas().get(owner.replica)?.component(), name))
+            Some(state.intent().protocol(state.set.replicas.get(owner.replica)?.component(), name))
         });
         protocol.unwrap_or_default()
     }

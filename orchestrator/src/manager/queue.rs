@@ -18,7 +18,7 @@ impl Manager {
             let waiting = states.filter_map(|state| {
                 let (queue, set) = (&state.placer.queue, &state.set);
                 let as_job = queue.is_queued_job(set).then(|| queue.survey().is_none());
-                let as_other = set.unplaced().next().map(|_| queue.unsuitable().is_none());
+                let as_other = set.replicas.unplaced().next().map(|_| queue.unsuitable().is_none());
                 Some((set.id(), as_job.max(as_other)?))
             });
             let mut waiting = waiting.peekable();
@@ -35,10 +35,10 @@ impl Manager {
     /// Passes news of a closed lender from the first intent of a queue to the others, which don't search.
     pub(super) fn share_closure(&mut self, cx: &mut kernel::Context<'_, Effect>, head: IntentId, refusal: &Refusal) {
         let Some(first) = self.intents.get(&head).filter(|_| self.line.is_head(head)) else { return };
-        let closure = first.set.closure();
+        let closure = first.set.replicas.closure();
         let others = self.line.queue_of(head).skip(1).filter_map(|id| self.intents.get(&id));
         // Those that have heard of a closure are at the front.
-        let concerned = others.take_while(|it| closure.or(it.set.closure()).is_some());
+        let concerned = others.take_while(|it| closure.or(it.set.replicas.closure()).is_some());
         for id in concerned.map(|it| it.set.id()).collect::<Vec<_>>() {
             self.with(cx, id, |state, cx| state.placer.share_closure(cx, &mut state.set, closure, refusal));
         }
@@ -56,7 +56,7 @@ impl Manager {
         for id in self.line.queue_of(id).collect::<Vec<_>>() {
             let Some(state) = self.intents.get(&id) else { continue };
             let mut found = Vec::<(Selector, Diagnosis)>::new();
-            for index in state.set.unplaced() {
+            for index in state.set.replicas.unplaced() {
                 let replica = &state.set[index];
                 let selector = state.intent().selector(replica.component(), replica.workload());
                 let need = (selector, state.set.local_build(index));

@@ -132,7 +132,7 @@ impl Manager {
                 })
             };
             // Most repeats of a standby order don't look for the freed places.
-            let has_searched = !state.set.replicas().iter().any(|it| it.stands_by());
+            let has_searched = !state.set.replicas.iter().any(|it| it.stands_by());
             turn.misses += u32::from(turn.rank.intent == id && has_searched && !turn.donors.iter().any(is_giving));
             if turn.misses >= MAX_MISSES {
                 self.end_turn(cx, true);
@@ -162,7 +162,8 @@ impl Manager {
     pub(super) fn give_way(&mut self, cx: &mut kernel::Context<'_, Effect>, request: RequestId) {
         let Some(owner) = self.requests.owner(request) else { return };
         let Some(job) = self.intents.get(&owner.intent) else { return };
-        if job.set.is_current(owner.replica, request) && working_slots(&job.set).any(|(slot, _)| slot == owner.replica)
+        if job.set.replicas.is_current(owner.replica, request)
+            && working_slots(&job.set).any(|(slot, _)| slot == owner.replica)
         {
             self.retire(cx, owner.intent, &[owner.replica]);
         }
@@ -179,7 +180,7 @@ impl Manager {
 
     /// Returns whether an intent may get the places of another one. Those of other users don't help against a limit.
     fn is_ahead(&self, state: &IntentState, other: &IntentState) -> bool {
-        (state.intent().user == other.intent().user || !state.set.is_over_limit())
+        (state.intent().user == other.intent().user || !state.set.replicas.is_over_limit())
             && self.line.order(rank(&state.set)) < self.line.order(rank_when_running(&other.set))
     }
 

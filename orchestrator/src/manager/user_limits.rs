@@ -26,7 +26,7 @@ impl Manager {
 
     /// Returns whether an intent waits because of its user's limit.
     pub fn is_over_limit(&self, id: &IntentId) -> bool {
-        self.intents.get(id).is_some_and(|state| state.set.is_over_limit())
+        self.intents.get(id).is_some_and(|state| state.set.replicas.is_over_limit())
     }
 
     /// Takes new limits. Slots beyond them close after their tasks, and everything else keeps running.

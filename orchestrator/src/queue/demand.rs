@@ -15,10 +15,10 @@ use crate::{
 };
 
 pub(crate) fn rank(set: &ReplicaSet) -> Rank {
-    let others_lack = set.replicas().iter().any(|replica| !replica.is_slot() && replica.needs_place());
-    let claim = if set.placed_slots() > 0 && !others_lack {
+    let others_lack = set.replicas.iter().any(|replica| !replica.is_slot() && replica.needs_place());
+    let claim = if set.replicas.placed_slots() > 0 && !others_lack {
         Claim::MoreSlots
-    } else if set.has_run() {
+    } else if set.timeline.has_run() {
         Claim::Replacement
     } else {
         Claim::FirstPlace
@@ -34,7 +34,7 @@ pub(crate) fn rank(set: &ReplicaSet) -> Rank {
 
 /// Returns the rank by which an intent that has places gives them up. For a single job, only its age counts.
 pub(crate) fn rank_when_running(set: &ReplicaSet) -> Rank {
-    let claim = if set.placed_slots() > 0 { Claim::MoreSlots } else { Claim::FirstPlace };
+    let claim = if set.replicas.placed_slots() > 0 { Claim::MoreSlots } else { Claim::FirstPlace };
     Rank { claim, ..rank(set) }
 }
 
@@ -55,7 +55,7 @@ fn need_as(set: &ReplicaSet, index: usize, user: Option<UserName>) -> Key {
         let ceiling = set.ceiling(index).map(|rate| rate.to_string()).unwrap_or_default();
         format!("{selector}; {ceiling}; {};{pinned}", set.intent().term)
     };
-    let together = (0..set.replicas().len()).filter(|other| !set[*other].is_slot());
+    let together = (0..set.replicas.len()).filter(|other| !set[*other].is_slot());
     let text: String = if set.was_placed() { of(index) } else { together.map(of).collect() };
     let user = user.as_ref().map_or("", |user| user.as_str());
     Key::derive("need", &[text.as_bytes(), user.as_bytes()])
@@ -71,12 +71,12 @@ pub(super) fn is_exempt(set: &ReplicaSet, index: usize) -> bool {
 
 /// Returns whether a replica skips the queue: something that has run gets a new place at once, and a single try can't wait.
 pub(super) fn is_urgent(set: &ReplicaSet, index: usize) -> bool {
-    set.has_run() && !set[index].is_slot() || set.intent().wait == Some(Span::ZERO)
+    set.timeline.has_run() && !set[index].is_slot() || set.intent().wait == Some(Span::ZERO)
 }
 
 /// Returns the runtime and the resources of the largest replica that needs a place, and the resources of all of them.
 pub(crate) fn lacking(set: &ReplicaSet) -> Option<(&'static str, Resources, Resources)> {
-    let lacking = || set.replicas().iter().filter(|replica| replica.needs_place()).map(|replica| replica.workload());
+    let lacking = || set.replicas.iter().filter(|replica| replica.needs_place()).map(|replica| replica.workload());
     let largest = lacking().max_by_key(|it| (it.resources.gpu, it.resources.cpu, it.resources.memory))?;
     let all = lacking().fold(Resources::default(), |all, workload| all.saturating_add(&workload.resources));
     Some((largest.image.runtime(), largest.resources, all))
@@ -84,18 +84,18 @@ pub(crate) fn lacking(set: &ReplicaSet) -> Option<(&'static str, Resources, Reso
 
 /// Returns the number of replicas that have a place.
 pub(crate) fn placed(set: &ReplicaSet) -> usize {
-    set.replicas().iter().filter(|replica| replica.on().is_some()).count()
+    set.replicas.iter().filter(|replica| replica.on().is_some()).count()
 }
 
 /// Returns the places that it will give up by itself, those of slots and jobs: each with its machine, runtime and resources.
 pub(crate) fn passing_places(set: &ReplicaSet) -> impl Iterator<Item = (Option<Site>, &'static str, Resources)> {
-    let passing = set.replicas().iter().filter(|it| it.policy().ends_by_itself() && it.place().is_some());
+    let passing = set.replicas.iter().filter(|it| it.policy().ends_by_itself() && it.place().is_some());
     passing.map(|it| (it.site(), it.workload().image.runtime(), it.workload().resources))
 }
 
 /// Returns the resources of some of its replicas. The capacity of another intent counts for that intent.
 pub(crate) fn sum(set: &ReplicaSet, counts: impl Fn(&Replica) -> bool) -> Resources {
-    let counted = set.replicas().iter().filter(|it| set.intent().within.is_none() && !it.is_service() && counts(it));
+    let counted = set.replicas.iter().filter(|it| set.intent().within.is_none() && !it.is_service() && counts(it));
     counted.fold(Resources::default(), |sum, it| sum.saturating_add(&it.workload().resources))
 }
 

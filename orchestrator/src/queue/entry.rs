@@ -75,7 +75,7 @@ impl QueueEntry {
     /// Joins the queue if an intent ahead needs the same as a replica, and returns the reason for the wait.
     pub(crate) fn join_behind(&mut self, cx: &mut Context<'_>, set: &ReplicaSet, index: usize) -> Option<Refusal> {
         // Replicas search together.
-        let has_begun = !set.was_placed() && set.replicas().iter().any(Replica::may_get_capacity);
+        let has_begun = !set.was_placed() && set.replicas.iter().any(Replica::may_get_capacity);
         if cx.line.is_empty() || is_exempt(set, index) || is_urgent(set, index) || has_begun {
             return None;
         }
@@ -88,7 +88,7 @@ impl QueueEntry {
             cx.line.nudge(need);
         }
         self.in_line = Some(InLine { need, since: None });
-        if !set.has_run() {
+        if !set.timeline.has_run() {
             self.set_wait_timer(cx, set);
         }
         refusal.or_else(|| Some(behind_earlier_intent()))
@@ -97,9 +97,9 @@ impl QueueEntry {
     /// Returns the machine that a replica must leave to an intent whose turn it is. Guests never hold up a new intent, but a
     /// backlog that preempted them would take all the room that the turn frees.
     pub(crate) fn reservation(&self, cx: &Context<'_>, set: &ReplicaSet, index: usize) -> Option<Reservation> {
-        let end_of_wait = if set.has_run() { Time::MAX } else { self.end_of_wait(set) };
+        let end_of_wait = if set.timeline.has_run() { Time::MAX } else { self.end_of_wait(set) };
         let site = cx.line.reserved_site(rank(set), end_of_wait)?;
-        let may_preempt = !self.is_in_line() && !set.has_run();
+        let may_preempt = !self.is_in_line() && !set.timeline.has_run();
         (!is_exempt(set, index) && !is_urgent(set, index)).then_some(Reservation { site, may_preempt })
     }
 
@@ -116,7 +116,7 @@ impl QueueEntry {
         let refused = need(set, index);
         // A change of queue starts a search, so replicas with different needs would keep starting each other's.
         let lacks = |known: &Key| {
-            (0..set.replicas().len()).any(|it| set[it].needs_place() && !is_exempt(set, it) && need(set, it) == *known)
+            (0..set.replicas.len()).any(|it| set[it].needs_place() && !is_exempt(set, it) && need(set, it) == *known)
         };
         let known = self.in_line.as_ref().map(|in_line| in_line.need);
         let need = known.filter(|known| *known != refused && lacks(known)).unwrap_or(refused);
@@ -132,7 +132,7 @@ impl QueueEntry {
     /// Puts an intent that has not run into the queue after a restart, before its search has ended: its equals must not search, too.
     pub(crate) fn rejoin_line(&mut self, set: &ReplicaSet) {
         let seeks = |index: &usize| set[*index].needs_place() && !is_exempt(set, *index);
-        let index = (0..set.replicas().len()).find(seeks).filter(|_| self.in_line.is_none() && !set.has_run());
+        let index = (0..set.replicas.len()).find(seeks).filter(|_| self.in_line.is_none() && !set.timeline.has_run());
         if let Some(index) = index {
             self.in_line = Some(InLine { need: need(set, index), since: None });
         }
@@ -146,29 +146,29 @@ impl QueueEntry {
     pub(crate) fn is_queued_job(&self, set: &ReplicaSet) -> bool {
         self.is_in_line()
             && set.was_placed()
-            && set.placed_slots() == 0
-            && set.slots().any(|index| set[index].needs_place())
+            && set.replicas.placed_slots() == 0
+            && set.replicas.slots().any(|index| set[index].needs_place())
     }
 
     /// Removes the intent from the queue once no replica needs a place. Room that an owner preempts is kept for it, so the next
     /// intent can preempt other guests meanwhile.
     pub(crate) fn leave_line(&mut self, set: &ReplicaSet) {
         if self.in_line.is_some()
-            && (!set.is_live() || !set.replicas().iter().any(|it| it.needs_place() && !it.is_preempting()))
+            && (!set.is_live() || !set.replicas.iter().any(|it| it.needs_place() && !it.is_preempting()))
         {
             self.in_line = None;
         }
     }
 
     /// Brings the entry of the intent up to date.
-    pub(crate) fn update_line(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
+    pub(crate) fn update_line(&mut self, cx: &mut Context<'_>, set: &ReplicaSet, swaps_contract: bool) {
         self.leave_line(set);
         self.track_queued_job(cx, set);
         // An intent that has failed keeps its explanation.
         self.unsuitable.take_if(|_| set.is_live() && self.in_line.is_none());
         cx.line.shares.set(set.id(), set.intent().user, held(set));
         cx.line.swapping.remove(&set.id());
-        cx.line.swapping.extend(set.swaps_contract().then_some(set.id()));
+        cx.line.swapping.extend(swaps_contract.then_some(set.id()));
         cx.line.set(set.id(), self.in_line.as_ref().map(|in_line| (rank(set), in_line.need)));
     }
 
@@ -201,17 +201,18 @@ impl QueueEntry {
 
     /// Keeps the default wait from ending while a provider makes room.
     pub(crate) fn extend_wait(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
-        if set.intent().wait.is_none() && !set.has_run() {
+        if set.intent().wait.is_none() && !set.timeline.has_run() {
             let longest = self.closed_for.plus(LONGEST_STANDBY);
-            self.extended_wait = cx.now.since(set.arrived()).max(self.closed_for).plus(STANDBY_TIMEOUT).min(longest);
+            self.extended_wait =
+                cx.now.since(set.timeline.arrived()).max(self.closed_for).plus(STANDBY_TIMEOUT).min(longest);
             self.set_wait_timer(cx, set);
         }
     }
 
     /// Keeps the default wait from ending before a lender reopens.
     pub(crate) fn await_lender(&mut self, cx: &mut Context<'_>, set: &ReplicaSet, left: Span) {
-        let closed_for = cx.now.since(set.arrived()).plus(left);
-        if closed_for <= LONGEST_CLOSURE && set.intent().wait.is_none() && !set.has_run() {
+        let closed_for = cx.now.since(set.timeline.arrived()).plus(left);
+        if closed_for <= LONGEST_CLOSURE && set.intent().wait.is_none() && !set.timeline.has_run() {
             // Each search gives a slightly different time.
             cx.is_dirty |= closed_for > self.closed_for.plus(STANDBY_TIMEOUT.divided(2));
             self.closed_for = closed_for;
@@ -232,7 +233,7 @@ impl QueueEntry {
     pub(crate) fn expects_capacity(&self, set: &ReplicaSet) -> bool {
         let is_expected =
             |it: &Replica| it.stands_by() || matches!(it.outlook(), Some(Outlook::Closed { left: Some(_) }));
-        self.queue_deadline(set).is_some() && (self.closed_for > Span::ZERO || set.replicas().iter().any(is_expected))
+        self.queue_deadline(set).is_some() && (self.closed_for > Span::ZERO || set.replicas.iter().any(is_expected))
     }
 
     pub(crate) fn may_stand_by(&self, now: Time) -> bool {
@@ -244,12 +245,12 @@ impl QueueEntry {
     }
 
     fn end_of_wait(&self, set: &ReplicaSet) -> Time {
-        self.requeued.unwrap_or(set.arrived()) + self.wait_limit(set)
+        self.requeued.unwrap_or(set.timeline.arrived()) + self.wait_limit(set)
     }
 
     /// Returns when the intent gives up waiting for capacity.
     pub(crate) fn queue_deadline(&self, set: &ReplicaSet) -> Option<Time> {
-        ((!set.has_run() || self.requeued.is_some()) && set.lacks_place()).then(|| self.end_of_wait(set))
+        ((!set.timeline.has_run() || self.requeued.is_some()) && set.lacks_place()).then(|| self.end_of_wait(set))
     }
 
     /// Returns the time until the intent gives up.
@@ -266,7 +267,7 @@ impl QueueEntry {
         self.survey.take_if(|_| !is_queued);
         // Giving up must not abandon results at a provider, or stop other workloads.
         let is_idle = |replica: &Replica| replica.is_slot() && !replica.awaits_data() || replica.is_service();
-        if is_queued && set.has_run() && set.replaced().is_empty() && set.replicas().iter().all(is_idle) {
+        if is_queued && set.timeline.has_run() && set.replaced.is_empty() && set.replicas.iter().all(is_idle) {
             if self.requeued.is_none() || !cx.timers.has(&cx.timer(TimerKind::EndOfWait)) {
                 self.requeued = Some(cx.now);
                 self.set_wait_timer(cx, set);
@@ -287,7 +288,7 @@ impl QueueEntry {
 
     /// Returns whether the intent has never run and its time to find capacity is over.
     pub(crate) fn is_out_of_time(&self, set: &ReplicaSet, now: Time) -> bool {
-        !set.has_run() && now >= self.end_of_wait(set)
+        !set.timeline.has_run() && now >= self.end_of_wait(set)
     }
 
     /// Returns whether a search found no capacity and the time to wait for some is over.
@@ -297,7 +298,7 @@ impl QueueEntry {
 
     /// Returns the pause after a refusal.
     pub(crate) fn pause(&mut self, cx: &Context<'_>, set: &ReplicaSet, refusal: &Refusal) -> Span {
-        let spread = set.replicas().first().map_or(0, |replica| replica.origin().0[0]);
+        let spread = set.replicas.get(0).map_or(0, |replica| replica.origin().0[0]);
         let pause = backoff(cx.config, self.refusals, spread).min(longest_pause(set, cx.config));
         self.note_pause(cx.now, pause);
         let requested = refusal.retry_after.unwrap_or(Span::ZERO).min(cx.config.longest_retry);

@@ -37,7 +37,7 @@ impl ReplicaSet {
 
     /// Returns the state of the capacity that this intent buys.
     pub(crate) fn capacity(&self) -> CapacityState {
-        match (&self.target, &*self.replicas) {
+        match (&self.target, self.replicas.iter().as_slice()) {
             (TargetState::Live, [Replica { state, exit, .. }]) if self.buys_capacity() => match state {
                 State::Deployed { place, .. } if exit.is_none() => CapacityState::Open(place.clone()),
                 _ => CapacityState::Closed,
@@ -49,8 +49,8 @@ impl ReplicaSet {
     /// Notes that the contract for the capacity has ended or will end soon.
     pub(super) fn lose_capacity(&mut self, cx: &mut Context<'_>, index: usize, why: String) {
         if self[index].exit.is_none() {
-            self.reason = Some(why.clone().into());
-            self.note_exit(index, Status::Failed { reason: Reason::new(Cause::Lost, why) }, Vec::new());
+            self.reasons.explain(why.clone());
+            self.replicas.note_exit(index, Status::Failed { reason: Reason::new(Cause::Lost, why) }, Vec::new());
             cx.mark_changed();
         }
     }

@@ -24,22 +24,17 @@ use rear_proto::{
 use super::{
     backoff::{backoff, search_pause},
     keep::Stop,
+    list::Replicas,
     placer::Placer,
-    set::{ReplicaSet, Why},
-    standing::{DATA_GONE, EMPTY_START},
-    state::{NOWHERE, Provider, Replica, ReplicaData, Run, State, Trouble, Volumes},
+    reasons::{DATA_GONE, EMPTY_START, Why},
+    set::ReplicaSet,
+    state::{NOWHERE, Provider, RESULT_RETRIES, Replica, ReplicaData, Run, State, Trouble, Volumes},
 };
 use crate::{
     context::{Context, TimerKind},
     intent::Intent,
     view::{Obstacle, Phase, Tie},
 };
-
-/// Number of further searches for the result of a job: their pauses take a minute, in which a woken machine finds its network.
-pub(crate) const RESULT_RETRIES: u8 = 8;
-
-/// The same for a slot whose provider has ended the contract: the later ones ask for less.
-pub(crate) const SLOT_RETRIES: u8 = 3;
 
 const LOAN_ENDED: &str = "the loan has ended. Unless the provider has deleted the data, you can still download it with `tombolo volume export`";
 
@@ -230,6 +225,12 @@ impl Replica {
     }
 }
 
+impl Replicas {
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.iter().any(Replica::is_cut_off)
+    }
+}
+
 impl ReplicaSet {
     /// Notes where the data of a replica will be. `terms` are those of another node.
     pub(super) fn note_place(
@@ -259,7 +260,7 @@ impl ReplicaSet {
     /// Lets a replica whose contract has lapsed try its provider first. That may have its containers' files, or volumes of which
     /// this node has not heard yet.
     pub(super) fn note_lapse(&mut self, index: usize) {
-        let may_fail_over = self.away(index) == Span::ZERO;
+        let may_fail_over = self.replicas.away(&self.intent, index) == Span::ZERO;
         let replica = &mut self.replicas[index];
         let keeps_files = replica.policy.data.keeps_files() && replica.provider != Provider::Outdated;
         let was_deployed =
@@ -288,10 +289,6 @@ impl ReplicaSet {
         self.replicas[index].searches = searches.saturating_add(1);
         self.wait(cx, index, search_pause(searches));
     }
-
-    pub(crate) fn is_cut_off(&self) -> bool {
-        self.replicas.iter().any(Replica::is_cut_off)
-    }
 }
 
 impl Placer {
@@ -316,7 +313,7 @@ impl Placer {
                 "waiting for its data on node {}: the node could not be reached. {EMPTY_START}",
                 data.node.short()
             );
-            set.reason = Some(set.about(index, &why).into());
+            set.reasons.explain(set.about(index, &why));
             self.note_trouble(
                 set,
                 cx.now,
@@ -351,7 +348,7 @@ impl Placer {
         }
         self.note_trouble(set, cx.now, index, Trouble::Data(format!("{DATA_GONE}. {EMPTY_START}")));
         let why = format!("node {node} no longer has the workload's data. {EMPTY_START}");
-        set.reason = Some(set.about(index, &why).into());
+        set.reasons.explain(set.about(index, &why));
         if data.place == NOWHERE {
             set.rest(cx, index)
         } else {
@@ -370,7 +367,7 @@ impl Placer {
     ) -> bool {
         let Some(&data) = set[index].needed_data() else { return false };
         let ReplicaData { place, node, until, .. } = data;
-        let is_behind = set.is_behind_collector(index);
+        let is_behind = set.replicas.is_behind_collector(index);
         let replica = &mut set.replicas[index];
         replica.note_lenders_refusal(refusal);
         let has_own_data = replica.has_data_to_find();
@@ -460,7 +457,7 @@ impl Placer {
             }
         }
         self.note_trouble(set, cx.now, index, Trouble::Data(waits));
-        set.reason = Some(Why { text: set.about(index, &why), obstacle: Some(Obstacle::Refused(refusal.code())) });
+        set.reasons.explain(Why { text: set.about(index, &why), obstacle: Some(Obstacle::Refused(refusal.code())) });
         let losses = &mut set.replicas[index].losses;
         *losses = losses.saturating_add(1);
         let delay = backoff(cx.config, *losses, set[index].origin.0[0]);
@@ -492,7 +489,7 @@ impl Placer {
         }
         for index in cut_off {
             if let Some(data) = set[index].data {
-                set.custody.inventory.mark_emptied(data.place, cx.now);
+                set.inventory.mark_emptied(data.place, cx.now);
             }
             let replica = &mut set.replicas[index];
             replica.losses = 0;
@@ -505,7 +502,7 @@ impl Placer {
                 self.start_attempt(cx, set, index);
             }
         }
-        set.update_restart_reason();
+        set.reasons.update_restart(&set.replicas);
         cx.mark_changed();
         Ok(())
     }

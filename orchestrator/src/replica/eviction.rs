@@ -3,8 +3,7 @@
 use kernel::{Span, Time};
 use rear_proto::{Code, Refusal};
 
-use super::{set::ReplicaSet, state::Replica};
-use crate::{context::Context, view::Change};
+use super::state::Replica;
 
 /// How long the known offer may still count an evicted replica's capacity as taken. Until then, its provider may not be asked.
 const OUTDATED_OFFER: Span = Span::secs(30);
@@ -20,17 +19,5 @@ impl Replica {
         let is_recent = self.course.evicted_at.is_some_and(|at| now.since(at) < OUTDATED_OFFER);
         let is_full = refusal.code() == Code::Unavailable && refusal.retry_after.is_none() && !refusal.is_eviction();
         self.course.eviction.as_ref().filter(|_| is_recent && is_full).map(|(_, text)| Refusal::eviction(text))
-    }
-}
-
-impl ReplicaSet {
-    pub(crate) fn note_eviction(&mut self, cx: &mut Context<'_>, index: usize, refusal: &Refusal) {
-        let replica = &mut self.replicas[index];
-        if replica.eviction().is_none() {
-            replica.course.eviction = replica.request().map(|request| (request, refusal.text()));
-            let text = format!("{} is being {}", replica.workload.name, refusal.text());
-            self.note_event(cx.now, index, Change::Lost(text));
-            cx.changed = true;
-        }
     }
 }

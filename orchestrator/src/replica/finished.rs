@@ -4,33 +4,22 @@
 //! An intent may contain both services and jobs. A job that succeeds releases its capacity while the others keep
 //! running. A workload that fails for good fails the whole intent; only pods run on without each other, as in a cluster.
 
-use kernel::{IntentId, Span};
+use kernel::Span;
 use manager_messages::ToVfabric;
 use rear_proto::{
-    RecordError, Row, Table, record,
+    Row, Table,
     workload::{Cause, LogLine, Reason, Status},
 };
 
 use super::{
-    exit::ReplicaExit,
+    custody::DataKind,
+    list::{Replicas, exit_key},
     placer::Placer,
+    reasons::{DATA_GONE, EMPTY_START},
     set::{ReplicaSet, TargetState},
-    standing::{DATA_GONE, EMPTY_START},
     state::{Replica, State, Volumes},
 };
-use crate::{context::Context, messages::Effect, record::ExitRecord};
-
-/// Maximum number of bytes for the logs of all ended replicas together. Beyond that, the oldest intents keep only the last lines,
-/// and then none.
-pub(crate) const MAX_LOG_BYTES: usize = 16 << 20;
-
-/// The lines that they keep, and the most bytes of these: a thousand of such logs are within the maximum.
-pub(crate) const SHORT_LOG: usize = 100;
-
-const SHORT_LOG_BYTES: usize = 16 << 10;
-
-/// Memory of a line besides its text, since many workloads print short lines.
-const LINE_BYTES: usize = 64;
+use crate::{context::Context, intent::Intent, messages::Effect};
 
 impl Replica {
     /// Returns whether it is a pod that has ended permanently.
@@ -66,32 +55,25 @@ impl Replica {
     }
 }
 
-impl ReplicaSet {
-    /// Returns whether a replica may have started where it is. One that claims its place after a restart had, if all had one.
-    pub(super) fn may_have_run(&self, replica: &Replica) -> bool {
-        match replica.state {
-            State::Deployed { .. } | State::Restarting { .. } => true,
-            State::Reclaiming { .. } | State::Placed { fresh: false, .. } => self.was_placed && !replica.awaits_others,
-            _ => false,
-        }
-    }
-
-    /// Records the end of a replica.
-    pub(super) fn note_exit(&mut self, index: usize, status: Status, lines: Vec<LogLine>) {
-        let node = self[index].place().map(|place| place.node);
-        self[index].exit = Some(ReplicaExit { status, node, lines });
-        self.unsaved_exits.push(index);
+impl Replicas {
+    /// Returns why a replica has failed permanently, if one has.
+    pub(crate) fn failure(&self) -> Option<String> {
+        // One that has failed by itself explains more than one that was stopped or lost.
+        let is_lost =
+            |replica: &&Replica| replica.exit.as_ref().is_some_and(|exit| exit.status.cause() == Some(Cause::Lost));
+        let (lost, failed): (Vec<_>, Vec<_>) = self.iter().partition(is_lost);
+        failed.into_iter().chain(lost).find_map(Replica::failure)
     }
 
     /// Counts the failure in a new status, and ends a replica that has failed more often than its workload may.
-    pub(super) fn limit_retries(&mut self, cx: &mut Context<'_>, index: usize) {
-        let is_excused = self.lacks_dependency(&self[index]);
+    pub(super) fn limit_retries(&mut self, cx: &mut Context<'_>, intent: &Intent, index: usize) {
+        let is_excused = self.lacks_dependency(intent, &self[index]);
         let Replica { state: State::Deployed { request, run, .. }, failures, component, slot: None, .. } =
-            &mut self.replicas[index]
+            &mut self[index]
         else {
             return;
         };
-        let Some(retries) = self.intent.component(component).and_then(|it| it.workload.retries) else { return };
+        let Some(retries) = intent.component(component).and_then(|it| it.workload.retries) else { return };
         let pause = run.own_failure().map(|(_, pause)| pause);
         if std::mem::replace(&mut failures.pause, pause) != pause {
             failures.count += u32::from(pause.is_some() && !is_excused);
@@ -100,6 +82,17 @@ impl ReplicaSet {
         if let Some((reason, _)) = run.own_failure().filter(|_| failures.count > retries) {
             let reason = reason.clone().reworded(|text| format!("{text}; it has failed {} times", failures.count));
             cx.emit(Effect::Vfabric(ToVfabric::GiveUp { request: *request, reason }));
+        }
+    }
+}
+
+impl ReplicaSet {
+    /// Returns whether a replica may have started where it is. One that claims its place after a restart had, if all had one.
+    pub(super) fn may_have_run(&self, replica: &Replica) -> bool {
+        match replica.state {
+            State::Deployed { .. } | State::Restarting { .. } => true,
+            State::Reclaiming { .. } | State::Placed { fresh: false, .. } => self.was_placed && !replica.awaits_others,
+            _ => false,
         }
     }
 
@@ -116,7 +109,7 @@ impl ReplicaSet {
         let others: Vec<_> = (0..self.replicas.len()).filter(|other| is_other(&self.replicas[*other])).collect();
         for other in others {
             let reason = Reason::new(Cause::Lost, "another pod of the job has failed");
-            self.note_exit(other, Status::Failed { reason }, Vec::new());
+            self.replicas.note_exit(other, Status::Failed { reason }, Vec::new());
             self.stop_and_release(cx, other);
             self.stop_replaced(cx, |replaced| replaced.by == other);
         }
@@ -130,15 +123,6 @@ impl ReplicaSet {
         self.is_live() && self.replicas[index].is_ended_pod() && is_any && !is_run
     }
 
-    /// Returns why a replica has failed permanently, if one has.
-    pub(crate) fn failure(&self) -> Option<String> {
-        // One that has failed by itself explains more than one that was stopped or lost.
-        let is_lost =
-            |replica: &&Replica| replica.exit.as_ref().is_some_and(|exit| exit.status.cause() == Some(Cause::Lost));
-        let (lost, failed): (Vec<_>, Vec<_>) = self.replicas.iter().partition(is_lost);
-        failed.into_iter().chain(lost).find_map(Replica::failure)
-    }
-
     /// Clears the reason for a restarted replica, and ends the trial of a changed one, once it has run long enough.
     pub(crate) fn clear_restart_reason(&mut self, cx: &mut Context<'_>, index: usize) {
         let Some(State::Deployed { run, .. }) = self.replicas.get_mut(index).map(|replica| &mut replica.state) else {
@@ -147,7 +131,7 @@ impl ReplicaSet {
         let is_old = run.since.is_some_and(|since| cx.now.since(since) >= cx.config.steady_after);
         let is_stable = is_old && !run.status.is_final();
         if is_stable && run.restart_reason.take().is_some() {
-            self.update_restart_reason();
+            self.reasons.update_restart(&self.replicas);
             cx.changed = true;
         }
         cx.is_dirty |= is_stable && std::mem::take(&mut self.replicas[index].is_changing);
@@ -166,61 +150,12 @@ impl ReplicaSet {
         };
         ended && !self.is_releasing()
     }
-
-    /// Returns the memory that the logs of its ended replicas use.
-    pub(crate) fn log_bytes(&self) -> usize {
-        let exits = self.replicas.iter().filter_map(|replica| replica.exit.as_ref());
-        exits.flat_map(|exit| &exit.lines).map(|line| line.text.len() + LINE_BYTES).sum()
-    }
-
-    /// Keeps only the last lines of its replicas' logs, to make space for other intents.
-    pub(crate) fn shorten_logs(&mut self, cx: &mut Context<'_>, lines: usize) {
-        for (index, replica) in self.replicas.iter_mut().enumerate() {
-            let Some(exit) = replica.exit.as_mut() else { continue };
-            let size = |lines: &[LogLine]| (lines.len(), lines.first().map_or(0, |line| line.text.len()));
-            let before = size(&exit.lines);
-            LogLine::keep_last(&mut exit.lines, lines, SHORT_LOG_BYTES);
-            if size(&exit.lines) != before {
-                self.unsaved_exits.push(index);
-                cx.mark_changed();
-            }
-        }
-    }
-
-    /// Writes the exit statuses that are new or changed.
-    pub(crate) fn save_exits(&mut self, cx: &mut Context<'_>) {
-        for index in std::mem::take(&mut self.unsaved_exits) {
-            // The row of a job has the end of its slots.
-            if let (Some(exit), None) = (&self.replicas[index].exit, &self.replicas[index].slot) {
-                cx.emit(Effect::Keep(Row::put(Table::Ended, key(&self.id, index), &ExitRecord::from(exit.clone()))));
-            }
-        }
-    }
-
-    /// Deletes the rows of the replicas that have ended.
-    pub(crate) fn drop_exits(&self, cx: &mut Context<'_>) {
-        for (index, _) in self.replicas.iter().enumerate().filter(|(_, it)| it.exit.is_some() && !it.is_slot()) {
-            cx.emit(Effect::Keep(Row::drop(Table::Ended, key(&self.id, index))));
-        }
-    }
-
-    /// Restores a replica's exit status from its row.
-    ///
-    /// # Errors
-    /// If the record can't be read.
-    pub(crate) fn restore_exit(&mut self, index: usize, bytes: &[u8]) -> Result<(), RecordError> {
-        let exit: ExitRecord = record::decode(Table::Ended, bytes)?;
-        if let Some(replica) = self.replicas.get_mut(index) {
-            replica.exit = Some(exit.into());
-        }
-        Ok(())
-    }
 }
 
 impl Placer {
     /// Handles the loss of a replica's place: replaces the replica, unless it has ended or may run only once.
     pub(super) fn handle_loss(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
-        set.restart_reason = None;
+        set.reasons.clear_restart();
         if set.buys_capacity() && set.was_placed {
             return set.lose_capacity(cx, index, why);
         }
@@ -270,7 +205,7 @@ impl Placer {
         {
             return set.replacement_failed(cx, index, reason.text());
         }
-        set.note_exit(index, status, lines);
+        set.replicas.note_exit(index, status, lines);
         let why = set[index].failure();
         cx.mark_changed();
         set.stop_and_release(cx, index);
@@ -279,7 +214,7 @@ impl Placer {
             if !set.goes_on_without(index) {
                 return self.fail(cx, set, why);
             }
-            set.reason = Some(why.into());
+            set.reasons.explain(why);
         }
         set.stop_replaced(cx, |replaced| replaced.by == index);
         set.end_postponement(cx, index);
@@ -295,30 +230,11 @@ impl Placer {
         replica.failures.count = 0;
         replica.silence = None;
         if replica.exit.take().is_some() {
-            cx.emit(Effect::Keep(Row::drop(Table::Ended, key(&set.id, index))));
+            cx.emit(Effect::Keep(Row::drop(Table::Ended, exit_key(&set.id, index))));
             replica.awaits_others = set.intent.component(&replica.component).is_some_and(|it| !it.after.is_empty());
         }
-        set.claim_data(cx, index);
+        set.custody.claim(cx, DataKind::Volumes, index, &mut set.replicas, &mut set.releases);
         self.start_attempt(cx, set, index);
         cx.mark_changed();
     }
-}
-
-/// Returns the key of the row with a replica's exit status.
-pub(super) fn key(intent: &IntentId, replica: usize) -> Vec<u8> {
-    let number = u16::try_from(replica).unwrap_or(u16::MAX);
-    [intent.as_bytes(), &number.to_le_bytes()].concat()
-}
-
-/// Parses the key of such a row.
-///
-/// # Errors
-/// If it names no replica.
-pub(crate) fn replica_of(key: &[u8]) -> Result<(IntentId, usize), RecordError> {
-    let names = key.split_first_chunk().and_then(|(id, number)| {
-        let number = <[u8; 2]>::try_from(number).ok()?;
-        Some((IntentId(*id), usize::from(u16::from_le_bytes(number))))
-    });
-    let why = || format!("a database key of {} bytes is not valid for a replica", key.len());
-    names.ok_or_else(|| RecordError { table: Table::Ended.name(), why: why() })
 }

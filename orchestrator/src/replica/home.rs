@@ -49,7 +49,7 @@ impl ReplicaSet {
         let settled = self.replicas.iter().filter(|it| !it.can_follow());
         let with_data = || settled.clone().filter(|it| it.own_data().is_some()).find_map(Replica::home);
         let stopped = || {
-            let mut idle = self.custody.idle.iter().filter(|it| it.keep == Keep::Wanted && !it.is_stale);
+            let mut idle = self.custody.idle().iter().filter(|it| it.keep == Keep::Wanted && !it.is_stale);
             let kept = idle.find(|it| it.data.volumes != Volumes::None && !it.data.is_gone && it.service.is_none())?;
             Some(Home::of(kept.data.cluster))
         };
@@ -67,17 +67,6 @@ impl ReplicaSet {
         }
         selector
     }
-
-    /// Returns how the search of a replica chooses the home, if that is still open.
-    pub(super) fn together(&self, index: usize) -> Option<Together> {
-        let is_open = self.has_home() && self.replicas[index].is_container() && self.home().is_none();
-        is_open.then_some(Together { after: self.tried_cluster })
-    }
-
-    /// Notes the cluster that had no room for all replicas, before they give up their places.
-    pub(super) fn note_tried_home(&mut self) {
-        self.tried_cluster = if let Some(Home::Cluster(cluster)) = self.home() { Some(cluster) } else { None };
-    }
 }
 
 impl Placer {
@@ -90,5 +79,16 @@ impl Placer {
                 self.start_attempt(cx, set, index);
             }
         }
+    }
+
+    /// Returns how the search of a replica chooses the home, if that is still open.
+    pub(super) fn together(&self, set: &ReplicaSet, index: usize) -> Option<Together> {
+        let is_open = set.has_home() && set[index].is_container() && set.home().is_none();
+        is_open.then_some(Together { after: self.tried_cluster })
+    }
+
+    /// Notes the cluster that had no room for all replicas, before they give up their places.
+    pub(super) fn note_tried_home(&mut self, set: &ReplicaSet) {
+        self.tried_cluster = if let Some(Home::Cluster(cluster)) = set.home() { Some(cluster) } else { None };
     }
 }

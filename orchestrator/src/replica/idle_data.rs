@@ -7,11 +7,11 @@
 //! ```
 
 use kernel::Span;
-use manager_messages::{DataPlace, Keep};
+use manager_messages::Keep;
 use rear_proto::{Code, Refusal};
 
 use super::{
-    data::RESULT_RETRIES,
+    custody::DataKind,
     idle::{IdleData, Notice, service_of},
     keep::Stop,
     placer::Placer,
@@ -27,7 +27,7 @@ impl ReplicaSet {
         let results = self.replicas[index].uncollected_results().filter(|_| keep != Keep::Data);
         let results = results.map(|data| ReplicaData { becomes_overdue: false, ..*data });
         let Some(data) = self.replicas[index].data_to_leave().copied().or(results) else { return };
-        let silent = self.replaced.iter().find(|it| it.by == index && it.left.is_some()).map(|it| it.on);
+        let silent = self.replaced.silent(index).map(|copy| copy.on);
         let stopping = self.releases.iter().filter(|it| it.replica == index && it.stopping).find_map(|it| it.on);
         let replica = &mut self.replicas[index];
         // An earlier stop has left everything.
@@ -35,19 +35,21 @@ impl ReplicaSet {
         let notice = replica.on().map(|on| Notice::Stopping(on, keep)).or(earlier).unwrap_or(Notice::Due);
         replica.data = None;
         replica.is_changing = false;
-        self.custody.idle.extend((data.kept_for > Span::ZERO).then(|| IdleData {
-            component: replica.component.clone(),
-            number: replica.number,
-            name: replica.workload.name.clone(),
-            service: service_of(replica),
-            data: ReplicaData { is_written: true, until: data.until.or(Some(cx.now + data.kept_for)), ..data },
-            keep,
-            notice,
-            next_order: cx.now,
-            failures: 0,
-            is_late: false,
-            is_stale: false,
-        }));
+        if data.kept_for > Span::ZERO {
+            self.custody.add(IdleData {
+                component: replica.component.clone(),
+                number: replica.number,
+                name: replica.workload.name.clone(),
+                service: service_of(replica),
+                data: ReplicaData { is_written: true, until: data.until.or(Some(cx.now + data.kept_for)), ..data },
+                keep,
+                notice,
+                next_order: cx.now,
+                failures: 0,
+                is_late: false,
+                is_stale: false,
+            });
+        }
         cx.mark_changed();
     }
 
@@ -60,30 +62,6 @@ impl ReplicaSet {
         self.stop_for_good(cx, index, Stop::Pause);
     }
 
-    /// Gives a replica that has yet to look for a place the latest volumes or account that it has left.
-    pub(super) fn claim_data(&mut self, cx: &mut Context<'_>, index: usize) {
-        self.claim(cx, index, |idle| !idle.is_of_containers());
-    }
-
-    /// Lets a replica that was stopped try the provider with its containers' files first.
-    pub(super) fn claim_files(&mut self, cx: &mut Context<'_>, index: usize) {
-        self.claim(cx, index, IdleData::is_of_containers);
-    }
-
-    fn claim(&mut self, cx: &mut Context<'_>, index: usize, is_meant: fn(&IdleData) -> bool) {
-        let replica = &self.replicas[index];
-        let latest = self.custody.idle.iter().rposition(|it| it.suits(replica) && is_meant(it));
-        let Some(at) = latest.filter(|_| replica.own_data().is_none()) else { return };
-        let IdleData { name, data, notice, .. } = self.custody.take_idle(cx, at);
-        if let Notice::Stopping(on, _) = notice {
-            self.releases.iter_mut().filter(|it| it.on == Some(on)).for_each(|it| it.replica = index);
-        }
-        let replica = &mut self.replicas[index];
-        replica.workload.name = name;
-        replica.data = Some(ReplicaData { is_claimed: true, ..data });
-        replica.result_retries = RESULT_RETRIES;
-    }
-
     /// Hands the volumes that a new intent would use over to it.
     pub(crate) fn bequeath(&mut self, cx: &mut Context<'_>, heir: &mut Self) {
         for index in 0..heir.replicas.len() {
@@ -94,51 +72,33 @@ impl ReplicaSet {
             }
             // A schedule goes on after the time for which its claim was promised.
             let has_expired = |it: &IdleData| heir.intent.run.is_some() && it.is_late && !it.becomes_overdue();
-            if let Some(at) = self.custody.idle.iter().rposition(|it| it.suits(replica) && !has_expired(it)) {
-                let place = self.custody.idle[at].data.place;
-                heir.custody.inventory.put(place, self.custody.inventory.at(place).clone());
-                heir.custody.idle.push(self.custody.take_idle(cx, at));
-                heir.claim_data(cx, index);
+            if let Some(at) = self.custody.idle().iter().rposition(|it| it.suits(replica) && !has_expired(it)) {
+                let place = self.custody.idle()[at].data.place;
+                heir.inventory.put(place, self.inventory.at(place).clone());
+                heir.custody.add(self.custody.take_idle(cx, at));
+                heir.custody.claim(cx, DataKind::Volumes, index, &mut heir.replicas, &mut heir.releases);
                 heir.replicas[index].renews_images = true;
             }
         }
     }
 
-    /// Forgets the idle data in the places to which replicas have returned.
-    pub(super) fn note_returns(&mut self) {
-        let is_used = |idle: &IdleData| {
-            self.replicas.iter().any(|it| idle.is_of(it) && it.data.is_some_and(|data| data.place == idle.data.place))
-        };
-        self.custody.idle.retain(|idle| !is_used(idle));
-    }
-
     /// Applies the reason for a stop to all idle data.
     pub(super) fn give_up_idle(&mut self, cx: &mut Context<'_>, stop: Stop) {
         let keep = self.keep(usize::MAX, stop);
-        self.custody.idle.iter_mut().for_each(|idle| idle.lower(keep));
+        self.custody.lower(keep, |_| true);
         cx.mark_changed();
-    }
-
-    pub(crate) fn delete_idle(&mut self, place: DataPlace) {
-        let keep = self.keep(usize::MAX, Stop::DeleteData);
-        self.custody.idle_at(place).into_iter().for_each(|idle| idle.lower(keep));
     }
 
     /// Gives up the accounts and the containers' files that no replica can return to after a change of the intent.
     pub(super) fn give_up_unawaited(&mut self) {
         let keep = self.keep(usize::MAX, Stop::Removal);
-        for idle in self.custody.idle.iter_mut().filter(|idle| idle.data.volumes == Volumes::None) {
-            let is_stopped =
-                self.stopped.is_some() && self.intent.component(&idle.component).is_some_and(|it| it.replicas == 0);
-            if !is_stopped && !self.replicas.iter().any(|it| idle.awaits(it)) {
-                idle.lower(keep);
-            }
-        }
-    }
-
-    pub(crate) fn tend_idle_data(&mut self, cx: &mut Context<'_>) {
-        self.tend_visits(cx);
-        self.custody.tend(cx, &self.intent, self.is_deleting());
+        self.custody.lower(keep, |idle| {
+            let is_stopped = self.stopped.is_some()
+                && self.intent.component(&idle.component).is_some_and(|component| component.replicas == 0);
+            idle.data.volumes == Volumes::None
+                && !is_stopped
+                && !self.replicas.iter().any(|replica| idle.awaits(replica))
+        });
     }
 }
 
@@ -173,19 +133,25 @@ impl Placer {
         }
         let repeats_all = set.intent.job().is_none() && set.replicas.iter().all(Replica::has_succeeded);
         set.target = TargetState::Live;
-        set.reason = None;
-        set.restart_reason = None;
+        set.reasons.clear();
+        set.reasons.clear_restart();
         for index in 0..set.replicas.len() {
             let replica = &mut set.replicas[index];
             replica.losses = 0;
             replica.data = None;
             // The volumes of a service that has ended would expire otherwise.
-            let has_volumes = replica.policy.data.resumes && set.custody.idle.iter().any(|idle| idle.suits(replica));
+            let has_volumes = replica.policy.data.resumes && set.custody.idle().iter().any(|idle| idle.suits(replica));
             if !replica.is_slot() && (repeats_all || has_volumes || !replica.has_succeeded()) {
                 self.run_again(cx, set, index);
             }
         }
         cx.mark_changed();
         Ok(())
+    }
+
+    /// Places the orders for volumes and for idle data that are due.
+    pub(crate) fn tend_data(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
+        self.visits.tend(cx, set);
+        set.custody.tend(cx, &set.intent, set.is_deleting(), |place| self.visits.exclude_orders(place));
     }
 }

@@ -11,6 +11,7 @@ use kernel::Span;
 use rear_proto::workload::{Reason, Status, Workload};
 
 use super::{
+    list::Replicas,
     set::ReplicaSet,
     state::{Run, State, Volumes},
 };
@@ -18,6 +19,21 @@ use crate::context::{Context, TimerKind};
 
 /// Pause before a stop that the provider has not confirmed is ordered again.
 const STOP_PAUSE: Span = Span::secs(1);
+
+impl Replicas {
+    /// Sets the timers of the replicas on trial again, after a change of the intent has cancelled them.
+    pub(super) fn resume_trials(&self, cx: &mut Context<'_>) {
+        for (index, replica) in self.iter().enumerate().filter(|(_, it)| it.is_changing) {
+            match replica.state {
+                State::Deployed { run: Run { status: Status::Running, since: Some(since), .. }, .. } => {
+                    cx.set_timer(TimerKind::Stable(index), since + cx.config.steady_after);
+                }
+                State::Deployed { .. } | State::Restarting { .. } => stop_later(cx, index),
+                _ => {}
+            }
+        }
+    }
+}
 
 impl ReplicaSet {
     /// Returns whether a replica goes on, and may have written to persistent volumes. A pod that is not ready writes, too.
@@ -31,7 +47,7 @@ impl ReplicaSet {
 
     /// Returns whether a replica has a copy at a provider that does not respond.
     pub(crate) fn is_silent(&self, index: usize) -> bool {
-        self.replicas[index].silence.is_some() || self.replaced.iter().any(|it| it.by == index && it.left.is_some())
+        self.replicas[index].silence.is_some() || self.replaced.silent(index).is_some()
     }
 
     /// Gives a replica its new version, and stops the old one.
@@ -48,19 +64,6 @@ impl ReplicaSet {
         self.redeploy(cx, index);
     }
 
-    /// Sets the timers of the replicas on trial again, after a change of the intent has cancelled them.
-    pub(super) fn resume_trials(&self, cx: &mut Context<'_>) {
-        for (index, replica) in self.replicas.iter().enumerate().filter(|(_, it)| it.is_changing) {
-            match replica.state {
-                State::Deployed { run: Run { status: Status::Running, since: Some(since), .. }, .. } => {
-                    cx.set_timer(TimerKind::Stable(index), since + cx.config.steady_after);
-                }
-                State::Deployed { .. } | State::Restarting { .. } => stop_later(cx, index),
-                _ => {}
-            }
-        }
-    }
-
     /// Returns whether a replica keeps its place after a failure, so that its owner can go back.
     pub(crate) fn stays_in_place(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
@@ -75,7 +78,7 @@ impl ReplicaSet {
             "the new version of workload '{name}' failed; its data has been kept, and the update will be retried. \
              Cause: {reason}"
         );
-        self.reason = Some(why.into());
+        self.reasons.explain(why);
         cx.set_timer(TimerKind::Replica(index), cx.now + cx.config.longest_retry);
         cx.mark_changed();
     }

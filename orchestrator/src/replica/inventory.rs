@@ -7,7 +7,11 @@ use manager_messages::DataPlace;
 use rear_proto::pod::MAX_VOLUMES;
 use serde::{Deserialize, Serialize};
 
-use crate::intent::{Component, Constraints};
+use super::state::{Replica, ReplicaData};
+use crate::{
+    context::Context,
+    intent::{Component, Constraints},
+};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Inventory(Vec<(DataPlace, Contents)>);
@@ -46,6 +50,29 @@ pub(crate) struct Volume {
     pub(crate) created: Time,
 }
 
+/// The volumes in one place.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Holding<'a> {
+    pub(crate) component: &'a str,
+    pub(crate) number: u16,
+    /// The name by which the provider knows their replica.
+    pub(crate) name: &'a str,
+    pub(crate) data: &'a ReplicaData,
+    pub(crate) contents: &'a Contents,
+    /// The index of the replica, unless they are idle.
+    pub(crate) replica: Option<usize>,
+    /// Whether their workload has no newer data elsewhere.
+    pub(crate) is_latest: bool,
+}
+
+impl Holding<'_> {
+    pub(crate) fn can_be_copied(&self) -> bool {
+        (self.contents.is_reported || self.data.has_writable_files)
+            && self.data.kept_for > kernel::Span::ZERO
+            && !self.data.is_gone
+    }
+}
+
 fn is_unknown(time: &Time) -> bool {
     *time == Time::default()
 }
@@ -76,6 +103,24 @@ impl Inventory {
     pub(crate) fn put(&mut self, place: DataPlace, contents: Contents) {
         self.0.retain(|(at, _)| *at != place);
         self.0.push((place, contents));
+    }
+
+    /// Stores the space that a cluster has set aside for a replica's volumes.
+    pub(crate) fn note_capacities(
+        &mut self,
+        cx: &mut Context<'_>,
+        replica: &Replica,
+        capacities: &BTreeMap<String, u64>,
+    ) {
+        let Some(ReplicaData { place, .. }) = replica.data else { return };
+        let mut contents = self.at(place).clone();
+        for (key, volume) in &mut contents.volumes {
+            volume.capacity = capacities.get(key).copied();
+        }
+        if contents != *self.at(place) {
+            self.put(place, contents);
+            cx.mark_changed();
+        }
     }
 }
 

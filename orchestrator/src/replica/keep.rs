@@ -52,7 +52,7 @@ impl ReplicaSet {
             TargetState::Live if replica.exit.is_none() => {
                 stop == Stop::Restart
                     || replica.needed_data().is_some()
-                    || stop == Stop::Loss && self.custody.idle.iter().any(|idle| idle.awaits(replica))
+                    || stop == Stop::Loss && self.custody.idle().iter().any(|idle| idle.awaits(replica))
             }
             TargetState::Live | TargetState::Failed => {
                 let is_wanted = replica.policy.keeps_data_after_success() || self.intent.run.is_some();

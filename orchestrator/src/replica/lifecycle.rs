@@ -6,7 +6,8 @@ use super::{
     idle::Notice,
     keep::Stop,
     placer::Placer,
-    set::{ReplicaSet, TargetState, Why},
+    reasons::Why,
+    set::{ReplicaSet, TargetState},
     state::State,
 };
 use crate::{
@@ -28,7 +29,7 @@ impl ReplicaSet {
         cx.cancel_timer(TimerKind::EndOfWait);
         self.target = TargetState::Deleting { was };
         self.events.add(cx.now, None, Change::Deleted);
-        self.reason = Some("it is being deleted".to_owned().into());
+        self.reasons.explain("it is being deleted".to_owned());
         self.stop_replaced(cx, |_| true);
         (0..self.replicas.len()).for_each(|index| self.stop_and_release(cx, index));
         self.discard_results();
@@ -68,9 +69,10 @@ impl Placer {
 
         let keeps: Vec<_> = (0..set.replicas.len()).map(|index| set.keep(index, Stop::Release)).collect();
         let of_removed = set.keep(usize::MAX, Stop::Removal);
-        for release in &mut set.releases {
+        set.releases.reopen(cx);
+        for release in set.releases.iter() {
             let Some(on) = release.on else { continue };
-            release.request = cx.open(release.replica, 0);
+
             let request = release.request;
             // The capacity belongs to another intent, which keeps it.
             if set.intent.within.is_none() {
@@ -78,7 +80,7 @@ impl Placer {
             }
             let workload = set.replicas.get(release.replica).map_or_else(String::new, |r| r.workload.name.clone());
             let keep = keeps.get(release.replica).copied().unwrap_or(of_removed);
-            let idle = set.custody.idle.iter().find(|it| matches!(it.notice, Notice::Stopping(at, _) if at == on));
+            let idle = set.custody.idle().iter().find(|it| matches!(it.notice, Notice::Stopping(at, _) if at == on));
             let (workload, keep) = idle.map_or((workload, keep), |idle| (idle.name.clone(), idle.keep));
             cx.emit(Effect::Vfabric(ToVfabric::Undeploy { request, on, workload, keep }));
         }
@@ -95,7 +97,7 @@ impl Placer {
                 // The job opens slots as it needs them.
                 _ if replica.is_slot() && !replica.awaits_data() => {}
                 _ if replica.exit.is_none() && set.target == TargetState::Live && !is_late => {
-                    set.note_interruption(cx.now);
+                    set.timeline.note_interruption(cx.now);
                     self.start_attempt(cx, set, index)
                 }
                 _ => {}
@@ -116,8 +118,8 @@ impl Placer {
         }
         cx.cancel_timer(TimerKind::EndOfWait);
         set.target = TargetState::Failed;
-        set.reason = Some(why.into());
-        let problem = self.problem(set, false).or_else(|| set.own_reason().map(str::to_owned)).unwrap_or_default();
+        set.reasons.explain(why);
+        let problem = self.problem(set, false).or_else(|| set.reasons.text().map(str::to_owned)).unwrap_or_default();
         set.events.add(cx.now, None, Change::Failed(problem));
         set.stop_replaced(cx, |_| true);
         (0..set.replicas.len()).for_each(|index| set.stop_and_release(cx, index));

@@ -10,14 +10,13 @@ use kernel::Span;
 use manager_messages::{DataPlace, Keep};
 
 use super::{
-    data::RESULT_RETRIES,
     idle::IdleData,
     keep::Stop,
     placer::Placer,
     set::ReplicaSet,
-    state::{Provider, Replica, ReplicaData, State, Volumes},
+    state::{Provider, RESULT_RETRIES, Replica, ReplicaData, State, Volumes},
 };
-use crate::{batch::slot::Slot, context::Context, view::Change};
+use crate::{batch::slot::Slot, context::Context};
 
 impl Replica {
     /// Returns its data if it has no volumes, but containers that keep their files.
@@ -55,29 +54,19 @@ impl ReplicaSet {
     /// Lets such a replica start afresh, because its provider no longer has the data.
     pub(crate) fn forget_data(&mut self, cx: &mut Context<'_>, index: usize) {
         if self.replicas[index].data_to_leave().is_some() {
-            self.note_fresh_start(cx, index, "its previous containers wrote");
+            self.events.note_fresh_start(cx, &self.replicas[index], "its previous containers wrote");
         }
         self.replicas[index].data = None;
     }
 
     /// Lets the data that a replica has left expire, now that it has run elsewhere.
-    pub(super) fn note_move(&mut self, cx: &mut Context<'_>, index: usize) {
-        while !self.replicas[index].is_slot()
-            && let Some(at) = self.custody.idle.iter().position(|idle| idle.awaits(&self.replicas[index]))
-        {
-            let keep = self.keep(index, Stop::Removal);
-            self.custody.idle[at].lower(keep);
-            self.note_fresh_start(cx, index, "it wrote at its previous provider");
+    pub(super) fn expire_left_data(&mut self, cx: &mut Context<'_>, index: usize) {
+        let keep = self.keep(index, Stop::Removal);
+        let replica = &self.replicas[index];
+        let places = self.custody.lower(keep, |idle| !replica.is_slot() && idle.awaits(replica));
+        for _ in 0..places {
+            self.events.note_fresh_start(cx, replica, "it wrote at its previous provider");
         }
-    }
-
-    pub(crate) fn note_fresh_start(&mut self, cx: &mut Context<'_>, index: usize, which: &str) {
-        let text = format!(
-            "{} restarts in a new container, without the files that {which}",
-            self.replicas[index].workload.name
-        );
-        self.note_event(cx.now, index, Change::Lost(text));
-        cx.mark_changed();
     }
 }
 
@@ -100,7 +89,7 @@ impl Placer {
             let is_needed = idle.data.volumes != Volumes::None && !replica.has_siblings;
             idle.awaits(replica) && (is_needed || is_same_offer && !replica.course.has_gone_back)
         };
-        let Some(at) = set.custody.idle.iter().rposition(is_meant).filter(|_| replica.needed_data().is_none()) else {
+        let Some(at) = set.custody.idle().iter().rposition(is_meant).filter(|_| replica.needed_data().is_none()) else {
             return false;
         };
         set.release(cx, index);

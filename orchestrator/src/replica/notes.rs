@@ -1,6 +1,6 @@
 //! What the owner should know about the terms on which a replica runs.
 
-use kernel::{Span, Time};
+use kernel::Span;
 
 use super::{
     placer::Placer,
@@ -8,11 +8,11 @@ use super::{
     state::{Provider, Replica},
     volumes::mounts,
 };
-use crate::{intent::Image, view::DataRisk};
+use crate::intent::Image;
 
 impl Replica {
     /// Returns whether it has volumes that would end with its contract.
-    fn is_unprotected(&self) -> bool {
+    pub(super) fn is_unprotected(&self) -> bool {
         self.provider != Provider::Unknown
             && self.on().is_some()
             && self.own_data().is_some_and(|data| data.kept_for == Span::ZERO)
@@ -29,16 +29,6 @@ impl ReplicaSet {
         let mut volumes = self.holdings().into_iter().flat_map(|it| it.contents.existing());
         volumes.any(|(_, it)| it.size.is_some() && it.name.as_deref() == Some(name))
     }
-
-    /// Returns why data of the intent may be lost without its owner's command.
-    pub(crate) fn data_risk(&self, now: Time) -> Option<DataRisk> {
-        let waiting = self.replicas.iter().filter(|it| it.on().is_none()).filter_map(Replica::own_data);
-        let idle = self.custody.idle.iter().filter(|it| it.keep == manager_messages::Keep::Wanted).map(|it| &it.data);
-        if waiting.chain(idle).any(|data| data.is_overdue(now)) {
-            return Some(DataRisk::Overdue);
-        }
-        self.replicas.iter().any(Replica::is_unprotected).then_some(DataRisk::NotKept)
-    }
 }
 
 impl Placer {
@@ -50,7 +40,7 @@ impl Placer {
         if self.queue.has_dropped_worker() && replica.is_slot() {
             notes.push(crate::survey::WITHOUT_WORKER.to_owned());
         }
-        let contents = replica.data.map(|data| set.custody.inventory.at(data.place));
+        let contents = replica.data.map(|data| set.inventory.at(data.place));
         let mut volumes = contents.into_iter().flat_map(|it| it.existing());
         let may_hide = contents.is_some_and(|it| !it.is_reported || it.existing().any(|(key, _)| key.contains(':')));
         if replica.has_only_image_volumes() && volumes.any(|(_, volume)| volume.size.is_some()) {

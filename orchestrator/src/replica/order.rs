@@ -4,12 +4,16 @@
 use rear_proto::workload::{Cause, Reason, Status};
 
 use super::{
+    list::Replicas,
     placer::Placer,
     set::ReplicaSet,
     state::{Replica, State},
     stop_order::depends_on,
 };
-use crate::{context::Context, intent::Condition};
+use crate::{
+    context::Context,
+    intent::{Condition, Intent},
+};
 
 impl Replica {
     fn meets(&self, condition: Condition) -> bool {
@@ -31,35 +35,44 @@ impl Replica {
     }
 }
 
-impl ReplicaSet {
+impl Replicas {
     /// Returns the replicas that one still waits for, each with the state that it lacks.
-    pub(super) fn awaited(&self, replica: &Replica) -> impl Iterator<Item = (&Replica, Condition)> + use<'_> {
-        let inherited = self.needed_names(replica).flat_map(|needed| self.awaited_itself(needed, true));
+    pub(super) fn awaited<'a>(
+        &'a self,
+        intent: &'a Intent,
+        replica: &Replica,
+    ) -> impl Iterator<Item = (&'a Replica, Condition)> + use<'a> {
+        let inherited = self.needed_names(intent, replica).flat_map(|needed| self.awaited_itself(intent, needed, true));
         let waits_for_it = |first: &Replica| {
-            first.component == replica.component || depends_on(&self.intent, &first.component, &replica.component)
+            first.component == replica.component || depends_on(intent, &first.component, &replica.component)
         };
         let inherited: Vec<_> = inherited.filter(|(first, _)| !waits_for_it(first)).collect();
-        self.awaited_itself(replica, replica.awaits_others || replica.is_about_to_start()).chain(inherited)
+        self.awaited_itself(intent, replica, replica.awaits_others || replica.is_about_to_start()).chain(inherited)
     }
 
     /// Returns the unstarted replicas whose names one may look up at its start. In a cluster, these have no addresses yet.
-    fn needed_names<'a, 'b>(&'a self, replica: &'b Replica) -> impl Iterator<Item = &'a Replica> + use<'a, 'b> {
+    fn needed_names<'a, 'b>(
+        &'a self,
+        intent: &'a Intent,
+        replica: &'b Replica,
+    ) -> impl Iterator<Item = &'a Replica> + use<'a, 'b> {
         let is_in_cluster = replica.is_about_to_start() && replica.data.is_some_and(|data| data.cluster.is_some());
         let is_unstarted =
             |it: &Replica| it.awaits_others || it.exit.is_none() && !matches!(it.state, State::Deployed { .. });
-        let others = self.replicas.iter().filter(move |it| is_in_cluster && is_unstarted(it));
-        others.filter(move |it| depends_on(&self.intent, &replica.component, &it.component))
+        let others = self.iter().filter(move |it| is_in_cluster && is_unstarted(it));
+        others.filter(move |it| depends_on(intent, &replica.component, &it.component))
     }
 
-    fn awaited_itself(
-        &self,
+    fn awaited_itself<'a>(
+        &'a self,
+        intent: &'a Intent,
         replica: &Replica,
         is_unstarted: bool,
-    ) -> impl Iterator<Item = (&Replica, Condition)> + use<'_> {
+    ) -> impl Iterator<Item = (&'a Replica, Condition)> + use<'a> {
         let is_first_start = replica.awaits_others;
-        let component = is_unstarted.then(|| self.intent.component(&replica.component)).flatten();
+        let component = is_unstarted.then(|| intent.component(&replica.component)).flatten();
         component.into_iter().flat_map(|component| &component.after).flat_map(move |(name, &condition)| {
-            let lacking = self.replicas.iter().filter(move |first| first.component == *name && !first.meets(condition));
+            let lacking = self.iter().filter(move |first| first.component == *name && !first.meets(condition));
             let applies =
                 move |first: &&Replica| is_first_start || condition == Condition::Ready && first.is_preempted();
             lacking.filter(applies).map(move |first| (first, condition))
@@ -67,20 +80,13 @@ impl ReplicaSet {
     }
 
     /// Returns whether a replica has its place, and waits for other workloads.
-    pub(super) fn awaits_turn(&self, replica: &Replica) -> bool {
-        replica.is_placed_early() && self.awaited(replica).next().is_some()
-    }
-
-    /// Returns a replica that waits for a failed one, and that failure.
-    fn waiting_in_vain(&self) -> Option<(usize, String)> {
-        let mut early =
-            self.replicas.iter().enumerate().filter(|(index, it)| it.is_placed_early() && !self.stays_in_place(*index));
-        early.find_map(|(index, replica)| Some((index, self.awaited(replica).find_map(|(first, _)| first.failure())?)))
+    pub(super) fn awaits_turn(&self, intent: &Intent, replica: &Replica) -> bool {
+        replica.is_placed_early() && self.awaited(intent, replica).next().is_some()
     }
 
     /// Returns why a replica with a place doesn't start yet, as a text that follows its name.
-    pub(crate) fn order_wait(&self, replica: &Replica) -> Option<String> {
-        let (first, condition) = self.awaited(replica).next().filter(|_| replica.is_placed_early())?;
+    pub(crate) fn order_wait(&self, intent: &Intent, replica: &Replica) -> Option<String> {
+        let (first, condition) = self.awaited(intent, replica).next().filter(|_| replica.is_placed_early())?;
         let state = match condition {
             Condition::Ready => "is ready",
             Condition::Succeeded => "has succeeded",
@@ -89,10 +95,21 @@ impl ReplicaSet {
     }
 }
 
+impl ReplicaSet {
+    /// Returns a replica that waits for a failed one, and that failure.
+    fn waiting_in_vain(&self) -> Option<(usize, String)> {
+        let mut early =
+            self.replicas.iter().enumerate().filter(|(index, it)| it.is_placed_early() && !self.stays_in_place(*index));
+        early.find_map(|(index, replica)| {
+            Some((index, self.replicas.awaited(&self.intent, replica).find_map(|(first, _)| first.failure())?))
+        })
+    }
+}
+
 impl Placer {
     /// Deploys the replicas whose wait is over, and ends those that would wait for ever.
     pub(crate) fn follow_order(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
-        if set.order_reason.is_none() && set.intent.workloads.iter().all(|component| component.after.is_empty()) {
+        if !set.reasons.awaits_order() && set.intent.workloads.iter().all(|component| component.after.is_empty()) {
             return;
         }
         if set.is_live() && set.replicas.iter().any(Replica::is_placed_early) {
@@ -103,9 +120,13 @@ impl Placer {
             self.advance(cx, set);
         }
         // The first links of a chain explain the most.
-        let mut next = set.replicas.iter().filter(|it| set.awaited(it).any(|(first, _)| !first.awaits_others));
-        let reason = next.find_map(|it| Some(format!("workload '{}' {}", it.workload.name, set.order_wait(it)?)));
-        cx.changed |= reason != set.order_reason;
-        set.order_reason = reason;
+        let mut next = set
+            .replicas
+            .iter()
+            .filter(|it| set.replicas.awaited(&set.intent, it).any(|(first, _)| !first.awaits_others));
+        let reason = next.find_map(|it| {
+            Some(format!("workload '{}' {}", it.workload.name, set.replicas.order_wait(&set.intent, it)?))
+        });
+        set.reasons.update_order(cx, reason);
     }
 }

@@ -6,14 +6,26 @@ use rear_proto::data::Deletion;
 
 use super::{
     idle::{IdleData, Notice},
-    set::{PendingRelease, ReplicaSet},
+    list::Replicas,
+    set::ReplicaSet,
     state::{Replica, State},
 };
 use crate::{
     batch::slot::Slot,
+    intent::Intent,
     record::fields::{IdleRecord, Progress, ReleaseRecord, ReplicaRecord, StoredKeep},
     story::Steps,
 };
+
+impl Replicas {
+    /// Returns the workloads whose first replica has kept an earlier name, each with that name.
+    fn kept_names<'a>(&'a self, intent: &'a Intent) -> impl Iterator<Item = (&'a str, &'a str)> {
+        intent.workloads.iter().filter(|component| component.tasks.is_none()).filter_map(|component| {
+            let first = self.iter().find(|replica| replica.component == component.workload.name)?;
+            (first.workload.name != component.replica_name(1)).then_some((&*first.component, &*first.workload.name))
+        })
+    }
+}
 
 impl ReplicaSet {
     pub(crate) fn restore_progress(&mut self, mut progress: Progress) {
@@ -34,28 +46,28 @@ impl ReplicaSet {
             }
         }
         for ReleaseRecord { replica, origin, on } in progress.releases {
-            self.releases.push(PendingRelease::new(request, replica.into(), origin, Some(on), true));
+            self.releases.add(request, replica.into(), origin, Some(on), true);
         }
         for mut idle in progress.idle {
             idle.stopping.take_if(|on| self.releases.iter().all(|it| it.on != Some(*on)));
-            self.custody.idle.push(idle.into());
+            self.custody.add(idle.into());
         }
         self.number = progress.number;
         self.stopped = progress.stopped;
-        self.custody.inventory = progress.volumes;
+        self.inventory = progress.volumes;
         self.deletes_data = progress.deletes_data;
         self.target = progress.target;
-        self.reason = progress.reason.map(Into::into);
-        self.has_run = progress.has_run;
+        self.reasons.replace(progress.reason);
+
         self.was_placed = progress.was_placed;
-        self.times = progress.times.into();
+        self.timeline.restore(progress.has_run, progress.times.into());
         self.steps = Steps::restored(progress.steps.into_iter().map(Into::into).collect());
-        self.note_returns();
+        self.custody.note_returns(&self.replicas);
         if progress.lacks_data_details {
             self.infer_data();
         }
-        for replica in &mut self.replicas {
-            let data = if self.has_run { replica.data_to_leave() } else { replica.own_data() };
+        for replica in self.replicas.iter_mut() {
+            let data = if self.timeline.has_run() { replica.data_to_leave() } else { replica.own_data() };
             replica.is_changing = replica.awaits_others && data.is_some_and(|data| !data.is_claimed);
             replica.renews_images = replica.is_changing;
         }
@@ -70,7 +82,7 @@ impl ReplicaSet {
         let replaced = self.replaced.iter().filter(|it| it.left.is_none()).map(|it| release(it.by, it.origin, it.on));
         let replica = |(index, replica): (usize, &Replica)| {
             // After a restart, a replica claims the place whose provider is silent, and REAR gives back the newer one.
-            let left = self.replaced.iter().filter(|it| it.by == index).find_map(|it| it.left.as_ref());
+            let left = self.replaced.silent(index).and_then(|copy| copy.left.as_ref());
             ReplicaRecord {
                 kind: Some(replica.policy.kind),
                 attempt: replica.attempt,
@@ -84,32 +96,28 @@ impl ReplicaSet {
             }
         };
         Progress {
-            arrived: self.arrived,
+            arrived: self.timeline.arrived(),
             number: self.number,
             contract: self.contract,
             target: self.target,
-            reason: self.reason.as_ref().map(|why| why.text.clone()),
-            has_run: self.has_run,
+            reason: self.reasons.main().map(str::to_owned),
+            has_run: self.timeline.has_run(),
             was_placed: self.was_placed,
-            times: self.times.into(),
+            times: self.timeline.first_run().into(),
             replicas: self.replicas.iter().enumerate().map(replica).collect(),
             releases: releases.chain(replaced).collect(),
-            kept_names: self.kept_names().map(|(of, name)| (of.to_owned(), name.to_owned())).collect(),
-            idle: self.custody.idle.iter().map(Into::into).collect(),
+            kept_names: self
+                .replicas
+                .kept_names(&self.intent)
+                .map(|(of, name)| (of.to_owned(), name.to_owned()))
+                .collect(),
+            idle: self.custody.idle().iter().map(Into::into).collect(),
             deletes_data: self.deletes_data,
             stopped: self.stopped.clone(),
-            volumes: self.custody.inventory.clone(),
+            volumes: self.inventory.clone(),
             steps: self.steps.recorded_steps().iter().cloned().map(Into::into).collect(),
             ..Progress::default()
         }
-    }
-
-    /// Returns the workloads whose first replica has kept an earlier name, each with that name.
-    fn kept_names(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.intent.workloads.iter().filter(|component| component.tasks.is_none()).filter_map(|component| {
-            let first = self.replicas.iter().find(|replica| replica.component == component.workload.name)?;
-            (first.workload.name != component.replica_name(1)).then_some((&*first.component, &*first.workload.name))
-        })
     }
 }
 

@@ -3,14 +3,20 @@
 use std::collections::BTreeSet;
 
 use kernel::Key;
+use manager_messages::ClusterId;
 use rear_proto::local::Placement;
 
+use super::visits::Visits;
 use crate::queue::entry::QueueEntry;
 
 /// Finds capacity for the replicas of an intent, starts them, and replaces those that are lost.
 #[derive(Debug, Default)]
 pub(crate) struct Placer {
     pub(crate) queue: QueueEntry,
+    /// Their orders and those of the replicas must take turns.
+    pub(crate) visits: Visits,
+    /// The cluster that had no room for all replicas in the latest search.
+    pub(super) tried_cluster: Option<ClusterId>,
     /// Number of replicas whose provider was lost since the start of this node.
     pub(super) lost_replicas: u32,
     /// The places of the services whose accounts the workloads have, in the order of the used services.

@@ -12,8 +12,10 @@ use rear_proto::{Action, Code, Mode, Refusal, local::Placement, price::Rate, wor
 use super::{
     backoff::backoff,
     keep::Stop,
+    list::Replicas,
     placer::Placer,
-    set::{PendingRelease, ReplicaSet, Why},
+    reasons::Why,
+    set::ReplicaSet,
     state::{Assignment, PhaseTimes, Replica, Run, Stage, State, Trouble},
     stop_order::stop_order,
 };
@@ -56,46 +58,23 @@ impl Replica {
     }
 }
 
-impl ReplicaSet {
+impl Replicas {
     /// Returns whether a replica waits because of its user's limit.
     pub(crate) fn is_over_limit(&self) -> bool {
-        self.replicas.iter().any(|it| it.course.exceeded_limit.is_some() && matches!(it.state, State::Waiting { .. }))
-    }
-
-    /// Returns whether the data that a replica has claimed is still in use by its earlier copy.
-    pub(super) fn awaits_stop(&self, index: usize) -> bool {
-        let replica = &self.replicas[index];
-        let is_earlier = |release: &PendingRelease| {
-            (release.origin == replica.origin || release.replica == index) && release.on.is_some()
-        };
-        replica.data.is_some_and(|data| data.is_claimed && !data.is_gone)
-            && replica.losses == 0
-            && replica.searches == 0
-            && self.releases.iter().any(is_earlier)
+        self.iter().any(|it| it.course.exceeded_limit.is_some() && matches!(it.state, State::Waiting { .. }))
     }
 
     /// Returns whether a new replica could take the capacity of one that is between two contracts, and can't go elsewhere.
     fn must_yield(&self, index: usize) -> bool {
-        let replica = &self.replicas[index];
+        let replica = &self[index];
         replica.is_trial
             && replica.needed_data().is_none()
             && replica.attempt < MAX_YIELDS
-            && self.replicas.iter().any(|it| it.course.is_returning)
+            && self.iter().any(|it| it.course.is_returning)
     }
+}
 
-    /// Returns whether a replica with data has stopped, and is about to get a new contract from the same provider.
-    pub(crate) fn swaps_contract(&self) -> bool {
-        let is_stopping = |index| self.releases.iter().any(|it| it.replica == index && it.stopping);
-        let mut returning = self.replicas.iter().enumerate().filter(|(_, it)| it.course.is_returning);
-        self.is_live()
-            && returning.any(|(index, it)| {
-                it.losses < SWAP_REFUSALS
-                    && it.searches == 0
-                    && !is_stopping(index)
-                    && it.data.is_some_and(|data| !self.custody.is_visited(data.place))
-            })
-    }
-
+impl ReplicaSet {
     /// Requests capacity on other nodes.
     pub(super) fn request_remote(
         &mut self,
@@ -105,10 +84,13 @@ impl ReplicaSet {
         options: SearchOptions,
     ) {
         // A single replica buys directly; several first hold capacity until all have some.
-        let mode =
-            if self.was_placed || self.replicas.len() - self.slots().count() == 1 { Mode::Direct } else { Mode::Hold };
+        let mode = if self.was_placed || self.replicas.len() - self.replicas.slots().count() == 1 {
+            Mode::Direct
+        } else {
+            Mode::Hold
+        };
         let ceiling = self.ceiling(index);
-        let away = self.away(index);
+        let away = self.replicas.away(&self.intent, index);
         let data = match self.replicas[index].needed_data().map(|data| data.place) {
             Some(DataPlace::Remote(data)) => Some(data),
             Some(DataPlace::Local(_)) | None => None,
@@ -141,12 +123,12 @@ impl ReplicaSet {
         service
             .and_then(|service| service.ceiling)
             .or_else(|| self.intent.ceiling_with(self.replicas[index].workload.resources.gpu))
-            .or_else(|| self.loan_ceiling(&self.replicas[index]))
+            .or_else(|| self.replicas.loan_ceiling(&self.intent, &self.replicas[index]))
     }
 
     /// Returns the needs of each replica.
     pub(crate) fn needs(&self) -> impl Iterator<Item = Need> {
-        self.shown().map(|(index, replica)| Need {
+        self.replicas.shown().map(|(index, replica)| Need {
             replica: replica.workload.name.clone(),
             selector: self.selector(index),
             ceiling: self.ceiling(index),
@@ -159,7 +141,12 @@ impl ReplicaSet {
     pub(crate) fn deploy(&mut self, cx: &mut Context<'_>, index: usize) {
         let buys_capacity = self.buys_capacity();
         // An intent whose later steps are still waiting has never run as a whole.
-        let first_run = self.times.running.or(self.was_placed.then_some(Span::ZERO)).map(|after| self.arrived + after);
+        let first_run = self
+            .timeline
+            .first_run()
+            .running
+            .or(self.was_placed.then_some(Span::ZERO))
+            .map(|after| self.timeline.arrived() + after);
         let replica = &mut self.replicas[index];
         let State::Placed { request, place, fresh } = &replica.state else { return };
         let request = *request;
@@ -252,23 +239,24 @@ impl ReplicaSet {
             cx.cancel_timer(TimerKind::Replica(index));
             self.replicas[index].state = State::Empty;
         }
-        match self.stop(cx, index, keep) {
-            Some((request, on)) => self.track_release(cx, index, request, Some(on), true),
-            None => self.release(cx, index),
+        if self.stop(cx, index, keep) {
+            self.releases.take_from(cx, index, &mut self.replicas[index], true);
+        } else {
+            self.release(cx, index);
         }
     }
 
-    /// Stops a replica's workload if it runs or may run; returns the request and place that it had.
-    fn stop(&self, cx: &mut Context<'_>, index: usize, keep: Keep) -> Option<(RequestId, Placement)> {
+    /// Stops a replica's workload if it runs or may run; returns whether it has.
+    fn stop(&self, cx: &mut Context<'_>, index: usize, keep: Keep) -> bool {
         let replica = &self.replicas[index];
         let (State::Reclaiming { request, on }
         | State::Deployed { request, place: Assignment { on, .. }, .. }
         | State::Restarting { request, place: Assignment { on, .. } }) = &replica.state
         else {
-            return None;
+            return false;
         };
         if self.buys_capacity() {
-            return None;
+            return false;
         }
         cx.emit(Effect::Vfabric(ToVfabric::Undeploy {
             request: *request,
@@ -276,30 +264,15 @@ impl ReplicaSet {
             workload: replica.workload.name.clone(),
             keep,
         }));
-        Some((*request, *on))
+        true
     }
 
     /// Releases a replica's allocation without waiting for the workload to stop.
     pub(super) fn release(&mut self, cx: &mut Context<'_>, index: usize) {
-        let replica = &self.replicas[index];
-        if let Some(request) = replica.request() {
+        if let Some(request) = self[index].request() {
             cx.emit(Effect::Rear(ToRear::Release { request }));
-            self.track_release(cx, index, request, replica.on(), false);
+            self.releases.take_from(cx, index, &mut self.replicas[index], false);
         }
-    }
-
-    fn track_release(
-        &mut self,
-        cx: &mut Context<'_>,
-        index: usize,
-        request: RequestId,
-        on: Option<Placement>,
-        stopping: bool,
-    ) {
-        let replica = &mut self.replicas[index];
-        replica.state = State::Empty;
-        self.releases.push(PendingRelease::new(request, index, replica.origin, on, stopping));
-        cx.changed = true;
     }
 }
 
@@ -310,14 +283,16 @@ impl Placer {
         if self.wait_in_line(cx, set, index) {
             return;
         }
-        if set.awaits_stop(index) {
+        if set.releases.awaits_stop(index, &set[index]) {
             return set.wait(cx, index, cx.config.longest_retry);
         }
         let is_queued = self.queue.is_in_line() && set[index].needs_place();
-        if set.must_yield(index) || is_queued && (!cx.line.swapping.is_empty() || has_rival(cx.line, set, index)) {
+        if set.replicas.must_yield(index)
+            || is_queued && (!cx.line.swapping.is_empty() || has_rival(cx.line, set, index))
+        {
             return set.wait(cx, index, cx.config.first_retry);
         }
-        if set[index].data.is_some_and(|data| set.custody.is_visited(data.place)) {
+        if set[index].data.is_some_and(|data| self.visits.exclude_orders(data.place)) {
             self.note_trouble(
                 set,
                 cx.now,
@@ -386,7 +361,7 @@ impl Placer {
         let replica = &mut set.replicas[index];
         let before = replica.attempt;
         replica.attempt = before.saturating_add(1);
-        if set.was_placed || set.has_run {
+        if set.was_placed || set.timeline.has_run() {
             set.steps.remove_before(index, before);
         } else {
             set.steps.start_over(index, replica.attempt);
@@ -405,14 +380,14 @@ impl Placer {
         fresh: bool,
     ) {
         if fresh {
-            set.note_placement(cx.now, index, place.node);
+            set.events.note_placement(cx.now, &mut set.replicas[index], place.node);
         }
         let replica = &mut set.replicas[index];
         replica.course.end_search();
         replica.course.node = Some(place.node);
         replica.course.has_gone_back = false;
         replica.course.loan_price = None;
-        replica.mark_placed(cx.now.since(set.arrived));
+        replica.mark_placed(cx.now.since(set.timeline.arrived()));
         replica.state = State::Placed { request, place, fresh };
         replica.silence = None;
         cx.mark_changed();
@@ -467,7 +442,7 @@ impl Placer {
             if !set.replicas.iter().filter(|replica| !replica.is_slot()).all(has_or_may_get_capacity) {
                 return;
             }
-            for replica in &mut set.replicas {
+            for replica in set.replicas.iter_mut() {
                 if let State::Held { request } = replica.state {
                     replica.state = State::Buying { request, stage: Stage::Reserving };
                     cx.emit(Effect::Rear(ToRear::Purchase { request }));
@@ -479,17 +454,17 @@ impl Placer {
             }
             set.was_placed = true;
             // The search is over, and with it the reason for the wait.
-            set.reason = None;
+            set.reasons.clear();
             cx.is_dirty = true;
             cx.cancel_timer(TimerKind::EndOfWait);
         }
-        let accounts = set.accounts();
+        let accounts = set.replicas.accounts();
         if let Some(accounts) = &accounts {
             self.renew_accounts(cx, set, accounts);
         }
         for index in 0..set.replicas.len() {
             let replica = &set[index];
-            let is_due = set.awaited(replica).next().is_none();
+            let is_due = set.replicas.awaited(&set.intent, replica).next().is_none();
             if !replica.is_slot() && is_due && (accounts.is_some() || replica.is_service()) {
                 set.deploy(cx, index);
             }
@@ -523,7 +498,7 @@ impl Placer {
         replica.silence = None;
         let losses = replica.losses;
         self.lost_replicas += u32::from(set[index].on().is_some() && set[index].notice_cause().is_none());
-        set.note_interruption(cx.now);
+        set.timeline.note_interruption(cx.now);
         set[index].note_custody(cx);
         self.note_trouble(set, cx.now, index, Trouble::Lost(why.clone()));
         let why = Why { text: set.about(index, &why), obstacle: Some(Obstacle::Lost) };
@@ -531,7 +506,7 @@ impl Placer {
         if is_late && (was_adopted || losses > cx.config.losses_before_running) {
             return self.fail(cx, set, why);
         }
-        set.reason = Some(why);
+        set.reasons.explain(why);
         // The user's contract has ended, and nobody makes another one by hand.
         set.contract = None;
         if planted::is(Bug::LeaveLost) {
@@ -542,7 +517,7 @@ impl Placer {
             self.start_attempt(cx, set, index);
         } else {
             let delay = backoff(cx.config, losses - 1, set[index].origin.0[0]);
-            let longest = if set.has_run { cx.config.longest_retry } else { longest_pause(set, cx.config) };
+            let longest = if set.timeline.has_run() { cx.config.longest_retry } else { longest_pause(set, cx.config) };
             set.wait(cx, index, delay.min(longest));
         }
         cx.mark_changed();
@@ -568,7 +543,7 @@ impl Placer {
             return;
         }
         self.note_trouble(set, cx.now, index, Trouble::Refused(refusal.clone()));
-        if !set.has_run {
+        if !set.timeline.has_run() {
             return self.refused_before_first_run(cx, set, index, refusal, why);
         }
         let replica = &mut set.replicas[index];
@@ -577,8 +552,8 @@ impl Placer {
         self.queue.note_pause(cx.now, delay);
         self.make_room(cx, set, index);
         let requested = refusal.retry_after.unwrap_or(Span::ZERO).min(cx.config.longest_retry);
-        set.reason = Some(why);
-        set.note_interruption(cx.now);
+        set.reasons.explain(why);
+        set.timeline.note_interruption(cx.now);
         set.wait(cx, index, delay.max(requested));
         cx.mark_changed();
     }
@@ -590,10 +565,23 @@ impl Placer {
         if !set.replicas.get(index).is_some_and(is_due) || !set.is_live() {
             return;
         }
-        if self.queue.is_done_waiting(set, cx.now) && set.placed_slots() == 0 {
+        if self.queue.is_done_waiting(set, cx.now) && set.replicas.placed_slots() == 0 {
             self.fail_wait(cx, set);
         } else {
             self.start_attempt(cx, set, index);
         }
+    }
+
+    /// Returns whether a replica with data has stopped, and is about to get a new contract from the same provider.
+    pub(crate) fn swaps_contract(&self, set: &ReplicaSet) -> bool {
+        let is_stopping = |index| set.releases.iter().any(|it| it.replica == index && it.stopping);
+        let mut returning = set.replicas.iter().enumerate().filter(|(_, it)| it.course.is_returning);
+        set.is_live()
+            && returning.any(|(index, it)| {
+                it.losses < SWAP_REFUSALS
+                    && it.searches == 0
+                    && !is_stopping(index)
+                    && it.data.is_some_and(|data| !self.visits.exclude_orders(data.place))
+            })
     }
 }

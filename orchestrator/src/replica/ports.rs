@@ -2,7 +2,6 @@
 
 use kernel::RequestId;
 use manager_messages::ToVfabric;
-use rear_proto::workload::Status;
 
 use super::{
     set::ReplicaSet,
@@ -61,39 +60,21 @@ impl ReplicaSet {
     /// replacement with early ports counts only once it is ready.
     pub(crate) fn replicas_with(&self, workload: &str, request: RequestId) -> Option<u16> {
         let mut own = (0..self.replicas.len()).filter(|index| self.replicas[*index].component == workload);
-        let is_present = |index| self.is_current(index, request) && !self.is_open_early(index);
+        let is_present =
+            |index| self.replicas.is_current(index, request) && !self.replaced.is_open_early(&self.replicas, index);
         let is_own = own.any(|index| is_present(index) || self.has_replaced(index, request));
         self.intent.component(workload).filter(|_| is_own).map(|component| component.replicas)
-    }
-
-    /// Returns whether a replica asks for its ports while the one that it replaces must still serve them.
-    pub(crate) fn is_open_early(&self, index: usize) -> bool {
-        let runs = |state: &State| matches!(state, State::Deployed { run, .. } if run.status == Status::Running);
-        self.replaces(index)
-            && self.replicas.get(index).is_some_and(|it| !runs(&it.state) && it.workload.image.is_open_unready())
-    }
-
-    /// Asks again for the ports that such a replica lacks, now that it is ready: they pass to it before the old one closes them.
-    pub(super) fn take_ports_late(&self, cx: &mut Context<'_>, index: usize) {
-        let replica = &self.replicas[index];
-        let State::Deployed { request, run, .. } = &replica.state else { return };
-        if !self.replaces(index) || !replica.workload.image.is_open_unready() {
-            return;
-        }
-        let names = replica.workload.ports.iter().map(|port| port.name.clone());
-        let ports = names.filter(|name| run.endpoints.iter().all(|endpoint| endpoint.name != *name)).collect();
-        cx.emit(Effect::Vfabric(ToVfabric::Expose { request: *request, ports }));
     }
 
     /// Shows as the intent's reason that a replica's port can't be opened on this machine yet.
     pub(crate) fn not_exposed(&mut self, cx: &mut Context<'_>, index: usize, name: &str, why: &str) {
         let replica = &self.replicas[index];
         // An old replica may have the port until this one runs.
-        if matches!(replica.state, State::Deployed { .. }) && !self.replaces(index) {
-            self.reason = Some(
-                format!("workload '{}': cannot open port '{name}' on this machine: {why}", replica.workload.name)
-                    .into(),
-            );
+        if matches!(replica.state, State::Deployed { .. }) && !self.replaced.serves_for(index) {
+            self.reasons.explain(format!(
+                "workload '{}': cannot open port '{name}' on this machine: {why}",
+                replica.workload.name
+            ));
             let text = format!("this machine cannot open the port '{name}' of {}: {why}", replica.workload.name);
             self.replicas[index].course.trouble = Some(Trouble::Port(name.to_owned(), text));
             cx.changed = true;

@@ -4,6 +4,7 @@ use kernel::Span;
 use rear_proto::workload::{Status, Workload};
 
 use super::{
+    list::Replicas,
     set::ReplicaSet,
     state::{Postponed, Replica, Run},
 };
@@ -11,6 +12,13 @@ use crate::context::{Context, TimerKind};
 
 /// The interval between two checks for siblings that have started without becoming ready.
 const PATIENCE: Span = Span::secs(150);
+
+impl Replicas {
+    fn runs_of_siblings(&self, index: usize) -> impl Iterator<Item = &Run> {
+        let own = &self[index];
+        self.iter().filter(|it| it.component == own.component && it.number != own.number).filter_map(Replica::run)
+    }
+}
 
 impl ReplicaSet {
     /// Returns the name whose address a replica has, if it has all ports.
@@ -35,7 +43,7 @@ impl ReplicaSet {
     /// Restarts the replicas that have a sibling to serve in their place.
     pub(super) fn restart_relieved(&mut self, cx: &mut Context<'_>) {
         for index in self.postponed() {
-            if self.runs_of_siblings(index).any(|run| run.status == Status::Running) {
+            if self.replicas.runs_of_siblings(index).any(|run| run.status == Status::Running) {
                 self.end_postponement(cx, index);
             }
         }
@@ -44,7 +52,7 @@ impl ReplicaSet {
     /// Restarts the replicas whose siblings have been unready since the last check. These may be waiting for that restart.
     pub(crate) fn restart_overdue(&mut self, cx: &mut Context<'_>) {
         for index in self.postponed() {
-            let has_sibling = self.runs_of_siblings(index).next().is_some();
+            let has_sibling = self.replicas.runs_of_siblings(index).next().is_some();
             let Some(postponed) = &mut self[index].course.postponed else { continue };
             if std::mem::replace(&mut postponed.has_seen_sibling, has_sibling) && has_sibling {
                 self.end_postponement(cx, index);
@@ -68,13 +76,5 @@ impl ReplicaSet {
 
     fn postponed(&self) -> Vec<usize> {
         (0..self.replicas.len()).filter(|index| self[*index].course.postponed.is_some() && self.is_live()).collect()
-    }
-
-    fn runs_of_siblings(&self, index: usize) -> impl Iterator<Item = &Run> {
-        let own = &self[index];
-        self.replicas
-            .iter()
-            .filter(|it| it.component == own.component && it.number != own.number)
-            .filter_map(Replica::run)
     }
 }

@@ -3,20 +3,23 @@
 //! A server without data serves until its replacement runs. Any other replica uses the time that is left: its provider stops it
 //! before the deadline, even if this node is offline. A single container that keeps its files then waits for them, as for a volume.
 
-use kernel::NodeId;
-use kernel::Span;
+use kernel::{NodeId, Span};
 use manager_messages::Outlook;
 use rear_proto::{Code, Refusal, lending::NoticeCause, local::Placement, price::Rate, workload::Status};
 
 use super::{
-    data::{RESULT_RETRIES, SLOT_RETRIES},
+    list::Replicas,
     placer::Placer,
+    reasons::PAYING_REMEDY,
     set::ReplicaSet,
-    standing::PAYING_REMEDY,
-    state::Replica,
+    state::{RESULT_RETRIES, Replica, SLOT_RETRIES},
     stop_order::depends_on,
 };
-use crate::{context::Context, intent::Kind, view::Change};
+use crate::{
+    context::Context,
+    intent::{Intent, Kind},
+    view::Change,
+};
 
 impl Replica {
     /// Returns why its provider has given notice on its present contract.
@@ -94,31 +97,33 @@ impl Replica {
     }
 }
 
-impl ReplicaSet {
-    /// Returns whether a preemption has taken away something that a replica depends on.
-    pub(super) fn lacks_dependency(&self, replica: &Replica) -> bool {
-        let mut preempted = self.replicas.iter().filter(|it| it.is_preempted());
-        preempted.any(|it| depends_on(&self.intent, &replica.component, &it.component))
-    }
-
+impl Replicas {
     pub(crate) fn has_notice(&self) -> bool {
         self.shown().any(|(_, replica)| replica.notice_cause().is_some())
     }
 
+    /// Returns whether a preemption has taken away something that a replica depends on.
+    pub(super) fn lacks_dependency(&self, intent: &Intent, replica: &Replica) -> bool {
+        let mut preempted = self.iter().filter(|it| it.is_preempted());
+        preempted.any(|it| depends_on(intent, &replica.component, &it.component))
+    }
+
+    /// Returns the ceiling that keeps a former guest from starting to pay, unless its user has set a maximum price. Any slot
+    /// may take over the tasks of another, so they share it.
+    pub(super) fn loan_ceiling(&self, intent: &Intent, replica: &Replica) -> Option<Rate> {
+        let slots = || self.iter().filter(|it| replica.is_slot() && it.is_slot());
+        let price = replica.course.loan_price.or_else(|| slots().find_map(|it| it.course.loan_price))?;
+        let pays = slots().filter_map(|it| it.place()?.price).any(|price| price.amount.0 > 0);
+        (!pays && intent.ceiling_with(replica.workload.resources.gpu).is_none()).then_some(price)
+    }
+}
+
+impl ReplicaSet {
     /// Returns the provider and the price of each contract, unless the replicas use capacity that was bought separately.
     pub(crate) fn own_contracts(&self) -> impl Iterator<Item = (NodeId, Rate)> {
         let buys = self.intent.within.is_none() && self.contract.is_none();
         let places = self.replicas.iter().filter(move |_| buys).filter_map(Replica::place);
         places.filter_map(|place| Some((place.node, place.price?)))
-    }
-
-    /// Returns the ceiling that keeps a former guest from starting to pay, unless its user has set a maximum price. Any slot
-    /// may take over the tasks of another, so they share it.
-    pub(super) fn loan_ceiling(&self, replica: &Replica) -> Option<Rate> {
-        let slots = || self.replicas.iter().filter(|it| replica.is_slot() && it.is_slot());
-        let price = replica.course.loan_price.or_else(|| slots().find_map(|it| it.course.loan_price))?;
-        let pays = slots().filter_map(|it| it.place()?.price).any(|price| price.amount.0 > 0);
-        (!pays && self.intent.ceiling_with(replica.workload.resources.gpu).is_none()).then_some(price)
     }
 
     /// Returns a warning for a replica that has received notice, or that a notice would harm.
@@ -129,7 +134,11 @@ impl ReplicaSet {
                 cause.sentence()
             ));
         }
-        if replica.place().is_none() && !replica.is_slot() && self.is_live() && self.loan_ceiling(replica).is_some() {
+        if replica.place().is_none()
+            && !replica.is_slot()
+            && self.is_live()
+            && self.replicas.loan_ceiling(&self.intent, replica).is_some()
+        {
             return Some(format!(
                 "it ran free of charge before, so it will not move to a paid offer automatically: {PAYING_REMEDY}"
             ));
@@ -181,16 +190,16 @@ impl Placer {
         let request = set[index].request();
         set[index].course.notice = request.map(|request| (request, cause));
         let text = format!("will be preempted by its provider within {}: {}", left.rounded(), cause.sentence());
-        set.note_event(cx.now, index, Change::Lost(format!("{} {text}", set[index].workload.name)));
+        set.events.note(cx.now, &set.replicas[index], Change::Lost(format!("{} {text}", set[index].workload.name)));
         set[index].note_preemption();
         cx.mark_changed();
         if set[index].is_replaceable() && set.intent.within.is_none() && set.contract.is_none() {
             set.leave_data(cx, index);
             set.replace_by(cx, index, index);
-            set.replaced.last_mut().into_iter().for_each(|old| old.has_notice = true);
+            set.replaced.note_notice();
             set[index].losses = 0;
-            set.note_interruption(cx.now);
-            set.reason = Some(set.about(index, &format!("it {text}")).into());
+            set.timeline.note_interruption(cx.now);
+            set.reasons.explain(set.about(index, &format!("it {text}")));
             self.wait_anew(set, cx.now);
             self.start_attempt(cx, set, index);
         }

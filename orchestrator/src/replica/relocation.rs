@@ -15,8 +15,9 @@ use super::{
     idle::{IdleData, Notice},
     inventory::Contents,
     keep::Stop,
-    set::{PendingRelease, ReplicaSet},
+    set::ReplicaSet,
     state::{ReplicaData, Volumes},
+    visits::Visits,
 };
 use crate::{
     context::Context,
@@ -127,7 +128,7 @@ impl Source {
     /// Returns how far a copy can get now. Idle volumes are reached under a new contract, which their provider only grants once
     /// the workload has stopped.
     fn goal(&self, set: &ReplicaSet) -> Copied {
-        if set.custody.idle.iter().any(|it| it.data.place == self.place) { Copied::All } else { Copied::Most }
+        if set.custody.at(self.place).is_some() { Copied::All } else { Copied::Most }
     }
 
     fn access(&self) -> u64 {
@@ -135,17 +136,17 @@ impl Source {
     }
 
     /// Keeps its access open, and returns what has prevented that.
-    fn keep_open(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) -> Option<Refusal> {
+    fn keep_open(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, visits: &mut Visits) -> Option<Refusal> {
         self.progress = self.progress.min(self.goal(set));
-        let failure = match set.data_access(self.access()) {
+        let failure = match visits.access(set, self.access()) {
             Some(DataAccess::Pending | DataAccess::Ready { .. }) => return None,
             Some(DataAccess::Failed(refusal)) => Some(refusal),
             None => None,
         };
         // Others may have written to it meanwhile.
         self.progress = self.progress.min(Copied::Most);
-        set.close_data(cx, self.access());
-        set.open_data(cx, self.access(), self.place.into(), false).err().or(failure)
+        visits.close(cx, set, self.access());
+        visits.open(cx, set, self.access(), self.place.into(), false).err().or(failure)
     }
 }
 
@@ -195,20 +196,33 @@ impl Part {
     }
 
     /// Keeps the sources of all parts open, and their targets ordered. If they need one home, the first part chooses it.
-    pub(crate) fn tend_all(parts: &mut [Self], cx: &mut Context<'_>, set: &mut ReplicaSet, next: &Intent) {
+    pub(crate) fn tend_all(
+        parts: &mut [Self],
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        visits: &mut Visits,
+        next: &Intent,
+    ) {
         let home = parts.iter().find_map(Self::home).filter(|_| next.needs_all_ports());
         for (number, part) in parts.iter_mut().enumerate() {
             part.within = home;
-            part.tend(cx, set, next, number == 0 || home.is_some() || !next.needs_all_ports());
+            part.tend(cx, set, visits, next, number == 0 || home.is_some() || !next.needs_all_ports());
         }
     }
 
-    fn tend(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, next: &Intent, may_order: bool) {
+    fn tend(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        visits: &mut Visits,
+        next: &Intent,
+        may_order: bool,
+    ) {
         if self.progress() == Copied::Needless {
-            return self.sources.iter().for_each(|it| set.close_data(cx, it.access()));
+            return self.sources.iter().for_each(|it| visits.close(cx, set, it.access()));
         }
         for source in &mut self.sources {
-            if let Some(refusal) = source.keep_open(cx, set) {
+            if let Some(refusal) = source.keep_open(cx, set, visits) {
                 self.obstacle = Some(refusal.text());
             }
         }
@@ -221,13 +235,13 @@ impl Part {
     }
 
     /// Returns whether a source or the target is unavailable.
-    pub(crate) fn is_blocked(&self, set: &ReplicaSet) -> bool {
-        self.sources.iter().any(|it| it.progress < Copied::All && self.copy_of(it, set).is_none())
+    pub(crate) fn is_blocked(&self, set: &ReplicaSet, visits: &Visits) -> bool {
+        self.sources.iter().any(|it| it.progress < Copied::All && self.copy_of(it, set, visits).is_none())
             || self.backup.is_some() && !matches!(self.order, Some((_, Some(_))))
     }
 
     /// Returns the copy that is due. A place takes one writer at a time.
-    pub(crate) fn next_copy(&self, set: &ReplicaSet) -> Option<DataCopy> {
+    pub(crate) fn next_copy(&self, set: &ReplicaSet, visits: &Visits) -> Option<DataCopy> {
         if let Some(backup) = self.backup.as_ref().filter(|it| it.progress < Copied::All) {
             let (request, to) = self.order?;
             return Some(DataCopy {
@@ -240,7 +254,7 @@ impl Part {
                 sizes: self.sizes.clone(),
             });
         }
-        self.copy_of(self.sources.iter().find(|it| it.progress < it.goal(set))?, set)
+        self.copy_of(self.sources.iter().find(|it| it.progress < it.goal(set))?, set, visits)
     }
 
     /// Notes that the copy that was due has succeeded.
@@ -251,9 +265,9 @@ impl Part {
         }
     }
 
-    fn copy_of(&self, source: &Source, set: &ReplicaSet) -> Option<DataCopy> {
+    fn copy_of(&self, source: &Source, set: &ReplicaSet, visits: &Visits) -> Option<DataCopy> {
         let (request, to) = self.order?;
-        let DataAccess::Ready { on: from, workload } = set.data_access(source.access())? else { return None };
+        let DataAccess::Ready { on: from, workload } = visits.access(set, source.access())? else { return None };
         let is_final = source.goal(set) == Copied::All;
         let placement = match from {
             Placement::Local(allocation) => allocation.0,
@@ -343,42 +357,39 @@ impl Part {
     }
 
     /// Makes the target the data that the replica will claim. The source stays for the stated time.
-    pub(crate) fn switch(self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
+    pub(crate) fn switch(self, cx: &mut Context<'_>, set: &mut ReplicaSet, visits: &mut Visits) {
         let keep = set.keep(usize::MAX, Stop::Removal);
         if let Some(target) = self.target {
             let mut contents = Contents { is_reported: true, ..Contents::default() };
             for Source { place, keys, .. } in &self.sources {
-                for (key, volume) in set.custody.inventory.at(*place).existing() {
+                for (key, volume) in set.inventory.at(*place).existing() {
                     let new = keys.as_ref().map_or(Some(key), |keys| keys.get(key));
                     contents.volumes.extend(new.map(|key| (key.clone(), volume.clone())));
                 }
-                if let Some(idle) = set.custody.idle_at(*place) {
-                    idle.is_stale = true;
-                    idle.lower(keep);
-                }
+                set.custody.mark_stale(*place, keep);
             }
             let restored = self.backup.iter().flat_map(|it| it.keys.values());
             contents.volumes.extend(restored.map(|key| (key.clone(), Default::default())));
             contents.volumes.values_mut().for_each(|volume| volume.capacity = None);
-            set.custody.inventory.put(target.place, contents);
+            set.inventory.put(target.place, contents);
         }
         // The replica may have left its writable files unchanged.
-        let volumes = self.sources.iter().filter_map(|it| Some(set.custody.idle_at(it.place)?.data.volumes)).max();
+        let volumes = self.sources.iter().filter_map(|it| Some(set.custody.at(it.place)?.data.volumes)).max();
         let empty = self.target.filter(|_| volumes == Some(Volumes::None));
-        self.leave_target(cx, set, Stop::Pause);
-        if let Some(idle) = empty.and_then(|it| set.custody.idle_at(it.place)) {
-            idle.data.volumes = Volumes::None;
+        self.leave_target(cx, set, visits, Stop::Pause);
+        if let Some(target) = empty {
+            set.custody.forget_volumes(target.place);
         }
     }
 
     /// Deletes the copy, on which nothing has run.
-    pub(crate) fn discard(self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
-        self.leave_target(cx, set, Stop::DeleteData);
+    pub(crate) fn discard(self, cx: &mut Context<'_>, set: &mut ReplicaSet, visits: &mut Visits) {
+        self.leave_target(cx, set, visits, Stop::DeleteData);
     }
 
     /// Ends its contracts, and turns the target into idle data.
-    fn leave_target(self, cx: &mut Context<'_>, set: &mut ReplicaSet, stop: Stop) {
-        self.sources.iter().for_each(|it| set.close_data(cx, it.access()));
+    fn leave_target(self, cx: &mut Context<'_>, set: &mut ReplicaSet, visits: &mut Visits, stop: Stop) {
+        self.sources.iter().for_each(|it| visits.close(cx, set, it.access()));
         let keep = set.keep(usize::MAX, stop);
         if self.stands_by {
             cx.emit(Effect::Rear(ToRear::EndStandby { origin: self.origin(cx) }));
@@ -387,7 +398,7 @@ impl Part {
         match self.order {
             Some((request, Some(on))) => {
                 cx.emit(Effect::Vfabric(ToVfabric::Undeploy { request, on, workload: self.name.clone(), keep }));
-                set.releases.push(PendingRelease::new(request, usize::MAX, self.origin(cx), Some(on), true));
+                set.releases.add(request, usize::MAX, self.origin(cx), Some(on), true);
                 notice = Notice::Stopping(on, keep);
             }
             Some((request, None)) => cx.release(request),
@@ -414,7 +425,7 @@ impl Part {
             is_late: false,
             is_stale: false,
         };
-        set.custody.idle.push(idle);
+        set.custody.add(idle);
     }
 
     /// Orders what the replica will need, so that it finds room after the copy.

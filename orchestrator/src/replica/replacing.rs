@@ -6,17 +6,10 @@ use kernel::{RequestId, Span};
 use manager_messages::{ToRear, ToVfabric};
 use rear_proto::{local::Placement, workload::Status};
 
-use super::{
-    keep::Stop,
-    placer::Placer,
-    replaced::Replaced,
-    set::{PendingRelease, ReplicaSet},
-    state::State,
-};
+use super::{keep::Stop, placer::Placer, replaced::Replaced, set::ReplicaSet, state::State};
 use crate::{
     context::{Context, TimerKind},
     messages::Effect,
-    view::Endpoint,
 };
 
 /// Time between the last new connection to a removed replica and its stop. A server that stops closes the connections whose
@@ -57,7 +50,7 @@ impl ReplicaSet {
             let ports = services.iter().flat_map(|it| {
                 it.ports.iter().map(|port| ((it.name.clone(), (port.protocol, port.port)), port.target))
             });
-            self.replaced.push(Replaced {
+            self.replaced.add(Replaced {
                 request: *request,
                 on: place.on,
                 workload: replica.workload.name.clone(),
@@ -81,18 +74,14 @@ impl ReplicaSet {
         }
     }
 
-    /// Returns the addresses of the old replica that serves until the one with this index does.
-    pub(crate) fn old_endpoints(&self, index: usize) -> Option<&[Endpoint]> {
-        self.replaced.iter().find(|replaced| replaced.by == index).map(|replaced| &*replaced.endpoints)
-    }
-
     /// Handles the end of an old replica's place: its replacement is needed at once.
     pub(super) fn replaced_ended(&mut self, cx: &mut Context<'_>, request: RequestId) {
-        let Some(at) = self.replaced.iter().position(|replaced| replaced.request == request) else { return };
-        let Replaced { on, origin, by, probe, .. } = self.replaced.remove(at);
+        let Some(Replaced { on, origin, by, probe, .. }) = self.replaced.take(|copy| copy.request == request) else {
+            return;
+        };
         probe.into_iter().for_each(|probe| cx.release(probe));
         cx.emit(Effect::Rear(ToRear::Release { request }));
-        self.releases.push(PendingRelease::new(request, by, origin, Some(on), false));
+        self.releases.add(request, by, origin, Some(on), false);
         if self.replicas.get(by).is_some_and(|replica| matches!(replica.state, State::Waiting { .. })) {
             self.wait(cx, by, Span::ZERO);
         }
@@ -105,17 +94,9 @@ impl ReplicaSet {
             || self.releases.iter().any(|release| release.request == older && release.replica == index)
     }
 
-    /// Returns whether an old replica runs until the one with this index does.
-    pub(crate) fn replaces(&self, index: usize) -> bool {
-        self.replaced.iter().any(|replaced| replaced.by == index && replaced.left.is_none())
-    }
-
     /// Stops the old replicas that `is_over` selects.
     pub(crate) fn stop_replaced(&mut self, cx: &mut Context<'_>, is_over: impl Fn(&Replaced) -> bool) {
-        let (over, left) = std::mem::take(&mut self.replaced).into_iter().partition(is_over);
-        self.replaced = left;
-        let over: Vec<Replaced> = over;
-        for Replaced { request, on, workload, origin, by, left, probe, .. } in over {
+        while let Some(Replaced { request, on, workload, origin, by, left, probe, .. }) = self.replaced.take(&is_over) {
             probe.into_iter().for_each(|probe| cx.release(probe));
             // A silent provider learns of the end of its contract as soon as it responds.
             let stopping = left.is_none();
@@ -127,7 +108,7 @@ impl ReplicaSet {
             } else {
                 Effect::Rear(ToRear::Release { request })
             });
-            self.releases.push(PendingRelease::new(request, by, origin, Some(on), stopping));
+            self.releases.add(request, by, origin, Some(on), stopping);
             cx.mark_changed();
         }
     }
@@ -150,8 +131,8 @@ impl ReplicaSet {
     pub(crate) fn probed(&mut self, cx: &mut Context<'_>, request: RequestId, fits: bool) {
         if fits {
             self.stop_replaced(cx, |it| it.probe == Some(request));
-        } else if self.replaced.iter_mut().any(|it| it.probe.take_if(|it| *it == request).is_some()) {
-            cx.release(request);
+        } else {
+            self.replaced.end_probe(cx, request);
         }
     }
 
@@ -159,19 +140,19 @@ impl ReplicaSet {
     pub(super) fn is_trial(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
         let may_repeat = self.is_live() && replica.policy.retries_update(false);
-        may_repeat && (replica.is_trial || self.replaces(index))
+        may_repeat && (replica.is_trial || self.replaced.serves_for(index))
     }
 
     /// Handles the failure of a replacement: the old replica goes on, and the replacement is tried again later.
     pub(super) fn replacement_failed(&mut self, cx: &mut Context<'_>, index: usize, reason: &str) {
         let name = &self.replicas[index].workload.name;
-        let why = if self.replaces(index) {
+        let why = if self.replaced.serves_for(index) {
             format!("the new version of workload '{name}' failed, so the old one is still running: {reason}")
         } else {
             format!("workload '{name}' failed and will be retried: {reason}")
         };
         self.stop_and_release(cx, index);
-        self.reason = Some(why.into());
+        self.reasons.explain(why);
         self.replicas[index].failures.count = 0;
         self.wait(cx, index, cx.config.longest_retry);
         cx.mark_changed();
@@ -189,8 +170,9 @@ impl Placer {
                 |it: &Replaced| it.by == index && it.left.is_none() && !it.has_notice && may_suit(&it.architectures);
             let need = set[index].workload.resources;
             set.stop_replaced(cx, |it| is_in_the_way(it) && it.resources.holds(&need).is_ok());
-            if let Some(at) = set.replaced.iter().position(|it| is_in_the_way(it) && it.probe.is_none()) {
-                set.replaced[at].probe = Some(set.probe(cx, index, set.replaced[at].on));
+            let unasked = set.replaced.iter().find(|copy| is_in_the_way(copy) && copy.probe.is_none());
+            if let Some(&Replaced { request, on, .. }) = unasked {
+                set.replaced.await_probe(request, set.probe(cx, index, on));
             }
         }
     }

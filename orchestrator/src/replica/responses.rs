@@ -1,7 +1,7 @@
 //! Handles messages from REAR and the Virtual Fabric about a request. Duplicate and late messages change nothing.
 
 use kernel::{AllocationId, NodeId, RequestId, Span};
-use manager_messages::{DataPlace, DataTerms, ToRear};
+use manager_messages::{DataPlace, DataTerms};
 use rear_proto::{
     Action, Refusal,
     local::Placement,
@@ -10,27 +10,17 @@ use rear_proto::{
 };
 
 use super::{
-    data::{RESULT_RETRIES, SLOT_RETRIES},
     placer::Placer,
     set::ReplicaSet,
-    state::{Assignment, Replica, Run, State, Volumes},
+    state::{Assignment, RESULT_RETRIES, Replica, Run, SLOT_RETRIES, State, Volumes},
 };
-use crate::{
-    context::{Context, TimerKind},
-    messages::Effect,
-    view::Times,
-};
+use crate::context::{Context, TimerKind};
 
 /// A replica leaves a provider that has failed this often to prepare it; each further provider gets one more try, since the
 /// cause may be the same everywhere.
 const PREPARATIONS: u32 = 3;
 
 impl ReplicaSet {
-    /// Returns whether a replica waits for or depends on this request.
-    pub(crate) fn is_current(&self, index: usize, request: RequestId) -> bool {
-        self.replicas.get(index).is_some_and(|replica| replica.request() == Some(request))
-    }
-
     /// Counts a failed preparation of a replica, such as of its image; returns whether it should try another provider.
     fn gives_up_preparing(&mut self, index: usize) -> bool {
         let is_bound = self.intent.within.is_some() || self.contract.is_some();
@@ -53,52 +43,42 @@ impl ReplicaSet {
 
     /// If all replicas run, have ended or wait for their turn in the order, records that and clears the reason.
     pub(crate) fn note_running(&mut self, cx: &mut Context<'_>) {
-        let is_settled = |it: &Replica| it.is_running() || it.is_ended_pod() || self.awaits_turn(it);
-        let has_slots = self.intent.job().is_none() || self.slots().any(|index| is_settled(&self.replicas[index]));
+        let is_settled =
+            |it: &Replica| it.is_running() || it.is_ended_pod() || self.replicas.awaits_turn(&self.intent, it);
+        let has_slots =
+            self.intent.job().is_none() || self.replicas.slots().any(|index| is_settled(&self.replicas[index]));
         let mut others = self.replicas.iter().filter(|replica| !replica.is_slot());
         if self.is_live() && has_slots && others.all(is_settled) {
             // Only failed pods still need an explanation.
-            let failure = self.failure().map(Into::into);
-            cx.is_dirty |= self.reason != failure || !self.has_run;
-            self.reason = failure;
-            self.interrupted = None;
-            self.has_run = true;
-            if self.times.running.is_none() && !self.replicas.iter().any(|replica| self.awaits_turn(replica)) {
-                cx.is_dirty = true;
-                self.times = Times { running: Some(cx.now.since(self.arrived)), ..self.times() };
-            }
+            let failure = self.replicas.failure();
+            cx.is_dirty |= self.reasons.replace(failure);
+            self.timeline.note_running(cx, &self.intent, &self.replicas);
         }
     }
 
     /// Releases a request's allocation, now that its workload has stopped or its place has ended.
     pub(crate) fn release_stopped(&mut self, cx: &mut Context<'_>, request: RequestId, is_confirmed: bool) {
-        let release = self.releases.iter_mut().find(|release| release.request == request && release.stopping);
-        if let Some(release) = release {
-            release.stopping = false;
-            release.is_confirmed = is_confirmed;
-            cx.emit(Effect::Rear(ToRear::Release { request }));
-        } else {
+        if !self.releases.stopped(cx, request, is_confirmed) {
             self.replaced_ended(cx, request);
         }
     }
 
-    /// Forgets a request whose allocation REAR has released; returns whether its workload has stopped there.
-    pub(crate) fn released(&mut self, cx: &mut Context<'_>, request: RequestId) -> bool {
-        self.visit_released(cx, request);
-        let Some(index) = self.releases.iter().position(|release| release.request == request && !release.stopping)
-        else {
-            return false;
+    /// Forgets a request whose allocation REAR has released; returns whether its workload has stopped there, or `None` if
+    /// no release was pending.
+    pub(crate) fn released(&mut self, cx: &mut Context<'_>, request: RequestId) -> Option<bool> {
+        let index = self.releases.iter().position(|release| release.request == request && !release.stopping)?;
+        let waits = |it: &usize| {
+            matches!(self.replicas[*it].state, State::Waiting { .. }) && self.releases.awaits_stop(*it, &self[*it])
         };
-        let waits = |it: &usize| matches!(self.replicas[*it].state, State::Waiting { .. }) && self.awaits_stop(*it);
         for heir in (0..self.replicas.len()).filter(waits).collect::<Vec<_>>() {
             self.wait(cx, heir, Span::ZERO);
         }
         let release = self.releases.remove(index);
         cx.requests.close(request);
         self.custody.data_released(cx, release.on, release.is_confirmed);
-        cx.is_dirty |= release.on.is_some() || self.is_over();
+        cx.is_dirty |= release.on.is_some();
         cx.changed |= self.is_deleting() && !self.is_releasing();
-        release.is_confirmed
+        Some(release.is_confirmed)
     }
 
     /// Returns the reason to try another provider, if a new status gives one.
@@ -150,11 +130,11 @@ impl ReplicaSet {
             // The replica finishes when the last lines of its log arrive.
             Status::Succeeded | Status::Failed { .. } => run.restart_reason = None,
         }
-        self.limit_retries(cx, index);
+        self.replicas.limit_retries(cx, &self.intent, index);
         if has_run {
             self.replicas[index].unprepared = 0;
             self.replicas[index].note_written(cx, volumes);
-            self.note_move(cx, index);
+            self.expire_left_data(cx, index);
         }
 
         if matches!(&self.replicas[index].state, State::Deployed { run, .. } if run.status == Status::Running) {
@@ -166,14 +146,10 @@ impl ReplicaSet {
             {
                 data.is_in_engine = replica.workload.image.needs_compose();
             }
-            self.take_ports_late(cx, index);
+            self.replaced.take_ports_late(cx, &self.replicas, index);
             self.stop_replaced(cx, |replaced| replaced.by == index);
             self.restart_relieved(cx);
         }
-    }
-
-    pub(crate) fn update_restart_reason(&mut self) {
-        self.restart_reason = self.replicas.iter().find_map(Replica::restart_reason);
     }
 }
 
@@ -225,7 +201,7 @@ impl Placer {
         if matches!(set[index].state, State::Acquiring { .. } | State::Buying { .. }) {
             set[index].state = State::Held { request };
             set[index].course.end_search();
-            set.replicas[index].phase_times.discovered.get_or_insert(cx.now.since(set.arrived));
+            set.replicas[index].phase_times.discovered.get_or_insert(cx.now.since(set.timeline.arrived()));
             cx.changed = true;
             self.advance(cx, set);
         }

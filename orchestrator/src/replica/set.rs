@@ -6,30 +6,27 @@ use std::{
 };
 
 use kernel::{ClockCorrection, ContractId, IntentId, Key, Rebase, RequestId, Time};
-use manager_messages::ClusterId;
-use rear_proto::{Action, Step, local::Placement, story::StepNode};
+use rear_proto::{Action, Step, story::StepNode};
 use serde::{Deserialize, Serialize};
 
 use super::{
     custody::Custody,
     events::Events,
-    replaced::Replaced,
+    inventory::Inventory,
+    list::Replicas,
+    reasons::Reasons,
+    releases::Releases,
+    replaced::OldCopies,
     state::{Course, PhaseTimes, Provider, Replica, State},
+    timeline::Timeline,
 };
 use crate::{
     batch::slot::Slot,
     context::{Context, Owner},
     intent::{Image, Intent},
     story::{RecordedStep, Steps},
-    view::{Obstacle, Phase, Times},
+    view::Phase,
 };
-
-/// The reason for the phase of an intent: a text for people, and its cause for programs.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Why {
-    pub(super) text: String,
-    pub(super) obstacle: Option<Obstacle>,
-}
 
 /// Target state of an intent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -54,69 +51,32 @@ pub(crate) struct Stopped {
     pub(crate) full_intent: Intent,
 }
 
-/// A request whose allocation is being released.
-#[derive(Debug)]
-pub(crate) struct PendingRelease {
-    pub(super) request: RequestId,
-    pub(super) replica: usize,
-    pub(super) origin: Key,
-    pub(super) on: Option<Placement>,
-    /// Whether the Virtual Fabric must still confirm that the workload has stopped.
-    pub(super) stopping: bool,
-    /// Whether the provider has confirmed that it has stopped.
-    pub(super) is_confirmed: bool,
-}
-
-/// The replicas of an intent, with the capacity and the data that they hold.
+/// The replicas of an intent, with the capacity and the data that they hold. It connects parts that each own their state.
 #[derive(Debug)]
 pub(crate) struct ReplicaSet {
     pub(super) id: IntentId,
     pub(super) intent: Intent,
     pub(super) stopped: Option<Box<Stopped>>,
-    pub(super) arrived: Time,
+
     /// The number of its submission.
     pub(super) number: u64,
     /// Contract made by hand that the intent must run on.
     pub(super) contract: Option<ContractId>,
     pub(super) target: TargetState,
-    pub(super) reason: Option<Why>,
-    /// Why a provider restarts or restarted a replica. Not written to disk, since it soon recurs or is over.
-    pub(super) restart_reason: Option<String>,
-    /// Why a replica waits for other workloads.
-    pub(super) order_reason: Option<String>,
-    /// Whether all replicas have run at the same time, except those that waited for their turn in the order.
-    pub(super) has_run: bool,
-    /// Since when a part of an intent that has run lacks a place; after a restart, since then.
-    pub(super) interrupted: Option<Time>,
+
     /// Whether all replicas have had a place at the same time; from then on each is replaced individually.
     pub(super) was_placed: bool,
-    /// The cluster that had no room for all replicas in the latest search.
-    pub(super) tried_cluster: Option<ClusterId>,
-    /// When each phase ended; set once the intent has run.
-    pub(super) times: Times,
-    pub(super) replicas: Vec<Replica>,
-    pub(super) releases: Vec<PendingRelease>,
-    /// After a change of the intent: old replicas that run until their replacements do.
-    pub(super) replaced: Vec<Replaced>,
-    pub(super) steps: Steps,
-    pub(super) events: Events,
-    /// Replicas whose exit status must still be written to disk.
-    pub(super) unsaved_exits: Vec<usize>,
+    pub(crate) replicas: Replicas,
+    pub(crate) replaced: OldCopies,
+    pub(super) releases: Releases,
     pub(crate) custody: Custody,
+    pub(crate) inventory: Inventory,
+    pub(crate) reasons: Reasons,
+    pub(crate) timeline: Timeline,
+    pub(crate) steps: Steps,
+    pub(crate) events: Events,
     /// Whether the owner has deleted the data, too.
     pub(super) deletes_data: bool,
-}
-
-impl PendingRelease {
-    pub(super) const fn new(
-        request: RequestId,
-        replica: usize,
-        origin: Key,
-        on: Option<Placement>,
-        stopping: bool,
-    ) -> Self {
-        Self { request, replica, origin, on, stopping, is_confirmed: false }
-    }
 }
 
 impl ReplicaSet {
@@ -150,30 +110,24 @@ impl ReplicaSet {
             failures: Default::default(),
             course: Course::default(),
         };
-        let replicas = intent.replicas(id).map(replica).collect();
+        let replicas = Replicas::new(intent.replicas(id).map(replica).collect());
         Self {
             id,
             intent,
             stopped: None,
-            arrived,
             number: 0,
             contract,
             target: TargetState::Live,
-            reason: None,
-            restart_reason: None,
-            order_reason: None,
-            has_run: false,
-            interrupted: None,
             was_placed: false,
-            tried_cluster: None,
-            times: Times::default(),
             replicas,
-            releases: Vec::new(),
-            replaced: Vec::new(),
+            replaced: OldCopies::default(),
+            releases: Releases::default(),
+            custody: Custody::default(),
+            inventory: Inventory::default(),
+            reasons: Reasons::default(),
+            timeline: Timeline::new(arrived),
             steps: Steps::default(),
             events: Events::default(),
-            unsaved_exits: Vec::new(),
-            custody: Custody::default(),
             deletes_data: false,
         }
     }
@@ -182,32 +136,27 @@ impl ReplicaSet {
     pub(crate) fn next_version(&self, intent: Intent, names: &BTreeSet<String>) -> Self {
         let stopped =
             (!names.is_empty()).then(|| Box::new(Stopped { names: names.clone(), full_intent: intent.clone() }));
-        Self { stopped, ..Self::new(self.id, intent.without_services(names), self.arrived, None) }
+        Self { stopped, ..Self::new(self.id, intent.without_services(names), self.timeline.arrived(), None) }
     }
 
     /// Adjusts all times to a change of the clock.
     pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
-        cx.is_dirty |= set.rebase_changes(&mut self.arrived);
-        self.interrupted.rebase(set);
+        cx.is_dirty |= self.timeline.follow_clock(set);
         self.events.rebase(set);
         cx.is_dirty |= self.replicas.iter().any(|replica| replica.data.is_some_and(|data| data.until.is_some()));
         cx.is_dirty |= self.custody.has_idle_data();
-        self.custody.idle.rebase(set);
-        self.custody.visits.rebase(set);
+        self.custody.rebase(set);
         self.replicas.rebase(set);
     }
 
     /// Returns whether the intent was deleted, everything is released, and no provider keeps data of it.
     pub(crate) fn is_over(&self) -> bool {
-        matches!(self.target, TargetState::Deleting { .. })
-            && !self.is_releasing()
-            && !self.custody.has_idle_data()
-            && self.custody.closing.is_empty()
+        matches!(self.target, TargetState::Deleting { .. }) && !self.is_releasing() && !self.custody.has_idle_data()
     }
 
     /// Adds a step that a manager did for one of the intent's requests.
     pub(crate) fn recorded(&mut self, cx: &mut Context<'_>, owner: Owner, request: RequestId, began: Time, step: Step) {
-        let at = (began + step.at).since(self.arrived);
+        let at = (began + step.at).since(self.timeline.arrived());
         let replica = u16::try_from(owner.replica).unwrap_or(u16::MAX);
         let Owner { attempt, is_remote, .. } = owner;
         // Only steps of this node's own managers show how far REAR has come.
@@ -225,52 +174,16 @@ impl ReplicaSet {
         cx.changed = true;
     }
 
-    /// Returns the replicas that views show: of the slots of a job, those that have a place, or else one.
-    pub(crate) fn shown(&self) -> impl Iterator<Item = (usize, &Replica)> {
-        let open = self.slots().find(|index| !self.replicas[*index].is_closed_slot());
-        let single = open.or_else(|| self.slots().next()).filter(|_| self.placed_slots() == 0);
-        let replicas = self.replicas.iter().enumerate();
-        replicas.filter(move |(index, it)| !it.is_slot() || it.on().is_some() || single == Some(*index))
-    }
-
-    /// Returns the cause for which the intent lacks a place.
-    pub(crate) fn obstacle(&self) -> Option<Obstacle> {
-        self.reason.as_ref()?.obstacle
-    }
-
     /// Returns how long the intent has waited to run, at first or again; `None` if it runs, has ended, or has nothing to run, such
     /// as one with schedules only.
     pub(crate) fn waited(&self, now: Time) -> Option<kernel::Span> {
-        let since = if self.has_run { self.interrupted } else { Some(self.arrived) };
         let may_run = self.is_live() && !self.replicas.is_empty();
-        since.filter(|_| may_run).map(|since| now.since(since))
+        self.timeline.waiting_since().filter(|_| may_run).map(|since| now.since(since))
     }
 
     /// Returns whether a replica looks for a place.
     pub(crate) fn lacks_place(&self) -> bool {
-        self.is_live() && self.shown().any(|(_, it)| it.on().is_none() && it.exit.is_none())
-    }
-
-    /// Notes that a part of the intent needs another place.
-    pub(super) fn note_interruption(&mut self, now: Time) {
-        self.interrupted = self.interrupted.or(self.has_run.then_some(now));
-    }
-
-    /// Returns when each phase ended that is over for every replica.
-    pub(crate) fn times(&self) -> Times {
-        if self.times.running.is_some() {
-            return self.times;
-        }
-        let latest = |of: fn(&PhaseTimes) -> Option<kernel::Span>| {
-            let times: Option<Vec<_>> = self.replicas.iter().map(|replica| of(&replica.phase_times)).collect();
-            times.and_then(|times| times.into_iter().max())
-        };
-        Times {
-            discovered: latest(|times| times.discovered),
-            reserved: latest(|times| times.reserved),
-            peered: latest(|times| times.peered),
-            running: None,
-        }
+        self.is_live() && self.replicas.shown().any(|(_, it)| it.on().is_none() && it.exit.is_none())
     }
 
     pub(crate) fn is_live(&self) -> bool {
@@ -285,21 +198,6 @@ impl ReplicaSet {
     /// Returns the intent, for changes that neither add, remove nor restart a replica.
     pub(crate) fn intent_mut(&mut self) -> &mut Intent {
         &mut self.intent
-    }
-
-    pub(crate) fn explain(&mut self, reason: Option<String>) {
-        self.reason = reason.map(Into::into);
-    }
-
-    /// Returns why the intent has failed, or why a replica hasn't started.
-    pub(crate) fn own_reason(&self) -> Option<&str> {
-        self.reason.as_ref().map(|why| &*why.text).or(self.order_reason.as_deref())
-    }
-}
-
-impl From<String> for Why {
-    fn from(text: String) -> Self {
-        Self { text, obstacle: None }
     }
 }
 
@@ -340,10 +238,6 @@ impl ReplicaSet {
         self.stopped.is_some()
     }
 
-    pub(crate) fn arrived(&self) -> Time {
-        self.arrived
-    }
-
     pub(crate) fn number(&self) -> u64 {
         self.number
     }
@@ -356,27 +250,7 @@ impl ReplicaSet {
         self.target
     }
 
-    pub(crate) fn restart_reason(&self) -> Option<&str> {
-        self.restart_reason.as_deref()
-    }
-
-    pub(crate) fn has_run(&self) -> bool {
-        self.has_run
-    }
-
     pub(crate) fn was_placed(&self) -> bool {
         self.was_placed
-    }
-
-    pub(crate) fn replicas(&self) -> &[Replica] {
-        &self.replicas
-    }
-
-    pub(crate) fn replaced(&self) -> &[Replaced] {
-        &self.replaced
-    }
-
-    pub(crate) fn steps(&self) -> &Steps {
-        &self.steps
     }
 }

@@ -10,17 +10,18 @@ use kernel::{
     planted::{self, Bug},
 };
 use manager_messages::{ToRear, ToVfabric};
-use rear_proto::local::Placement;
 
 use super::{
     keep::Stop,
+    list::Replicas,
     placer::Placer,
     replaced::{Replaced, SilentPlace},
-    set::{PendingRelease, ReplicaSet},
+    set::ReplicaSet,
     state::{ReplicaData, State},
 };
 use crate::{
     context::Context,
+    intent::Intent,
     messages::Effect,
     view::{Change, Silence},
 };
@@ -34,27 +35,17 @@ impl Silence {
     }
 }
 
-impl ReplicaSet {
-    /// Shows whether the provider of a replica responds. Unlike its `silence`, this affects no decision.
-    fn note_reachable(&mut self, cx: &mut Context<'_>, index: usize, is_reachable: bool) {
-        let replica = &mut self.replicas[index];
-        let Some(node) = replica.place().map(|place| place.node).filter(|_| replica.is_unreachable() == is_reachable)
-        else {
-            return;
-        };
-        replica.course.unreachable = replica.request().filter(|_| !is_reachable);
-        self.note_event(cx.now, index, if is_reachable { Change::Heard } else { Change::Silent(node) });
-        cx.changed = true;
-    }
-
+impl Replicas {
     /// Returns how long the contract of a replica should last without contact.
-    pub(crate) fn away(&self, index: usize) -> Span {
-        let replica = &self.replicas[index];
+    pub(crate) fn away(&self, intent: &Intent, index: usize) -> Span {
+        let replica = &self[index];
         // The workloads need a service for as long as they keep running.
-        let longest = replica.is_service().then(|| self.replicas.iter().map(|it| it.policy.away()).max());
-        self.intent.away.or(longest.flatten()).unwrap_or(replica.policy.away())
+        let longest = replica.is_service().then(|| self.iter().map(|it| it.policy.away()).max());
+        intent.away.or(longest.flatten()).unwrap_or(replica.policy.away())
     }
+}
 
+impl ReplicaSet {
     /// Returns how long a replica waits for a provider that has been silent `since`; `None` if it stays until its contract ends.
     fn patience(&self, lease: Span, index: usize, since: Time) -> Option<Span> {
         let replica = &self.replicas[index];
@@ -76,19 +67,22 @@ impl ReplicaSet {
 
     /// Handles a response of a provider that was silent. If another place was not found yet, the replica stays there.
     pub(crate) fn heard(&mut self, cx: &mut Context<'_>, index: usize, request: RequestId) {
-        if self.is_current(index, request) {
+        if self.replicas.is_current(index, request) {
             self.replicas[index].silence = None;
-            return self.note_reachable(cx, index, true);
+            return self.events.note_reachable(cx, &mut self.replicas[index], true);
         }
-        let is_meant = |replaced: &Replaced| replaced.request == request && replaced.left.is_some();
-        let Some(at) = self.replaced.iter().position(is_meant).filter(|_| self.is_live()) else {
+        if !self.is_live() {
             return;
-        };
-        let Replaced { by, workload, left, .. } = self.replaced.remove(at);
+        }
+        let silent = self.replaced.take(|copy| copy.request == request && copy.left.is_some());
+        let Some(Replaced { by, workload, left, .. }) = silent else { return };
         let Some(SilentPlace { place, run, data }) = left else { return };
         // Its task has gone to another slot, and a pod can't report whether that is still needed.
         if self.replicas[by].is_slot() && !self.replicas[by].workload.image.has_worker() {
-            return self.drop_silent_place(cx, request, by, place.on);
+            cx.emit(Effect::Rear(ToRear::Release { request }));
+            self.releases.add(request, by, self.replicas[by].origin, Some(place.on), false);
+            cx.is_dirty = true;
+            return;
         }
         if self.replicas[by].data_to_leave().is_some_and(|new| data.is_none_or(|old| old.place != new.place)) {
             self.stop_for_good(cx, by, Stop::Removal);
@@ -111,20 +105,12 @@ impl ReplicaSet {
         replica.losses = 0;
         replica.course.end_search();
         replica.course.unreachable = None;
-        self.note_returns();
-        self.note_event(cx.now, by, Change::Heard);
+        self.custody.note_returns(&self.replicas);
+        self.events.note(cx.now, &self.replicas[by], Change::Heard);
         cx.emit(Effect::Vfabric(again));
-        self.reason = None;
+        self.reasons.clear();
         cx.mark_changed();
         self.note_running(cx);
-    }
-
-    /// Releases a place that a replica has left while its provider was silent.
-    fn drop_silent_place(&mut self, cx: &mut Context<'_>, request: RequestId, replica: usize, on: Placement) {
-        cx.emit(Effect::Rear(ToRear::Release { request }));
-        let origin = self.replicas[replica].origin;
-        self.releases.push(PendingRelease::new(request, replica, origin, Some(on), false));
-        cx.is_dirty = true;
     }
 }
 
@@ -138,12 +124,12 @@ impl Placer {
         request: RequestId,
         lasts: Span,
     ) {
-        if !set.is_current(index, request) || !set.is_live() {
+        if !set.replicas.is_current(index, request) || !set.is_live() {
             return;
         }
-        set.note_reachable(cx, index, false);
+        set.events.note_reachable(cx, &mut set.replicas[index], false);
         // With no time away, the contract ends by itself.
-        if set.away(index) == Span::ZERO || lasts < cx.config.lease {
+        if set.replicas.away(&set.intent, index) == Span::ZERO || lasts < cx.config.lease {
             return;
         }
         // `lasts` leaves out the time that this node has slept, which must not count as work at the provider.
@@ -173,7 +159,7 @@ impl Placer {
         let files = replica.container_files().map(|data| ReplicaData { is_written: true, ..*data });
         match std::mem::replace(&mut replica.state, State::Empty) {
             State::Deployed { request, place, run } if !run.status.is_final() => {
-                set.replaced.push(Replaced::silent(request, place, run, replica, index));
+                set.replaced.add(Replaced::silent(request, place, run, replica, index));
                 replica.data = files.or(replica.data);
             }
             other => {
@@ -186,8 +172,8 @@ impl Placer {
             set.leave_data(cx, index);
         }
         self.lost_replicas += 1;
-        set.note_interruption(cx.now);
-        set.reason = Some(set.about(index, &why).into());
+        set.timeline.note_interruption(cx.now);
+        set.reasons.explain(set.about(index, &why));
         self.start_attempt(cx, set, index);
         cx.mark_changed();
     }

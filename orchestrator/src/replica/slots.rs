@@ -12,6 +12,7 @@ use super::{
     backoff::backoff,
     exit::ReplicaExit,
     keep::Stop,
+    list::Replicas,
     placer::Placer,
     set::{ReplicaSet, TargetState},
     state::{Replica, ReplicaData, State},
@@ -86,35 +87,44 @@ impl Replica {
     }
 }
 
-impl ReplicaSet {
+impl Replicas {
     /// Returns the indexes of the slots.
     pub(crate) fn slots(&self) -> impl Iterator<Item = usize> + use<> {
-        let first = self.replicas.iter().position(|replica| replica.is_slot()).unwrap_or(0);
-        first..first + self.replicas[first..].iter().take_while(|replica| replica.is_slot()).count()
+        let first = self.iter().position(|replica| replica.is_slot()).unwrap_or(0);
+        first..first + self.iter().skip(first).take_while(|replica| replica.is_slot()).count()
     }
 
     /// Returns the number of slots that have a place.
     pub(crate) fn placed_slots(&self) -> usize {
-        self.slots().filter(|index| self.replicas[*index].on().is_some()).count()
+        self.slots().filter(|index| self[*index].on().is_some()).count()
     }
 
-    pub(crate) fn slot(&mut self, index: usize) -> Option<&mut Slot> {
-        self.replicas.get_mut(index)?.slot.as_mut()
+    pub(crate) fn slots_with(&self, is_meant: impl Fn(&Slot) -> bool) -> Vec<usize> {
+        let is_open = |replica: &Replica| !replica.is_closed_slot() && replica.slot.as_ref().is_some_and(&is_meant);
+        self.slots().filter(|index| is_open(&self[*index])).collect()
+    }
+
+    pub(crate) fn slots_mut(&mut self) -> impl Iterator<Item = &mut Slot> {
+        self.iter_mut().filter_map(Replica::slot_mut)
     }
 
     /// Returns whether the provider with a slot's results is sending those of another slot. It only admits a few at a time.
     pub(super) fn is_behind_collector(&self, index: usize) -> bool {
-        let node = self.replicas[index].uncollected_results().map(|data| data.node);
-        self.replicas.iter().filter(|it| it.is_collector()).filter_map(Replica::place).any(|it| Some(it.node) == node)
+        let node = self[index].uncollected_results().map(|data| data.node);
+        self.iter().filter(|it| it.is_collector()).filter_map(Replica::place).any(|it| Some(it.node) == node)
+    }
+}
+
+impl ReplicaSet {
+    pub(crate) fn slot(&mut self, index: usize) -> Option<&mut Slot> {
+        self.replicas.get_mut(index)?.slot.as_mut()
     }
 
     /// Has providers delete the results that slots have left behind, once the job has no use for them.
     pub(crate) fn discard_results(&mut self) {
         let keep = self.keep(usize::MAX, Stop::DeleteData);
         let Some((job, _)) = self.intent.job() else { return };
-        let results =
-            self.custody.idle.iter_mut().filter(|it| it.is_of_containers() && it.component == job.workload.name);
-        results.for_each(|it| it.lower(keep));
+        self.custody.lower(keep, |idle| idle.is_of_containers() && idle.component == job.workload.name);
     }
 
     /// Stops a slot, and releases its place.
@@ -130,15 +140,6 @@ impl ReplicaSet {
     pub(crate) fn release_slot(&mut self, cx: &mut Context<'_>, index: usize) {
         self.stop_and_release(cx, index);
         self.stop_replaced(cx, |replaced| replaced.by == index);
-    }
-
-    pub(crate) fn slots_with(&self, is_meant: impl Fn(&Slot) -> bool) -> Vec<usize> {
-        let is_open = |replica: &Replica| !replica.is_closed_slot() && replica.slot.as_ref().is_some_and(&is_meant);
-        self.slots().filter(|index| is_open(&self.replicas[*index])).collect()
-    }
-
-    pub(crate) fn slots_mut(&mut self) -> impl Iterator<Item = &mut Slot> {
-        self.replicas.iter_mut().filter_map(Replica::slot_mut)
     }
 
     pub(crate) fn assign_task(&mut self, index: usize, attempt: Attempt) {
@@ -163,7 +164,7 @@ impl Placer {
         index: usize,
         refusal: &Refusal,
     ) -> bool {
-        if !set[index].is_slot() || set.placed_slots() == 0 {
+        if !set[index].is_slot() || set.replicas.placed_slots() == 0 {
             return false;
         }
         self.pause_slot(cx, set, index, refusal.retry_after.unwrap_or(Span::ZERO));

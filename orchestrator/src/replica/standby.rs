@@ -6,18 +6,21 @@ use rear_proto::{Code, Refusal};
 
 use super::{
     identity::{data_label, workload_key},
+    list::Replicas,
     placer::Placer,
     set::ReplicaSet,
     state::{Replica, State, Trouble},
 };
 use crate::{context::Context, messages::Effect, queue::entry::behind_earlier_intent};
 
-impl ReplicaSet {
+impl Replicas {
     /// Returns the latest search that has found its lender closed.
     pub(crate) fn closure(&self) -> Option<(RequestId, Outlook)> {
-        self.replicas.iter().filter_map(|it| it.course.outlook).find(|(_, it)| matches!(it, Outlook::Closed { .. }))
+        self.iter().filter_map(|it| it.course.outlook).find(|(_, it)| matches!(it, Outlook::Closed { .. }))
     }
+}
 
+impl ReplicaSet {
     /// Returns the machine and the need of a replica that can only start where its data is, and has no room coming.
     pub(crate) fn stranded(&self) -> Option<(Site, Resources)> {
         let seeks = |it: &&Replica| {
@@ -50,7 +53,7 @@ impl Placer {
                 && !it.is_preempting()
         };
         let siblings = set.replicas.iter().filter(starts_with);
-        let can_wait = set.has_run || set.intent.wait != Some(Span::ZERO);
+        let can_wait = set.timeline.has_run() || set.intent.wait != Some(Span::ZERO);
         SearchOptions {
             user: cx.line.shares.node_user.or(set.intent.user),
             is_slot: set[index].is_slot() && !set[index].is_collector(),
@@ -61,7 +64,7 @@ impl Placer {
                 .filter(|_| !set[index].is_slot() && !set[index].is_service()),
             stands_by: can_wait && !set.buys_capacity() && !set[index].is_service() && self.queue.may_stand_by(cx.now),
             siblings: siblings.fold(Resources::default(), |sum, it| sum.saturating_add(&it.workload.resources)),
-            together: set.together(index),
+            together: self.together(set, index),
             reservation: self.queue.reservation(cx, set, index),
         }
     }

@@ -1,13 +1,16 @@
 //! The states of an intent and its replicas as people say them, each with a sentence about its problem.
 
-use kernel::{Resource, Resources, Span};
+use kernel::{Resource, Resources, Span, Time};
+use manager_messages::Outlook;
 use rear_proto::{
     Code,
     workload::{Cause, Image, Reason, Status},
 };
 
 use super::{
+    list::Replicas,
     placer::Placer,
+    reasons::{DATA_GONE, EMPTY_START, PAYING_REMEDY},
     set::{ReplicaSet, TargetState},
     state::{Replica, State, Trouble},
 };
@@ -15,19 +18,11 @@ use crate::{
     home::Home,
     intent::Constraints,
     survey::{Diagnosis, amount, special_abilities},
-    view::{Condition, Standing},
+    view::{Change, Condition, Standing},
 };
 
 /// The most bytes of a provider's text in a sentence, since each event keeps one.
 const MAX_TEXT: usize = 240;
-
-/// Follows the name of a replica whose data is missing.
-pub(super) const DATA_GONE: &str = "can't start, because its provider no longer has the workload's data. To use a backup, run \
-    `tombolo stop` and then `tombolo volume restore`";
-
-/// Tells how to give up the data of a replica that waits.
-pub(super) const EMPTY_START: &str = "To start with empty volumes, submit it again with --delete-data";
-pub(super) const PAYING_REMEDY: &str = "to allow paid offers, submit it again with a maximum price";
 
 impl Replica {
     pub(super) fn is_unreachable(&self) -> bool {
@@ -56,6 +51,12 @@ impl Replica {
             }
         };
         next.map_or_else(|| cause.clone(), |next| format!("{cause}; retrying in {}", spoken(next)))
+    }
+}
+
+impl Replicas {
+    pub(crate) fn restarts(&self) -> u32 {
+        self.iter().fold(0, |sum, it| it.course.restarts.saturating_add(sum))
     }
 }
 
@@ -97,10 +98,6 @@ impl ReplicaSet {
             Status::Running | Status::Starting | Status::Failed { .. } => on_its_way,
         }
     }
-
-    pub(crate) fn restarts(&self) -> u32 {
-        self.replicas.iter().fold(0, |sum, it| it.course.restarts.saturating_add(sum))
-    }
 }
 
 impl Placer {
@@ -139,7 +136,9 @@ impl Placer {
                 Some(format!("{}; {meanwhile}", self.sentence(set, replica, trouble)))
             }
             (_, Some(trouble)) => Some(self.sentence(set, replica, trouble)),
-            (_, None) => set.order_wait(replica).map(|wait| format!("{} {wait}", replica.workload.name)),
+            (_, None) => {
+                set.replicas.order_wait(&set.intent, replica).map(|wait| format!("{} {wait}", replica.workload.name))
+            }
         }
     }
 
@@ -176,7 +175,7 @@ impl Placer {
                     Some(diagnosis) => format!("no provider can run {name}: {diagnosis}"),
                     None => shortage(set, replica),
                 },
-                Code::PriceTooLow if set.loan_ceiling(replica).is_some() => {
+                Code::PriceTooLow if set.replicas.loan_ceiling(&set.intent, replica).is_some() => {
                     format!("{name} was running free of charge, but only paid offers are left: {PAYING_REMEDY}")
                 }
                 Code::PriceTooLow => {
@@ -211,12 +210,29 @@ impl Placer {
         let problems = set.replicas.iter().rev().filter_map(|replica| {
             let condition = set.condition_of(replica, works);
             let is_spare = replica.is_slot() && works && condition == Condition::Waiting;
-            let is_symptom =
-                matches!(condition, Condition::Starting | Condition::Restarting) && set.lacks_dependency(replica);
+            let is_symptom = matches!(condition, Condition::Starting | Condition::Restarting)
+                && set.replicas.lacks_dependency(&set.intent, replica);
             let rank = (!is_symptom, condition, replica.exit.is_some(), is_cause(replica));
             Some((rank, self.problem_of(set, replica, condition).filter(|_| !is_spare)?))
         });
         problems.max_by_key(|(rank, _)| *rank).map(|(_, problem)| problem)
+    }
+
+    /// Notes the cause for which a replica has no place.
+    pub(super) fn note_trouble(&self, set: &mut ReplicaSet, now: Time, index: usize, trouble: Trouble) {
+        let replica = &set[index];
+        // It has left a provider that could not start it, which explains more than the search for another one.
+        if replica.unprepared > 0 && matches!(replica.course.trouble, Some(Trouble::Ended(_))) {
+            return;
+        }
+        let text = self.sentence(set, replica, &trouble);
+        let change = if matches!(trouble, Trouble::Lost(_)) { Change::Lost(text) } else { Change::Waiting(text) };
+        if replica.course.outlook.is_some_and(|(_, outlook)| matches!(outlook, Outlook::Closed { .. })) {
+            // The text counts the minutes down, which would displace all other events.
+            set.events.drop_wait(&set.replicas[index].workload.name);
+        }
+        set[index].course.trouble = Some(trouble);
+        set.events.note(now, &set.replicas[index], change);
     }
 }
 
@@ -243,11 +259,6 @@ fn shortage(set: &ReplicaSet, replica: &Replica) -> String {
         needed => format!(", whose image needs {}", needed.join(" or ")),
     };
     format!("no node{kind}{conditions} has {need} free for {name}{image}")
-}
-
-/// Returns whether nothing of a replica has run.
-pub(super) const fn never_started(reason: &Reason) -> bool {
-    matches!(reason.cause, Some(Cause::NotStarted | Cause::TooLarge))
 }
 
 /// Returns a provider's text as one line of limited length.

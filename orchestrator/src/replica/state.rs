@@ -26,6 +26,12 @@ use crate::{
 pub(super) const NOWHERE: DataPlace =
     DataPlace::Remote(RemoteData { origin: FlavourId([0; 16]), channel: Key([0; 16]) });
 
+/// Number of further searches for the result of a job: their pauses take a minute, in which a woken machine finds its network.
+pub(crate) const RESULT_RETRIES: u8 = 8;
+
+/// The same for a slot whose provider has ended the contract: the later ones ask for less.
+pub(crate) const SLOT_RETRIES: u8 = 3;
+
 #[derive(Debug)]
 pub(crate) struct Replica {
     /// The workload, under the replica's own name.

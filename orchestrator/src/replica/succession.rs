@@ -7,8 +7,9 @@ use manager_messages::ToVfabric;
 use rear_proto::{Row, Table};
 
 use super::{
-    finished::key,
+    custody::DataKind,
     keep::Stop,
+    list::exit_key,
     placer::Placer,
     set::ReplicaSet,
     state::{Replica, Run, State},
@@ -47,7 +48,7 @@ impl ReplicaSet {
             let policy = self.intent.policy(&self[index].component);
             if self[index].waits_for_files() && self[index].awaits_data() && !policy.data.keeps_files() {
                 self.stop_for_good(cx, index, Stop::Removal);
-                self.note_fresh_start(cx, index, "it wrote at its previous provider");
+                self.events.note_fresh_start(cx, &self.replicas[index], "it wrote at its previous provider");
                 self.wait(cx, index, Span::ZERO);
             }
             let replica = &mut self.replicas[index];
@@ -73,16 +74,10 @@ impl ReplicaSet {
             cx.cancel_timer(TimerKind::Replica(index));
             cx.cancel_timer(TimerKind::Stable(index));
             if replica.exit.is_some() {
-                cx.emit(Effect::Keep(Row::drop(Table::Ended, key(&self.id, index))));
+                cx.emit(Effect::Keep(Row::drop(Table::Ended, exit_key(&self.id, index))));
             }
         }
-        let successor = |before: usize| successors.get(&before).copied().unwrap_or(usize::MAX);
-        for replaced in &mut self.replaced {
-            // A provider that was silent may come back to a workload that has changed.
-            replaced.by = successor(replaced.by);
-            replaced.left = None;
-            replaced.probe.take().into_iter().for_each(|probe| cx.release(probe));
-        }
+        self.replaced.renumber(cx, successors);
         self.stop_removed(cx);
     }
 
@@ -95,11 +90,9 @@ impl ReplicaSet {
         fates: &BTreeMap<usize, Fate>,
         renews_images: bool,
     ) {
-        for release in &mut self.releases {
-            release.replica = successors.get(&release.replica).copied().unwrap_or(usize::MAX);
-        }
-        for replica in &mut new.replicas {
-            replica.is_trial = self.has_run && !replica.is_slot();
+        self.releases.renumber(successors);
+        for replica in new.replicas.iter_mut() {
+            replica.is_trial = self.timeline.has_run() && !replica.is_slot();
             replica.renews_images = renews_images;
         }
         for (&before, &index) in successors {
@@ -111,7 +104,7 @@ impl ReplicaSet {
         }
         let mut in_place = Vec::new();
         let mut moved = Vec::new();
-        for (before, mut replica) in std::mem::take(&mut self.replicas).into_iter().enumerate() {
+        for (before, mut replica) in self.replicas.take().into_iter().enumerate() {
             let Some((&index, fate)) = successors.get(&before).zip(fates.get(&before)) else { continue };
             let next = &mut new.replicas[index];
             match fate {
@@ -122,7 +115,9 @@ impl ReplicaSet {
                 }
                 Fate::Replaced => {
                     let moves = self.intent.place.moves(&new.intent.place, !next.workload.resources.gpu.is_zero());
-                    moved.extend((moves && self.has_run && replica.policy.data.keeps_files()).then_some(index));
+                    moved.extend(
+                        (moves && self.timeline.has_run() && replica.policy.data.keeps_files()).then_some(index),
+                    );
                     next.last_ports = replica.last_ports;
                     continue;
                 }
@@ -143,7 +138,7 @@ impl ReplicaSet {
             *next = Replica { is_pod: next.is_pod, has_siblings: next.has_siblings, awaits_others, ..replica };
         }
         self.replicas = new.replicas;
-        self.resume_trials(cx);
+        self.replicas.resume_trials(cx);
         in_place.into_iter().for_each(|(index, workload)| self.change_in_place(cx, index, workload));
         self.intent = new.intent;
         self.stopped = new.stopped;
@@ -151,10 +146,12 @@ impl ReplicaSet {
         self.apply_rules(cx);
         self.steps = Steps::default();
         self.events.add(cx.now, None, crate::view::Change::Changed);
-        moved.into_iter().for_each(|index| self.note_fresh_start(cx, index, "it wrote outside volumes"));
-        self.unsaved_exits = (0..self.replicas.len()).filter(|index| self.replicas[*index].exit.is_some()).collect();
-        self.reason = None;
-        self.update_restart_reason();
+        moved
+            .into_iter()
+            .for_each(|index| self.events.note_fresh_start(cx, &self.replicas[index], "it wrote outside volumes"));
+        self.replicas.mark_exits_unsaved();
+        self.reasons.clear();
+        self.reasons.update_restart(&self.replicas);
         cx.mark_changed();
     }
 }
@@ -167,10 +164,10 @@ impl Placer {
         let is_new = |it: &Replica| matches!(it.state, State::Empty) && it.exit.is_none() && !it.is_slot();
         for (&index, &claim) in claims {
             if is_new(&set[index]) {
-                set.claim_data(cx, index);
-                set[index].course.is_returning = set.awaits_stop(index);
+                set.custody.claim(cx, DataKind::Volumes, index, &mut set.replicas, &mut set.releases);
+                set[index].course.is_returning = set.releases.awaits_stop(index, &set[index]);
                 if claim == Claim::DataOrFiles {
-                    set.claim_files(cx, index);
+                    set.custody.claim(cx, DataKind::Files, index, &mut set.replicas, &mut set.releases);
                 }
             }
         }

@@ -82,7 +82,7 @@ impl Placer {
                 "is taking too long to start: {why}. The workload can't move, because its {tie} is at this provider: \
                  check 'tombolo logs', or ask the provider"
             );
-            set.reason = Some(format!("workload '{}' {text}", replica.workload.name).into());
+            set.reasons.explain(format!("workload '{}' {text}", replica.workload.name));
             self.note_trouble(set, cx.now, index, Trouble::Data(text));
             cx.changed = true;
         } else if replica.policy.runs_once() {

@@ -26,7 +26,8 @@ impl ReplicaSet {
     pub(super) fn infer_data(&mut self) {
         for replica in self.replicas.iter_mut().filter(|it| !it.is_slot() && it.workload.image.keeps_data()) {
             let Some(data) = replica.data.as_mut().filter(|data| data.is_written) else { continue };
-            data.volumes = if self.has_run && !replica.awaits_others { Volumes::Certain } else { Volumes::Likely };
+            data.volumes =
+                if self.timeline.has_run() && !replica.awaits_others { Volumes::Certain } else { Volumes::Likely };
             data.is_in_engine = !replica.awaits_others && replica.workload.image.needs_compose();
         }
     }
@@ -61,7 +62,8 @@ impl ReplicaSet {
         };
         self.replicas[index].data = Some(data);
         if self.replicas[index].has_volumes() {
-            self.replicas[index].note_written(cx, if self.has_run { Volumes::Certain } else { Volumes::Likely });
+            self.replicas[index]
+                .note_written(cx, if self.timeline.has_run() { Volumes::Certain } else { Volumes::Likely });
         }
     }
 }

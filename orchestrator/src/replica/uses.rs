@@ -10,6 +10,7 @@
 use rear_proto::{local::Placement, workload::Status};
 
 use super::{
+    list::Replicas,
     placer::Placer,
     set::ReplicaSet,
     state::{Replica, Run, State},
@@ -48,14 +49,14 @@ impl Replica {
     }
 }
 
-impl ReplicaSet {
+impl Replicas {
     pub(crate) fn used_services(&self) -> impl Iterator<Item = &Replica> {
-        self.replicas.iter().filter(|replica| replica.is_service())
+        self.iter().filter(|replica| replica.is_service())
     }
 
     /// Returns the names and the places of the services that a replica uses; `None` if an account is missing.
     pub(crate) fn accounts_for(&self, index: usize) -> Option<Vec<(String, Placement)>> {
-        if self.replicas.get(index).is_none_or(Replica::is_service) { Some(Vec::new()) } else { self.accounts() }
+        if self.get(index).is_none_or(Replica::is_service) { Some(Vec::new()) } else { self.accounts() }
     }
 
     /// Returns the names and the places of all used services; `None` if an account is missing.
@@ -123,7 +124,7 @@ impl Placer {
         if !set.is_live() || is_stopped || set.replicas.iter().any(is_left) {
             return;
         }
-        if let Some(why) = set.failure().filter(|_| set.used_services().next().is_some()) {
+        if let Some(why) = set.replicas.failure().filter(|_| set.replicas.used_services().next().is_some()) {
             if set.intent.schedules.is_empty() {
                 self.fail(cx, set, why);
             }
@@ -131,7 +132,7 @@ impl Placer {
         }
         for index in 0..set.replicas.len() {
             if set[index].exit.is_none() {
-                set.note_exit(index, Status::Succeeded, Vec::new());
+                set.replicas.note_exit(index, Status::Succeeded, Vec::new());
                 set.stop_and_release(cx, index);
             }
         }

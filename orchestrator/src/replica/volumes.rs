@@ -7,7 +7,7 @@ use rear_proto::{Code, Refusal, data::VolumeState, pod::Mount};
 
 use super::{
     idle::Notice,
-    inventory::{Contents, Inventory},
+    inventory::{Holding, Inventory},
     keep::Stop,
     set::ReplicaSet,
     state::{ReplicaData, Volumes},
@@ -17,29 +17,6 @@ use crate::{
     intent::{Component, label},
     volumes::{PlaceId, VolumeMount, VolumeOrigin, VolumeUse, VolumeView},
 };
-
-/// The volumes in one place.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Holding<'a> {
-    pub(crate) component: &'a str,
-    pub(crate) number: u16,
-    /// The name by which the provider knows their replica.
-    pub(crate) name: &'a str,
-    pub(crate) data: &'a ReplicaData,
-    pub(crate) contents: &'a Contents,
-    /// The index of the replica, unless they are idle.
-    pub(crate) replica: Option<usize>,
-    /// Whether their workload has no newer data elsewhere.
-    pub(crate) is_latest: bool,
-}
-
-impl Holding<'_> {
-    pub(crate) fn can_be_copied(&self) -> bool {
-        (self.contents.is_reported || self.data.has_writable_files)
-            && self.data.kept_for > kernel::Span::ZERO
-            && !self.data.is_gone
-    }
-}
 
 impl ReplicaSet {
     /// Returns the places with volumes, the latest ones first.
@@ -53,7 +30,7 @@ impl ReplicaSet {
     }
 
     fn places(&self, is_meant: fn(&ReplicaData) -> bool) -> Vec<Holding<'_>> {
-        let inventory = &self.custody.inventory;
+        let inventory = &self.inventory;
         let mut all = Vec::new();
         for (index, replica) in self.replicas.iter().enumerate() {
             let declares =
@@ -69,7 +46,7 @@ impl ReplicaSet {
                 is_latest: true,
             }));
         }
-        for idle in self.custody.idle.iter().rev().filter(|it| is_meant(&it.data) && !it.is_given_up()) {
+        for idle in self.custody.idle().iter().rev().filter(|it| is_meant(&it.data) && !it.is_given_up()) {
             let is_latest = !idle.is_stale
                 && !all.iter().any(|it: &Holding<'_>| it.component == idle.component && it.number == idle.number);
             all.push(Holding {
@@ -116,7 +93,7 @@ impl ReplicaSet {
             }
             inventory.put(holding.data.place, contents);
         }
-        self.custody.inventory = inventory;
+        self.inventory = inventory;
         unmounted.into_iter().for_each(|(index, bytes)| self.replicas[index].course.unmounted_bytes = bytes);
     }
 
@@ -124,7 +101,7 @@ impl ReplicaSet {
     pub(crate) fn volumes_reported(&mut self, cx: &mut Context<'_>, index: usize, state: VolumeState) {
         self[index].volumes_reported(cx, state);
         if let Some(data) = self[index].data {
-            cx.is_dirty |= self.custody.inventory.mark_missing(data.place, state == VolumeState::Missing);
+            cx.is_dirty |= self.inventory.mark_missing(data.place, state == VolumeState::Missing);
         }
     }
 
@@ -137,35 +114,28 @@ impl ReplicaSet {
         cx.is_dirty |= before.ne(after) || !old.is_reported;
         cx.changed = true;
         self.note_saved_files(cx, data.place, &used);
-        self.custody.inventory.put(data.place, new);
-    }
-
-    /// Stores the space that a cluster has set aside for a replica's volumes.
-    pub(crate) fn note_capacities(&mut self, cx: &mut Context<'_>, index: usize, capacities: &BTreeMap<String, u64>) {
-        let Some(ReplicaData { place, .. }) = self[index].data else { return };
-        let mut contents = self.custody.inventory.at(place).clone();
-        for (key, volume) in &mut contents.volumes {
-            volume.capacity = capacities.get(key).copied();
-        }
-        if contents != *self.custody.inventory.at(place) {
-            self.custody.inventory.put(place, contents);
-            cx.mark_changed();
-        }
+        self.inventory.put(data.place, new);
     }
 
     /// Stores the amounts that a stopped replica has left in its volumes.
     pub(crate) fn note_last_use(&mut self, cx: &mut Context<'_>, request: RequestId, used: &BTreeMap<String, u64>) {
         let Some(release) = self.releases.iter().find(|it| it.request == request) else { return };
-        let idle =
-            self.custody.idle.iter().find(|it| matches!(it.notice, Notice::Stopping(on, _) if Some(on) == release.on));
-        let heir = self.replicas.get(release.replica).filter(|_| self.awaits_stop(release.replica));
+        let idle = self
+            .custody
+            .idle()
+            .iter()
+            .find(|it| matches!(it.notice, Notice::Stopping(on, _) if Some(on) == release.on));
+        let heir = self
+            .replicas
+            .get(release.replica)
+            .filter(|_| self.releases.awaits_stop(release.replica, &self[release.replica]));
         let Some(ReplicaData { place, .. }) = idle.map(|it| it.data).or_else(|| heir?.data) else { return };
         self.note_saved_files(cx, place, used);
         let Ok(mut contents) = self.holding(place.into()).map(|it| it.contents.clone()) else { return };
         for (key, volume) in &mut contents.volumes {
             volume.used = used.get(key).copied().or(volume.used);
         }
-        self.custody.inventory.put(place, contents);
+        self.inventory.put(place, contents);
         cx.mark_changed();
     }
 
@@ -180,7 +150,7 @@ impl ReplicaSet {
             volume.created = cx.now;
         }
         let is_empty = (contents.is_reported || data.is_gone) && contents.existing().next().is_none();
-        self.custody.inventory.put(data.place, contents);
+        self.inventory.put(data.place, contents);
         cx.mark_changed();
         if !is_empty {
             return Ok(());
@@ -189,10 +159,8 @@ impl ReplicaSet {
             self[index].forget_written();
         }
         let keep = self.keep(usize::MAX, if may_return { Stop::Pause } else { Stop::Removal });
-        if let Some(idle) = self.custody.idle_at(data.place) {
-            idle.data.volumes = Volumes::None;
-            idle.lower(keep);
-        }
+        self.custody.forget_volumes(data.place);
+        self.custody.lower_at(data.place, keep);
         Ok(())
     }
 
@@ -201,7 +169,7 @@ impl ReplicaSet {
         for holding @ Holding { data, contents, .. } in self.holdings() {
             let replica = holding.replica.map(|index| &self[index]);
             let is_placed = replica.is_some_and(|it| it.on().is_some());
-            let idle = self.custody.idle.iter().find(|it| it.data.place == data.place);
+            let idle = self.custody.at(data.place);
             for (key, volume) in contents.existing() {
                 let mounts = self.user_of(&holding).map(|it| mounts(it, key)).unwrap_or_default();
                 let state = if data.is_gone || volume.is_missing {

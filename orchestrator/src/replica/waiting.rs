@@ -8,8 +8,10 @@ use kernel::{Span, Time};
 use rear_proto::{Code, Refusal};
 
 use super::{
+    list::Replicas,
     placer::Placer,
-    set::{ReplicaSet, Why},
+    reasons::Why,
+    set::ReplicaSet,
     state::{Replica, State, Trouble},
 };
 use crate::{
@@ -19,22 +21,19 @@ use crate::{
     view::Obstacle,
 };
 
+impl Replicas {
+    /// Returns the replicas that need a place and aren't slots or accounts.
+    pub(crate) fn unplaced(&self) -> impl Iterator<Item = usize> {
+        let is_unplaced = |it: &Replica| it.needs_place() && !it.is_slot() && !it.is_service();
+        (0..self.len()).filter(move |index| is_unplaced(&self[*index]))
+    }
+}
+
 impl ReplicaSet {
     /// Returns whether waiting can't help against a refusal: no other contract can replace the one that the user named.
     pub(super) fn is_final(&self, refusal: &Refusal) -> bool {
         let passes = matches!(refusal.code(), Code::Timeout | Code::Overloaded | Code::Storage);
         !passes && self.contract.is_some()
-    }
-
-    /// Returns the replicas that need a place and aren't slots or accounts.
-    pub(crate) fn unplaced(&self) -> impl Iterator<Item = usize> {
-        let is_unplaced = |it: &Replica| it.needs_place() && !it.is_slot() && !it.is_service();
-        (0..self.replicas.len()).filter(move |index| is_unplaced(&self.replicas[*index]))
-    }
-
-    /// Takes back the new deadline that an update has set.
-    pub(crate) fn backdate(&mut self, arrived: Time) {
-        self.arrived = arrived;
     }
 }
 
@@ -78,7 +77,7 @@ impl Placer {
         if set.is_final(refusal) {
             return self.fail(cx, set, why);
         }
-        set.reason = Some(why);
+        set.reasons.explain(why);
         if self.queue.is_out_of_time(set, cx.now) {
             return self.fail_wait(cx, set);
         }
@@ -96,7 +95,7 @@ impl Placer {
             set.wait(cx, index, pause);
             return self.advance(cx, set);
         }
-        set.note_tried_home();
+        self.note_tried_home(set);
         // The row must not name released places.
         cx.is_dirty |= set.replicas.iter().any(|replica| replica.on().is_some());
         (0..set.replicas.len()).for_each(|index| set.stop_and_release(cx, index));
@@ -109,7 +108,7 @@ impl Placer {
 
     /// Retries earlier than planned, because an event may have brought capacity.
     pub(crate) fn retry_sooner(&self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
-        if set.intent.job().is_none() && (set.has_run || self.queue.refusals() == 0) {
+        if set.intent.job().is_none() && (set.timeline.has_run() || self.queue.refusals() == 0) {
             return;
         }
         let soonest = self.queue.soonest_retry().max(cx.now);
@@ -131,7 +130,8 @@ impl Placer {
 
     /// Handles the end of the time to wait for capacity.
     pub(crate) fn wait_expired(&self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
-        let is_held = !set.has_run && self.queue.is_in_line() && !set.replicas.iter().any(Replica::may_get_capacity);
+        let is_held =
+            !set.timeline.has_run() && self.queue.is_in_line() && !set.replicas.iter().any(Replica::may_get_capacity);
         if !set.was_placed || is_held || self.queue.is_requeued() {
             self.fail_wait(cx, set);
         }
@@ -139,11 +139,11 @@ impl Placer {
 
     /// Fails the intent with the last reason for missing capacity and the time it waited.
     pub(super) fn fail_wait(&self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
-        let mut why = set.reason.take().unwrap_or_else(|| {
+        let mut why = set.reasons.clear().unwrap_or_else(|| {
             "this node was stopped while the workload was still waiting for capacity".to_owned().into()
         });
         let is_surveyed = |it: &Replica| it.is_slot() || self.unsuitable(set, it).is_some();
-        if let Some((_, replica)) = set.shown().find(|(_, replica)| is_surveyed(replica))
+        if let Some((_, replica)) = set.replicas.shown().find(|(_, replica)| is_surveyed(replica))
             && let Some(trouble @ Trouble::Refused(_)) = &replica.course.trouble
         {
             why.text = self.sentence(set, replica, trouble);
@@ -165,7 +165,7 @@ impl Placer {
         set[index].course.outlook = None;
         if !is_extra {
             let obstacle = Some(Obstacle::Refused(refusal.code()));
-            set.reason = Some(Why { text: set.about(index, &refusal), obstacle });
+            set.reasons.explain(Why { text: set.about(index, &refusal), obstacle });
             self.note_trouble(set, cx.now, index, Trouble::Refused(refusal));
             cx.changed = true;
         }
@@ -174,8 +174,8 @@ impl Placer {
 
     /// Gives an intent that has never run as much time to find capacity as a new one.
     pub(super) fn wait_anew(&mut self, set: &mut ReplicaSet, now: Time) {
-        if !set.has_run {
-            set.arrived = now;
+        if !set.timeline.has_run() {
+            set.timeline.arrive_at(now);
             self.queue.reset_search();
         }
     }

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use manager_messages::{DataPlace, Keep};
+use manager_messages::DataPlace;
 
-use super::{set::ReplicaSet, state::Volumes};
+use super::set::ReplicaSet;
 use crate::{context::Context, intent::Intent};
 
 impl ReplicaSet {
@@ -14,7 +14,7 @@ impl ReplicaSet {
         let replica = &self[index];
         replica.container_files().is_some_and(|data| data.has_writable_files)
             && next.component(&replica.component).is_some_and(|it| it.has_writable_files())
-            && (replica.on().is_some() || self.awaits_stop(index))
+            && (replica.on().is_some() || self.releases.awaits_stop(index, &self[index]))
             && replica.exit.is_none()
             && !replica.has_siblings
             && !self.is_silent(index)
@@ -22,22 +22,13 @@ impl ReplicaSet {
 
     /// Turns the files that a provider lists into volumes.
     pub(super) fn note_saved_files(&mut self, cx: &mut Context<'_>, place: DataPlace, used: &BTreeMap<String, u64>) {
-        let mut contents = self.custody.inventory.at(place).clone();
+        let mut contents = self.inventory.at(place).clone();
         if !contents.add_files(used, cx.now) {
             return;
         }
-        self.custody.inventory.put(place, contents);
+        self.inventory.put(place, contents);
         let is_live = self.is_live();
-        let idle = self.custody.idle_at(place).map(|idle| {
-            // Its replacement has started without them.
-            idle.is_stale |= is_live && idle.keep < Keep::Wanted && self.replicas.iter().any(|it| idle.is_of(it));
-            &mut idle.data
-        });
-        let in_use = self.replicas.iter_mut().filter_map(|it| it.data.as_mut());
-        for data in in_use.chain(idle).filter(|it| it.place == place && it.volumes == Volumes::None) {
-            data.volumes = Volumes::Certain;
-            data.is_written = true;
-        }
+        self.custody.note_saved_files(place, &mut self.replicas, is_live);
         cx.mark_changed();
     }
 }

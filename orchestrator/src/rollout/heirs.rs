@@ -7,9 +7,9 @@ use rear_proto::{Code, Refusal};
 use crate::{
     intent::{Component, Intent},
     replica::{
-        inventory::{Contents, Volume},
+        inventory::{Contents, Holding, Volume},
         set::ReplicaSet,
-        volumes::{Holding, mounts},
+        volumes::mounts,
     },
 };
 

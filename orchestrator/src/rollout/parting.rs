@@ -11,7 +11,7 @@ use rear_proto::{
 use super::revision::UpdateKind;
 use crate::{
     intent::{Component, Constraints, Intent, selector::selector},
-    replica::{set::ReplicaSet, state::Replica, volumes::Holding},
+    replica::{inventory::Holding, set::ReplicaSet, state::Replica},
 };
 
 /// The way to a change that can't keep the data.
@@ -93,7 +93,7 @@ impl Versions<'_> {
         let is_replaceable =
             is_of_image && self.new.intent().component(next.component()).is_some_and(|it| it.replicas > 1);
         // Its replica already does without them.
-        let is_ignored = self.old.replicas().iter().any(|it| it.origin() == next.origin() && !can_use_volumes(it))
+        let is_ignored = self.old.replicas.iter().any(|it| it.origin() == next.origin() && !can_use_volumes(it))
             && !can_use_volumes(next);
         match self.misfit(Some(holding), is_of_image, next).filter(|_| !is_replaceable && !is_ignored) {
             Some(why) => self.give_up(holding.component, is_of_image || holding.data.is_gone, &why).map(|_| true),

@@ -21,12 +21,12 @@ use crate::{
     context::Context,
     intent::Intent,
     replica::{
+        inventory::Holding,
         keep::Stop,
         relocation::{Part, Source},
         set::ReplicaSet,
         state::Replica,
         succession::{Claim, Fate},
-        volumes::Holding,
     },
 };
 
@@ -80,7 +80,7 @@ impl Rollout {
         // A stopped service must be able to start again.
         let whole = set.next_version(intent.clone(), &Default::default());
         let user = |holding: &Holding<'_>, heir: &str| {
-            whole.replicas().iter().find(|it| it.component() == heir && it.number() == holding.number)
+            whole.replicas.iter().find(|it| it.component() == heir && it.number() == holding.number)
         };
         let mut settled = Vec::new();
         let mut moves = Vec::new();
@@ -101,10 +101,10 @@ impl Rollout {
             moves.push(gather(set.intent(), intent, heir, sources)?);
         }
         let find =
-            |name: &str, number| new.replicas().iter().position(|it| it.component() == name && it.number() == number);
+            |name: &str, number| new.replicas.iter().position(|it| it.component() == name && it.number() == number);
         let mut partings = BTreeMap::new();
         let mut growing = Vec::new();
-        for (index, replica) in set.replicas().iter().enumerate() {
+        for (index, replica) in set.replicas.iter().enumerate() {
             let held = heirs.iter().find(|(holding, _)| holding.replica == Some(index));
             let next = held.map_or(successors.get(&index).copied(), |(holding, heir)| find(heir, holding.number));
             let parting = versions.parting(index, held.map(|(holding, _)| holding), next.map(|next| &new[next]))?;
@@ -122,7 +122,7 @@ impl Rollout {
             }
         }
         let heirs = heirs.into_iter().map(|(holding, heir)| (holding.data.place, heir)).collect();
-        let has_failed = kind.is_submission() && set.slots().any(|index| set[index].failure().is_some());
+        let has_failed = kind.is_submission() && set.replicas.slots().any(|index| set[index].failure().is_some());
         let keeps_job =
             set.intent().job() == new.intent().job() && set.intent().place == new.intent().place && !has_failed;
         Ok(Self {
@@ -166,14 +166,16 @@ impl Rollout {
                 // It serves for a while, as one without data does.
                 Parting::Leaves => {
                     if self.successors.contains_key(&index) {
-                        set.note_fresh_start(cx, index, "it had in its image's volume");
+                        set.events.note_fresh_start(cx, &set.replicas[index], "it had in its image's volume");
                     }
                     set.set_aside(cx, index, set.keep(index, Stop::Removal));
                 }
             }
         }
         self.heirs.iter().for_each(|(place, heir)| set.custody.reassign(*place, heir));
-        self.deleted_idle.iter().for_each(|place| set.delete_idle(*place));
+        for place in &self.deleted_idle {
+            set.custody.lower_at(*place, set.keep(usize::MAX, Stop::DeleteData));
+        }
         set.prepare_update(cx, &self.successors);
         for (&before, &index) in &self.successors {
             let Some(fate) = self.fate(set, before, index) else { continue };
@@ -190,7 +192,7 @@ impl Rollout {
             set.drain(cx, |index| !self.successors.contains_key(&index));
         }
         for index in
-            (0..set.replicas().len()).filter(|index| self.fates.get(index).is_none_or(|it| *it == Fate::Replaced))
+            (0..set.replicas.len()).filter(|index| self.fates.get(index).is_none_or(|it| *it == Fate::Replaced))
         {
             set.stop_for_good(cx, index, if set[index].is_slot() { Stop::Release } else { Stop::Removal });
         }
@@ -198,7 +200,7 @@ impl Rollout {
 
     /// Returns a removed replica that can serve while another one restarts. One with volumes would take writes that are then lost.
     fn stand_in(&self, set: &ReplicaSet, restarting: usize) -> Option<usize> {
-        (0..set.replicas().len()).filter(|index| !self.successors.contains_key(index)).find(|&index| {
+        (0..set.replicas.len()).filter(|index| !self.successors.contains_key(index)).find(|&index| {
             set[index].component() == set[restarting].component()
                 && !set[restarting].has_volumes()
                 && is_running(&set[index])
@@ -274,7 +276,7 @@ impl Rollout {
             let returns = self.partings.keys().any(|old| self.successors.get(old) == Some(&index));
             (index, if was_stopped || returns { Claim::DataOrFiles } else { Claim::Data })
         };
-        let claims = (0..self.new.replicas().len()).filter(may_claim).map(claim).collect();
+        let claims = (0..self.new.replicas.len()).filter(may_claim).map(claim).collect();
         set.adopt(cx, self.new, &self.successors, &self.fates, self.kind.is_submission());
         claims
     }
@@ -288,11 +290,11 @@ fn is_running(replica: &Replica) -> bool {
 fn successors(set: &ReplicaSet, new: &ReplicaSet) -> BTreeMap<usize, usize> {
     let mut numbers = BTreeMap::<&str, usize>::new();
     let mut successors = BTreeMap::new();
-    for (index, replacement) in new.replicas().iter().enumerate() {
+    for (index, replacement) in new.replicas.iter().enumerate() {
         // By number, since a single replica has another name than the first of several.
         let number = numbers.entry(replacement.component()).or_default();
         let same = |(_, replica): &(usize, &Replica)| replica.component() == replacement.component();
-        if let Some((before, _)) = set.replicas().iter().enumerate().filter(same).nth(*number) {
+        if let Some((before, _)) = set.replicas.iter().enumerate().filter(same).nth(*number) {
             successors.insert(before, index);
         }
         *number += 1;

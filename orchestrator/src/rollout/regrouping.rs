@@ -11,9 +11,8 @@ use super::{
 use crate::{
     intent::Intent,
     replica::{
-        inventory::Contents,
+        inventory::{Contents, Holding},
         relocation::{Part, Source},
-        volumes::Holding,
     },
 };
 

@@ -18,8 +18,8 @@ pub(super) fn keep_names(set: &ReplicaSet, new: &mut ReplicaSet, kind: UpdateKin
         let is_first = |replica: &Replica| replica.component() == *name && !replica.is_slot();
         let (Some(before), Some(old), Some(first)) = (
             set.intent().component(name),
-            set.replicas().iter().find(|replica| is_first(replica)),
-            new.replicas().iter().position(is_first),
+            set.replicas.iter().find(|replica| is_first(replica)),
+            new.replicas.iter().position(is_first),
         ) else {
             continue;
         };
@@ -29,7 +29,7 @@ pub(super) fn keep_names(set: &ReplicaSet, new: &mut ReplicaSet, kind: UpdateKin
         let renamed = Workload { name: old.workload().name.clone(), ..new[first].workload().clone() };
         // Its provider finds its volumes and containers by that name.
         if old.own_data().is_some()
-            || set.replicas().iter().position(is_first).is_some_and(|index| {
+            || set.replicas.iter().position(is_first).is_some_and(|index| {
                 set.may_save_files(index, new.intent()) || keeps_containers(set, index, new.intent())
             })
             || may_keep && (old.on().is_some() || old.exit().is_some()) && renamed == *old.workload()

@@ -92,7 +92,7 @@ impl Revision {
         for component @ Component { workload, tasks, .. } in &set.intent().workloads {
             let services = component.service_names();
             let named = services.iter().filter(|name| names.contains(**name)).count();
-            let mut replicas = set.replicas().iter().filter(|it| it.component() == workload.name);
+            let mut replicas = set.replicas.iter().filter(|it| it.component() == workload.name);
             let why = if named == 0 || component.replicas == 0 {
                 continue;
             } else if replicas.all(|it| it.exit().is_some()) && (!workload.data.resumes || named < services.len()) {

@@ -97,7 +97,7 @@ impl Submissions {
 
 /// Returns the bundle with the logins that a replica may use in a place.
 pub(crate) fn logins(set: &ReplicaSet, index: usize, on: Placement) -> Option<Digest> {
-    let needs = &set.intent().component(set.replicas().get(index)?.component())?.workload.image_needs;
+    let needs = &set.intent().component(set.replicas.get(index)?.component())?.workload.image_needs;
     needs.logins.filter(|_| needs.shares_logins || matches!(on, Placement::Local(_)))
 }
 

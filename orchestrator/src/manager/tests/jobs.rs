@@ -272,7 +272,7 @@ fn ended_intents_make_room_for_new_ones_oldest_first() {
 fn the_logs_of_ended_intents_are_bounded_together() {
     let mut harness = Harness::new();
     let id = |number| IntentId([number; 16]);
-    let megabytes = 1 + u8::try_from(crate::replica::finished::MAX_LOG_BYTES >> 20).unwrap();
+    let megabytes = 1 + u8::try_from(crate::replica::list::MAX_LOG_BYTES >> 20).unwrap();
     // Text and overhead of the line make one megabyte.
     let text = "x".repeat((1 << 20) - 64);
     for number in 1..=megabytes {

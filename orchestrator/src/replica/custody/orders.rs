@@ -5,15 +5,15 @@ use kernel::{Key, RequestId, Span};
 use manager_messages::{DataPlace, DataTerms, SearchOptions, ToRear, ToVfabric};
 use rear_proto::{Mode, Trace, local::Placement};
 
-use super::{
-    backoff::{LONGEST_SEARCH_PAUSE, backoff},
-    custody::Custody,
-    idle::{Notice, PROMPT_ORDERS},
-};
+use super::Custody;
 use crate::{
     context::{Context, TimerKind},
     intent::{Intent, selector::for_data},
     messages::Effect,
+    replica::{
+        backoff::{LONGEST_SEARCH_PAUSE, backoff},
+        idle::{Notice, PROMPT_ORDERS},
+    },
 };
 
 /// How long such a contract lasts without contact: enough to delete a large volume.
@@ -45,7 +45,13 @@ impl OrderNews {
 
 impl Custody {
     /// Forgets the idle data that is gone, places the orders that are due, and sets the timer for the next of either.
-    pub(super) fn tend(&mut self, cx: &mut Context<'_>, intent: &Intent, is_deleting: bool) {
+    pub(in crate::replica) fn tend(
+        &mut self,
+        cx: &mut Context<'_>,
+        intent: &Intent,
+        is_deleting: bool,
+        is_visited: impl Fn(DataPlace) -> bool,
+    ) {
         for at in (0..self.idle.len()).rev() {
             let idle = &mut self.idle[at];
             let is_late = idle.data.until.is_some_and(|until| until <= cx.now);
@@ -53,7 +59,7 @@ impl Custody {
             let idle = &self.idle[at];
             if idle.is_over() {
                 self.take_idle(cx, at);
-            } else if idle.is_to_order(is_deleting) && idle.next_order <= cx.now && !self.is_visited(idle.data.place) {
+            } else if idle.is_to_order(is_deleting) && idle.next_order <= cx.now && !is_visited(idle.data.place) {
                 self.order_for(cx, intent, at);
             }
         }
@@ -61,7 +67,7 @@ impl Custody {
         let orders = self
             .idle
             .iter()
-            .filter(|it| it.is_to_order(is_deleting) && !self.is_visited(it.data.place))
+            .filter(|it| it.is_to_order(is_deleting) && !is_visited(it.data.place))
             .map(|it| it.next_order);
         match ends.chain(orders).min() {
             Some(next) => cx.set_timer(TimerKind::IdleData, next),
@@ -76,8 +82,7 @@ impl Custody {
 
     /// Returns the place of the data that a request is for.
     pub(crate) fn ordered_data(&self, request: RequestId) -> Option<DataPlace> {
-        let visit = self.visits.iter().find(|it| it.order.is_some_and(|(own, _)| own == request));
-        self.idle.iter().find(|it| it.request() == Some(request)).map(|it| it.data.place).or(visit.map(|it| it.place))
+        self.idle.iter().find(|idle| idle.request() == Some(request)).map(|idle| idle.data.place)
     }
 
     pub(crate) fn order_news(&mut self, cx: &mut Context<'_>, request: RequestId, news: OrderNews) {
@@ -113,7 +118,12 @@ impl Custody {
     }
 
     /// Handles the release of the place in which a replica has left data.
-    pub(super) fn data_released(&mut self, cx: &mut Context<'_>, place: Option<Placement>, is_confirmed: bool) {
+    pub(in crate::replica) fn data_released(
+        &mut self,
+        cx: &mut Context<'_>,
+        place: Option<Placement>,
+        is_confirmed: bool,
+    ) {
         for idle in &mut self.idle {
             if let Notice::Stopping(on, sent) = idle.notice
                 && Some(on) == place
@@ -126,7 +136,7 @@ impl Custody {
 }
 
 /// Orders a contract that only leads to the volumes of the named replica, or to its account at a service.
-pub(super) fn order_nothing(
+pub(in crate::replica) fn order_nothing(
     cx: &mut Context<'_>,
     intent: &Intent,
     place: DataPlace,

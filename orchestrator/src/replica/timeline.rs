@@ -1,0 +1,92 @@
+//! When an intent arrived, when it first ran, and since when it has been interrupted.
+
+use kernel::{ClockCorrection, Rebase, Span, Time};
+
+use super::{list::Replicas, state::PhaseTimes};
+use crate::{context::Context, intent::Intent, view::Times};
+
+/// The times of an intent.
+#[derive(Debug)]
+pub(crate) struct Timeline {
+    arrived: Time,
+    /// Whether all replicas have run at the same time, except those that waited for their turn in the order.
+    has_run: bool,
+    /// Since when a part of an intent that has run lacks a place; after a restart, since then.
+    interrupted: Option<Time>,
+    /// When each phase ended; set once the intent has run.
+    times: Times,
+}
+
+impl Timeline {
+    pub(super) fn new(arrived: Time) -> Self {
+        Self { arrived, has_run: false, interrupted: None, times: Times::default() }
+    }
+
+    pub(super) const fn restore(&mut self, has_run: bool, times: Times) {
+        self.has_run = has_run;
+        self.times = times;
+    }
+
+    /// Follows a correction of the clock, and returns whether a stored time has changed.
+    pub(super) fn follow_clock(&mut self, correction: &ClockCorrection) -> bool {
+        self.interrupted.rebase(correction);
+        correction.rebase_changes(&mut self.arrived)
+    }
+
+    pub(crate) const fn arrived(&self) -> Time {
+        self.arrived
+    }
+
+    /// Counts the wait for capacity from another time.
+    pub(crate) const fn arrive_at(&mut self, arrived: Time) {
+        self.arrived = arrived;
+    }
+
+    pub(crate) const fn has_run(&self) -> bool {
+        self.has_run
+    }
+
+    /// Returns since when the intent has waited to run, at first or again.
+    pub(super) const fn waiting_since(&self) -> Option<Time> {
+        if self.has_run { self.interrupted } else { Some(self.arrived) }
+    }
+
+    /// Notes that a part of the intent needs another place.
+    pub(super) fn note_interruption(&mut self, now: Time) {
+        self.interrupted = self.interrupted.or(self.has_run.then_some(now));
+    }
+
+    /// Notes that all replicas run, have ended or wait for their turn in the order.
+    pub(super) fn note_running(&mut self, cx: &mut Context<'_>, intent: &Intent, replicas: &Replicas) {
+        cx.is_dirty |= !self.has_run;
+        self.interrupted = None;
+        self.has_run = true;
+        if self.times.running.is_none() && !replicas.iter().any(|replica| replicas.awaits_turn(intent, replica)) {
+            cx.is_dirty = true;
+            self.times = Times { running: Some(cx.now.since(self.arrived)), ..self.times(replicas) };
+        }
+    }
+
+    /// Returns the times of the first complete run, which are empty until then.
+    pub(super) const fn first_run(&self) -> Times {
+        self.times
+    }
+
+    /// Returns when each phase ended that is over for every replica.
+    pub(crate) fn times(&self, replicas: &Replicas) -> Times {
+        if self.times.running.is_some() {
+            return self.times;
+        }
+        Times {
+            discovered: latest(replicas, |times| times.discovered),
+            reserved: latest(replicas, |times| times.reserved),
+            peered: latest(replicas, |times| times.peered),
+            running: None,
+        }
+    }
+}
+
+fn latest(replicas: &Replicas, end: fn(&PhaseTimes) -> Option<Span>) -> Option<Span> {
+    let ends: Option<Vec<_>> = replicas.iter().map(|replica| end(&replica.phase_times)).collect();
+    ends?.into_iter().max()
+}
