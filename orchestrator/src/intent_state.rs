@@ -16,7 +16,7 @@ use crate::{
     endpoints::addresses::Endpoints,
     intent::Intent,
     messages::{Effect, Repair},
-    replica::{placer::Placer, relocation::Relocation, set::ReplicaSet},
+    replica::{placer::Placer, relocation::VolumeMove, set::ReplicaSet},
     rollout::{proposal::Proposal, submissions::Submissions},
     schedule_times::ScheduleTimes,
     view::Phase,
@@ -34,7 +34,7 @@ pub(crate) struct IntentState {
     pub(crate) schedules: ScheduleTimes,
     pub(crate) submissions: Submissions,
     pub(crate) proposal: Option<Box<Proposal>>,
-    pub(crate) relocation: Option<Box<Relocation>>,
+    pub(crate) volume_move: Option<Box<VolumeMove>>,
     pub(crate) move_failure: Option<String>,
 }
 
@@ -49,7 +49,7 @@ impl IntentState {
             accounts: Accounts::default(),
             submissions: Submissions::default(),
             proposal: None,
-            relocation: None,
+            volume_move: None,
             move_failure: None,
         }
     }
@@ -101,7 +101,7 @@ impl IntentState {
 
     /// Returns the versions whose images and files must stay available.
     pub(crate) fn versions(&self) -> impl Iterator<Item = &Intent> {
-        std::iter::once(self.set.full_intent()).chain(self.relocation.as_ref().map(|it| &it.intent))
+        std::iter::once(self.set.full_intent()).chain(self.volume_move.as_ref().map(|it| &it.intent))
     }
 
     pub(crate) fn follow_clock(&mut self, cx: &mut Context<'_>, correction: &ClockCorrection) {
@@ -109,7 +109,7 @@ impl IntentState {
         self.placer.queue.rebase(correction);
         self.placer.visits.rebase(correction);
         self.batch.rebase(correction);
-        self.relocation.iter_mut().for_each(|it| it.rebase(correction));
+        self.volume_move.iter_mut().for_each(|it| it.rebase(correction));
         self.accounts.rebase(correction);
     }
 

@@ -282,7 +282,7 @@ impl Batch {
     /// Forgets the job, whose slots are closed, for that of a changed intent.
     pub(crate) fn discard(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
         self.note_job_end(cx, set, cx.now, Status::Stopped);
-        set.stop_replaced(cx, |replaced| replaced.is_slot);
+        set.stop_old_copies(cx, |replaced| replaced.is_slot);
         self.free_lost_slots(cx, set);
         set.discard_results();
         self.drop_job(cx);

@@ -83,7 +83,7 @@ impl Endpoints {
             } else {
                 let index = set.replicas.iter().position(|replica| replica.component() == *workload)?;
                 let own = set[index].run().map(|run| &*run.endpoints);
-                &set.replaced.endpoints(index).or(own)?.iter().find(|endpoint| endpoint.name == *name)?.url
+                &set.old_copies.endpoints(index).or(own)?.iter().find(|endpoint| endpoint.name == *name)?.url
             };
             Some(AddressView { workload: workload.clone(), name: name.clone(), url: url.to_owned() })
         };
@@ -174,8 +174,9 @@ impl Endpoints {
         let held = self.address(replica.component(), name);
         let address = held.and_then(|address| address.last);
         // The workload keeps its open address until the replacement is ready, which must not take another port meanwhile.
-        let awaited = address
-            .filter(|_| set.replaced.is_open_early(&set.replicas, index) && held.is_some_and(|it| it.url().is_some()));
+        let awaited = address.filter(|_| {
+            set.old_copies.is_open_early(&set.replicas, index) && held.is_some_and(|it| it.url().is_some())
+        });
         // A single replica holds the address of its workload; several must leave it free.
         if component.is_none_or(|component| component.replicas == 1)
             && let Some(port) = chosen.or(awaited).map(LocalPort::Chosen).or(address.map(LocalPort::Last))
@@ -184,7 +185,7 @@ impl Endpoints {
         }
         match replica.last_ports().get(name).copied().filter(|last| ![chosen, address].contains(&Some(*last))) {
             // The old replica frees the port soon.
-            Some(last) if set.replaced.serves_for(index) => LocalPort::Chosen(last),
+            Some(last) if set.old_copies.serves_for(index) => LocalPort::Chosen(last),
             Some(last) => LocalPort::Last(last),
             None => LocalPort::Free,
         }

@@ -20,7 +20,7 @@ pub(super) fn ready_replicas(set: &ReplicaSet, workload: &str, port: &Port) -> V
         })
     };
     let is_own = |index: usize| set.replicas.get(index).is_some_and(|replica| replica.component() == workload);
-    let old = set.replaced.iter().filter(|it| is_own(it.by)).filter_map(|it| {
+    let old = set.old_copies.iter().filter(|it| is_own(it.by)).filter_map(|it| {
         let same = it.ports.iter().find(|old| old.name == port.name && old.protocol == port.protocol)?;
         Some(Backend { on: it.on, workload: it.workload.clone(), port: same.port })
     });
@@ -51,7 +51,7 @@ pub(super) fn backend(set: &ReplicaSet, index: usize, may_start: bool) -> Option
         }
         _ => None,
     };
-    let old = || set.replaced.iter().find(|it| it.by == index && it.left.is_none()).map(|it| (it.on, &it.workload));
+    let old = || set.old_copies.iter().find(|it| it.by == index && it.left.is_none()).map(|it| (it.on, &it.workload));
     let (on, name) = with(Status::Running).or_else(old).or_else(|| with(Status::Starting).filter(|_| may_start))?;
     Some(Backend { on, workload: name.clone(), port: 0 })
 }
@@ -90,7 +90,7 @@ fn old_backends(
     port: (Protocol, u16),
 ) -> impl Iterator<Item = Backend> {
     let of = (service.to_owned(), port);
-    set.replaced.iter().filter_map(move |it| {
+    set.old_copies.iter().filter_map(move |it| {
         let successor = set.replicas.get(it.by)?;
         let is_meant = workloads.iter().any(|name| name == successor.component());
         let target = is_meant.then(|| it.targets.get(&of)).flatten()?;

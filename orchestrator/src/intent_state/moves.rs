@@ -13,7 +13,7 @@ use super::IntentState;
 use crate::{
     context::{Context, TimerKind},
     replica::{
-        relocation::{Copied, ORDER_RETRY_PAUSE, Part, Relocation},
+        relocation::{Copied, ORDER_RETRY_PAUSE, Part, VolumeMove},
         set::ReplicaSet,
     },
     rollout::{
@@ -41,7 +41,7 @@ impl IntentState {
         }
         stop_of(&self.set, &parts)?;
         let Revision { intent, stopped, .. } = revision.clone();
-        self.relocation = Some(Box::new(Relocation {
+        self.volume_move = Some(Box::new(VolumeMove {
             intent,
             stopped,
             stopped_before: self.set.stopped(),
@@ -59,7 +59,7 @@ impl IntentState {
     }
 
     fn advance_move(&mut self, cx: &mut Context<'_>) -> Result<(), Refusal> {
-        let Some(Relocation { intent, parts, blocked_since, .. }) = self.relocation.as_deref_mut() else {
+        let Some(VolumeMove { intent, parts, blocked_since, .. }) = self.volume_move.as_deref_mut() else {
             return Ok(());
         };
         if !self.set.is_live() {
@@ -87,7 +87,7 @@ impl IntentState {
     }
 
     fn finish_move(&mut self, cx: &mut Context<'_>) -> Result<(), Refusal> {
-        let Some(Relocation { intent, stopped, parts, .. }) = self.relocation.as_deref().cloned() else {
+        let Some(VolumeMove { intent, stopped, parts, .. }) = self.volume_move.as_deref().cloned() else {
             return Ok(());
         };
         let places = |part: &Part| part.target.map(|it| it.place).or(part.sources.first().map(|it| it.place));
@@ -99,7 +99,7 @@ impl IntentState {
         if !Rollout::plan(&self.set, &revision)?.moves.iter().all(|needed| parts.iter().any(|it| it.is_like(needed))) {
             return Err(Refusal::new(Code::Unavailable, "a workload created new volumes during the move: try again"));
         }
-        self.relocation = None;
+        self.volume_move = None;
         cx.cancel_timer(TimerKind::Move);
         parts.into_iter().for_each(|part| part.switch(cx, &mut self.set, &mut self.placer.visits));
         self.update(cx, &revision)
@@ -113,9 +113,9 @@ impl IntentState {
 
     /// Gives up a move, and starts the services that it has stopped.
     fn cancel_move(&mut self, cx: &mut Context<'_>, why: &str) {
-        let Some(relocation) = self.relocation.take() else { return };
-        let backup = relocation.backup();
-        let Relocation { parts, stopped_before, .. } = *relocation;
+        let Some(volume_move) = self.volume_move.take() else { return };
+        let backup = volume_move.backup();
+        let VolumeMove { parts, stopped_before, .. } = *volume_move;
         cx.cancel_timer(TimerKind::Move);
         cx.mark_changed();
         let has_found_no_room = parts.iter().any(|part| part.target.is_none() && part.obstacle.is_some());
@@ -138,12 +138,12 @@ impl IntentState {
     }
 
     pub(crate) fn data_copies(&self) -> impl Iterator<Item = DataCopy> {
-        let parts = self.relocation.iter().flat_map(|it| &it.parts);
+        let parts = self.volume_move.iter().flat_map(|it| &it.parts);
         parts.filter_map(|part| part.next_copy(&self.set, &self.placer.visits))
     }
 
     pub(crate) fn copying(&mut self, cx: &mut Context<'_>, id: u64, bytes: (u64, u64)) {
-        let mut parts = self.relocation.iter_mut().flat_map(|it| &mut it.parts);
+        let mut parts = self.volume_move.iter_mut().flat_map(|it| &mut it.parts);
         if let Some(part) =
             parts.find(|it| it.next_copy(&self.set, &self.placer.visits).is_some_and(|copy| copy.id == id))
         {
@@ -152,7 +152,7 @@ impl IntentState {
     }
 
     pub(crate) fn copied(&mut self, cx: &mut Context<'_>, id: u64, result: Result<(), String>) {
-        let mut parts = self.relocation.iter_mut().flat_map(|it| &mut it.parts);
+        let mut parts = self.volume_move.iter_mut().flat_map(|it| &mut it.parts);
         let Some(part) =
             parts.find(|it| it.next_copy(&self.set, &self.placer.visits).is_some_and(|copy| copy.id == id))
         else {
@@ -166,11 +166,11 @@ impl IntentState {
     }
 
     pub(crate) fn orders_target(&self, request: RequestId) -> bool {
-        self.relocation.iter().flat_map(|it| &it.parts).any(|it| it.has_ordered(request))
+        self.volume_move.iter().flat_map(|it| &it.parts).any(|it| it.has_ordered(request))
     }
 
     pub(crate) fn target_news(&mut self, cx: &mut Context<'_>, request: RequestId, message: &ToOrchestrator) {
-        let Some(Relocation { intent, parts, stopped_before, .. }) = self.relocation.as_deref_mut() else { return };
+        let Some(VolumeMove { intent, parts, stopped_before, .. }) = self.volume_move.as_deref_mut() else { return };
         parts
             .iter_mut()
             .filter(|it| it.has_ordered(request))
@@ -186,7 +186,7 @@ impl IntentState {
     pub(super) fn move_progress(&self) -> Option<String> {
         let status = self.move_status()?;
         let parts = self
-            .relocation
+            .volume_move
             .iter()
             .flat_map(|it| &it.parts)
             .filter(|it| it.next_copy(&self.set, &self.placer.visits).is_some());
@@ -197,13 +197,13 @@ impl IntentState {
 
     /// Returns the present step of a move, or why the latest one has failed.
     pub(super) fn move_status(&self) -> Option<&str> {
-        let Some(relocation) = &self.relocation else {
+        let Some(volume_move) = &self.volume_move else {
             return self.move_failure.as_deref().filter(|_| self.set.is_live());
         };
-        let obstacle = relocation.blocked_since.and(relocation.parts.iter().find_map(|it| it.obstacle.as_deref()));
-        obstacle.or(Some(if relocation.parts.iter().all(|it| it.target.is_none()) {
+        let obstacle = volume_move.blocked_since.and(volume_move.parts.iter().find_map(|it| it.obstacle.as_deref()));
+        obstacle.or(Some(if volume_move.parts.iter().all(|it| it.target.is_none()) {
             "reserving room for a copy of the volumes"
-        } else if self.set.stopped() == relocation.stopped_before {
+        } else if self.set.stopped() == volume_move.stopped_before {
             "copying the volumes"
         } else {
             "stopped until the last changes to its volumes have been copied"

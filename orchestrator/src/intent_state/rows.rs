@@ -27,7 +27,7 @@ impl IntentState {
         }
         let mut state = Self::new(id, intent, progress.arrived, progress.contract);
         state.endpoints.restore_addresses(&progress.addresses);
-        state.relocation.clone_from(&progress.relocation);
+        state.volume_move.clone_from(&progress.volume_move);
         state.move_failure.clone_from(&progress.move_failure);
         state.schedules.restore(&progress);
         state.placer.restore_accounts(&progress.accounts);
@@ -48,7 +48,7 @@ impl IntentState {
             accounts: self.placer.stored_accounts(&self.set),
             closed_for: self.placer.queue.stored_closure(),
             implied_restarts: self.submissions.stored(),
-            relocation: self.relocation.clone(),
+            volume_move: self.volume_move.clone(),
             move_failure: self.move_failure.clone(),
             spending: self.batch.as_ref().map(|batch| batch.spending.clone()).unwrap_or_default(),
             ..self.set.progress()

@@ -15,7 +15,7 @@ impl IntentState {
     /// Checks that a command may change the intent.
     pub(crate) fn check_live(&self) -> Result<(), Refusal> {
         self.check_restored()?;
-        if self.relocation.is_some() {
+        if self.volume_move.is_some() {
             let text = format!(
                 "'{}' is moving: wait until the move has finished, or cancel it by submitting the workload's previous \
                  version",
@@ -34,7 +34,7 @@ impl IntentState {
 
     /// Any change would end a restore, and let the services start empty.
     fn check_restored(&self) -> Result<(), Refusal> {
-        let Some(number) = self.relocation.as_ref().and_then(|it| it.backup()) else { return Ok(()) };
+        let Some(number) = self.volume_move.as_ref().and_then(|it| it.backup()) else { return Ok(()) };
         let text = format!(
             "'{0}' is being restored from backup {number}: wait until the restore has finished, or cancel it with `tombolo delete \
              {0}`",

@@ -24,7 +24,7 @@ impl IntentState {
                 let slots = self.set.replicas.slots().map(|index| of(&self.set[index])).max();
                 let slots = slots.map(|phase| if self.has_working_job() { phase.max(Phase::Running) } else { phase });
                 let phase = others.chain(slots).min().unwrap_or(Phase::Running);
-                let phase = if self.endpoints.address_trouble(&self.set).is_some() || self.relocation.is_some() {
+                let phase = if self.endpoints.address_trouble(&self.set).is_some() || self.volume_move.is_some() {
                     phase.min(Phase::Deploying)
                 } else {
                     phase
@@ -65,7 +65,7 @@ impl IntentState {
             kept: self.set.custody.kept_data(),
             stopped: self.set.stopped().into_iter().filter(|_| self.set.is_live()).collect(),
             domains: self.intent().place.domains.clone(),
-            is_moving: self.relocation.is_some(),
+            is_moving: self.volume_move.is_some(),
             move_failure: self.move_failure.clone(),
             is_stopping: self.set.has_stopped_parts() && self.set.is_releasing(),
             tasks: self.tasks(),
@@ -82,7 +82,7 @@ impl IntentState {
             view.reason = view
                 .reason
                 .or_else(|| Some(format!("it {}", self.set.replicas.order_wait(self.set.intent(), replica)?)));
-            if let Some(old) = self.set.replaced.endpoints(index) {
+            if let Some(old) = self.set.old_copies.endpoints(index) {
                 view.endpoints = old.to_vec();
             }
             view
@@ -98,7 +98,7 @@ impl IntentState {
         let restart_reason = restart_reason.or(self.schedules.trouble()).filter(|_| is_live);
 
         self.job_wait()
-            .or(self.move_status().filter(|_| self.relocation.is_some()))
+            .or(self.move_status().filter(|_| self.volume_move.is_some()))
             .or(restart_reason)
             .or(self.set.reasons.text())
             .or_else(|| self.endpoints.address_trouble(&self.set))
@@ -157,7 +157,7 @@ impl IntentState {
     /// Returns the state of the intent, without the cost of a sentence.
     pub(crate) fn condition(&self) -> Condition {
         match self.set.target() {
-            TargetState::Live if self.relocation.is_some() => Condition::Starting,
+            TargetState::Live if self.volume_move.is_some() => Condition::Starting,
             TargetState::Live if self.is_stopped() => Condition::Stopped,
             TargetState::Live => {
                 let works = self.has_working_job();
@@ -197,7 +197,7 @@ impl IntentState {
         });
         let restarts = self.set.replicas.restarts();
         let moving = self.move_progress();
-        let problem = if self.relocation.is_some() { moving } else { problem.or(moving) };
+        let problem = if self.volume_move.is_some() { moving } else { problem.or(moving) };
         let problem = self.job_wait().map(str::to_owned).or(problem);
         let deadline = self.placer.queue.queue_deadline(&self.set);
         let expects_capacity = self.placer.queue.expects_capacity(&self.set);

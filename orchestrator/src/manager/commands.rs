@@ -106,7 +106,7 @@ impl Manager {
         if let Some(backup) = backup {
             let restore = plan_restore(state.intent().clone(), backup)?;
             state.set = state.set.next_version(restore.intent.clone(), &restore.stopped_before);
-            state.relocation = Some(Box::new(restore));
+            state.volume_move = Some(Box::new(restore));
         }
         for earlier in predecessors {
             self.with(cx, earlier, |earlier, cx| earlier.set.bequeath(cx, &mut state.set));

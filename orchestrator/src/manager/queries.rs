@@ -300,7 +300,7 @@ impl Manager {
         let state =
             self.requests.owner(request).and_then(|owner| Some((self.intents.get(&owner.intent)?, owner.replica)));
         state.is_some_and(|(state, index)| {
-            state.set.has_replaced(index, older) && !state.set.replaced.is_open_early(&state.set.replicas, index)
+            state.set.has_replaced(index, older) && !state.set.old_copies.is_open_early(&state.set.replicas, index)
         })
     }
 

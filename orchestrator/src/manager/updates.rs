@@ -39,7 +39,7 @@ impl Manager {
         intent.user = state.intent().user;
         let revision = Revision::submission(state.submissions.as_stored(&state.set, intent.clone()), deletes_data);
         if !deletes_data
-            && state.relocation.as_ref().is_some_and(|it| it.intent == revision.intent && it.stopped.is_empty())
+            && state.volume_move.as_ref().is_some_and(|it| it.intent == revision.intent && it.stopped.is_empty())
         {
             return respond(ticket, id, Ok(()), cx);
         }
@@ -64,7 +64,8 @@ impl Manager {
         id: IntentId,
         domain: String,
     ) {
-        let Some((set, running)) = self.intents.get(&id).and_then(|it| Some((&it.set, it.relocation.as_ref()?))) else {
+        let Some((set, running)) = self.intents.get(&id).and_then(|it| Some((&it.set, it.volume_move.as_ref()?)))
+        else {
             return self.revise(cx, ticket, id, |set| Ok(Revision::move_to(set, domain)));
         };
         let revision = Revision { stopped: running.stopped_before.clone(), ..Revision::move_to(set, domain) };
@@ -114,7 +115,7 @@ impl Manager {
         self.with(cx, id, |state, cx| {
             proposal.end_probes(cx);
             result = state.apply(cx, &proposal.revision);
-            if let (Ok(()), Some(submitted), None) = (&result, &proposal.submitted, &state.relocation) {
+            if let (Ok(()), Some(submitted), None) = (&result, &proposal.submitted, &state.volume_move) {
                 state.submissions.renew_pulls(cx, &mut state.set, submitted);
             }
         });

@@ -267,7 +267,7 @@ impl QueueEntry {
         self.survey.take_if(|_| !is_queued);
         // Giving up must not abandon results at a provider, or stop other workloads.
         let is_idle = |replica: &Replica| replica.is_slot() && !replica.awaits_data() || replica.is_service();
-        if is_queued && set.timeline.has_run() && set.replaced.is_empty() && set.replicas.iter().all(is_idle) {
+        if is_queued && set.timeline.has_run() && set.old_copies.is_empty() && set.replicas.iter().all(is_idle) {
             if self.requeued.is_none() || !cx.timers.has(&cx.timer(TimerKind::EndOfWait)) {
                 self.requeued = Some(cx.now);
                 self.set_wait_timer(cx, set);

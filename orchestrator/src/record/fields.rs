@@ -11,7 +11,7 @@ use crate::{
     intent::{Intent, Kind},
     replica::{
         inventory::Inventory,
-        relocation::Relocation,
+        relocation::VolumeMove,
         set::{Stopped, TargetState},
         state::{Failures, ReplicaData},
     },
@@ -47,7 +47,8 @@ pub(crate) struct Progress {
     pub(crate) accounts: Vec<Placement>,
     pub(crate) idle: Vec<IdleRecord>,
     pub(crate) volumes: Inventory,
-    pub(crate) relocation: Option<Box<Relocation>>,
+    #[serde(rename = "relocation")]
+    pub(crate) volume_move: Option<Box<VolumeMove>>,
     pub(crate) move_failure: Option<String>,
     pub(crate) stopped: Option<Box<Stopped>>,
     pub(crate) deletes_data: bool,

@@ -111,7 +111,7 @@ impl ReplicaSet {
             let reason = Reason::new(Cause::Lost, "another pod of the job has failed");
             self.replicas.note_exit(other, Status::Failed { reason }, Vec::new());
             self.stop_and_release(cx, other);
-            self.stop_replaced(cx, |replaced| replaced.by == other);
+            self.stop_old_copies(cx, |copy| copy.by == other);
         }
     }
 
@@ -216,7 +216,7 @@ impl Placer {
             }
             set.reasons.explain(why);
         }
-        set.stop_replaced(cx, |replaced| replaced.by == index);
+        set.stop_old_copies(cx, |copy| copy.by == index);
         set.end_postponement(cx, index);
         self.end_services(cx, set);
         set.note_running(cx);

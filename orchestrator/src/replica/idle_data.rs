@@ -27,7 +27,7 @@ impl ReplicaSet {
         let results = self.replicas[index].uncollected_results().filter(|_| keep != Keep::Data);
         let results = results.map(|data| ReplicaData { becomes_overdue: false, ..*data });
         let Some(data) = self.replicas[index].data_to_leave().copied().or(results) else { return };
-        let silent = self.replaced.silent(index).map(|copy| copy.on);
+        let silent = self.old_copies.silent(index).map(|copy| copy.on);
         let stopping = self.releases.iter().filter(|it| it.replica == index && it.stopping).find_map(|it| it.on);
         let replica = &mut self.replicas[index];
         // An earlier stop has left everything.

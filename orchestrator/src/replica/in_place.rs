@@ -47,7 +47,7 @@ impl ReplicaSet {
 
     /// Returns whether a replica has a copy at a provider that does not respond.
     pub(crate) fn is_silent(&self, index: usize) -> bool {
-        self.replicas[index].silence.is_some() || self.replaced.silent(index).is_some()
+        self.replicas[index].silence.is_some() || self.old_copies.silent(index).is_some()
     }
 
     /// Gives a replica its new version, and stops the old one.

@@ -30,7 +30,7 @@ impl ReplicaSet {
         self.target = TargetState::Deleting { was };
         self.events.add(cx.now, None, Change::Deleted);
         self.reasons.explain("it is being deleted".to_owned());
-        self.stop_replaced(cx, |_| true);
+        self.stop_old_copies(cx, |_| true);
         (0..self.replicas.len()).for_each(|index| self.stop_and_release(cx, index));
         self.discard_results();
         self.give_up_idle(cx, Stop::Removal);
@@ -121,7 +121,7 @@ impl Placer {
         set.reasons.explain(why);
         let problem = self.problem(set, false).or_else(|| set.reasons.text().map(str::to_owned)).unwrap_or_default();
         set.events.add(cx.now, None, Change::Failed(problem));
-        set.stop_replaced(cx, |_| true);
+        set.stop_old_copies(cx, |_| true);
         (0..set.replicas.len()).for_each(|index| set.stop_and_release(cx, index));
         cx.mark_changed();
     }

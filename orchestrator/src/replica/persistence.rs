@@ -79,10 +79,11 @@ impl ReplicaSet {
             |index, origin, on| ReleaseRecord { replica: u16::try_from(index).unwrap_or(u16::MAX), origin, on };
         let releases = self.releases.iter().filter_map(|it| Some(release(it.replica, it.origin, it.on?)));
         // After a restart, old replicas don't wait for their replacements.
-        let replaced = self.replaced.iter().filter(|it| it.left.is_none()).map(|it| release(it.by, it.origin, it.on));
+        let old_copies =
+            self.old_copies.iter().filter(|it| it.left.is_none()).map(|it| release(it.by, it.origin, it.on));
         let replica = |(index, replica): (usize, &Replica)| {
             // After a restart, a replica claims the place whose provider is silent, and REAR gives back the newer one.
-            let left = self.replaced.silent(index).and_then(|copy| copy.left.as_ref());
+            let left = self.old_copies.silent(index).and_then(|copy| copy.left.as_ref());
             ReplicaRecord {
                 kind: Some(replica.policy.kind),
                 attempt: replica.attempt,
@@ -105,7 +106,7 @@ impl ReplicaSet {
             was_placed: self.was_placed,
             times: self.timeline.first_run().into(),
             replicas: self.replicas.iter().enumerate().map(replica).collect(),
-            releases: releases.chain(replaced).collect(),
+            releases: releases.chain(old_copies).collect(),
             kept_names: self
                 .replicas
                 .kept_names(&self.intent)

@@ -22,7 +22,7 @@ pub(crate) struct Placer {
     /// The places of the services whose accounts the workloads have, in the order of the used services.
     pub(super) known_accounts: Vec<Placement>,
     /// The origins of the replicas whose standby orders were accepted.
-    pub(super) standing_by: BTreeSet<Key>,
+    pub(super) standby_orders: BTreeSet<Key>,
 }
 
 impl Placer {

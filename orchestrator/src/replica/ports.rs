@@ -61,7 +61,7 @@ impl ReplicaSet {
     pub(crate) fn replicas_with(&self, workload: &str, request: RequestId) -> Option<u16> {
         let mut own = (0..self.replicas.len()).filter(|index| self.replicas[*index].component == workload);
         let is_present =
-            |index| self.replicas.is_current(index, request) && !self.replaced.is_open_early(&self.replicas, index);
+            |index| self.replicas.is_current(index, request) && !self.old_copies.is_open_early(&self.replicas, index);
         let is_own = own.any(|index| is_present(index) || self.has_replaced(index, request));
         self.intent.component(workload).filter(|_| is_own).map(|component| component.replicas)
     }
@@ -70,7 +70,7 @@ impl ReplicaSet {
     pub(crate) fn not_exposed(&mut self, cx: &mut Context<'_>, index: usize, name: &str, why: &str) {
         let replica = &self.replicas[index];
         // An old replica may have the port until this one runs.
-        if matches!(replica.state, State::Deployed { .. }) && !self.replaced.serves_for(index) {
+        if matches!(replica.state, State::Deployed { .. }) && !self.old_copies.serves_for(index) {
             self.reasons.explain(format!(
                 "workload '{}': cannot open port '{name}' on this machine: {why}",
                 replica.workload.name

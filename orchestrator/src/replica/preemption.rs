@@ -196,7 +196,7 @@ impl Placer {
         if set[index].is_replaceable() && set.intent.within.is_none() && set.contract.is_none() {
             set.leave_data(cx, index);
             set.replace_by(cx, index, index);
-            set.replaced.note_notice();
+            set.old_copies.note_notice();
             set[index].losses = 0;
             set.timeline.note_interruption(cx.now);
             set.reasons.explain(set.about(index, &format!("it {text}")));

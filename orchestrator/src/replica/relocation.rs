@@ -32,7 +32,7 @@ const AWAY: Span = Span::secs(120);
 pub(crate) const ORDER_RETRY_PAUSE: Span = Span::secs(2);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Relocation {
+pub(crate) struct VolumeMove {
     /// The version that applies after the move, and its stopped services.
     pub(crate) intent: Intent,
     pub(crate) stopped: BTreeSet<String>,
@@ -44,7 +44,7 @@ pub(crate) struct Relocation {
     pub(crate) blocked_since: Option<Time>,
 }
 
-kernel::rebase!(Relocation: parts, blocked_since);
+kernel::rebase!(VolumeMove: parts, blocked_since);
 
 /// The volumes of one replica of the next version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,7 +114,7 @@ pub(crate) enum Copied {
     Needless,
 }
 
-impl Relocation {
+impl VolumeMove {
     pub(crate) fn backup(&self) -> Option<u64> {
         Some(self.parts.first()?.backup.as_ref()?.number)
     }

@@ -1,4 +1,4 @@
-//! An old copy of a replica, which runs until its replacement does.
+//! The old copies of replicas, which run until their replacements do.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::{
 
 /// An old replica that runs until its replacement does.
 #[derive(Debug)]
-pub(crate) struct Replaced {
+pub(crate) struct OldCopy {
     pub(crate) request: RequestId,
     pub(crate) on: Placement,
     /// Its name.
@@ -52,7 +52,7 @@ pub(crate) struct SilentPlace {
     pub(super) data: Option<ReplicaData>,
 }
 
-impl Replaced {
+impl OldCopy {
     /// Makes an entry for a replica whose provider is silent.
     pub(crate) fn silent(request: RequestId, place: Assignment, run: Run, replica: &Replica, index: usize) -> Self {
         Self {
@@ -76,10 +76,10 @@ impl Replaced {
 
 /// The old copies of an intent's replicas.
 #[derive(Debug, Default)]
-pub(crate) struct OldCopies(Vec<Replaced>);
+pub(crate) struct OldCopies(Vec<OldCopy>);
 
 impl OldCopies {
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Replaced> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &OldCopy> {
         self.0.iter()
     }
 
@@ -87,12 +87,12 @@ impl OldCopies {
         self.0.is_empty()
     }
 
-    pub(super) fn add(&mut self, copy: Replaced) {
+    pub(super) fn add(&mut self, copy: OldCopy) {
         self.0.push(copy);
     }
 
     /// Removes the first copy that `is_meant` selects.
-    pub(super) fn take(&mut self, is_meant: impl Fn(&Replaced) -> bool) -> Option<Replaced> {
+    pub(super) fn take(&mut self, is_meant: impl Fn(&OldCopy) -> bool) -> Option<OldCopy> {
         let at = self.0.iter().position(is_meant)?;
         Some(self.0.remove(at))
     }
@@ -105,7 +105,7 @@ impl OldCopies {
     }
 
     /// Returns the copy that a replica has left at a silent provider.
-    pub(super) fn silent(&self, index: usize) -> Option<&Replaced> {
+    pub(super) fn silent(&self, index: usize) -> Option<&OldCopy> {
         self.iter().find(|copy| copy.by == index && copy.left.is_some())
     }
 
@@ -136,12 +136,12 @@ impl OldCopies {
 
     /// Returns the addresses of the old replica that serves until the one with this index does.
     pub(crate) fn endpoints(&self, index: usize) -> Option<&[Endpoint]> {
-        self.iter().find(|replaced| replaced.by == index).map(|replaced| &*replaced.endpoints)
+        self.iter().find(|copy| copy.by == index).map(|replaced| &*replaced.endpoints)
     }
 
     /// Returns whether an old replica runs until the one with this index does.
     pub(crate) fn serves_for(&self, index: usize) -> bool {
-        self.iter().any(|replaced| replaced.by == index && replaced.left.is_none())
+        self.iter().any(|copy| copy.by == index && replaced.left.is_none())
     }
 
     /// Returns whether a replica asks for its ports while the one that it replaces must still serve them.

@@ -6,7 +6,7 @@ use kernel::{RequestId, Span};
 use manager_messages::{ToRear, ToVfabric};
 use rear_proto::{local::Placement, workload::Status};
 
-use super::{keep::Stop, placer::Placer, replaced::Replaced, set::ReplicaSet, state::State};
+use super::{keep::Stop, placer::Placer, replaced::OldCopy, set::ReplicaSet, state::State};
 use crate::{
     context::{Context, TimerKind},
     messages::Effect,
@@ -33,7 +33,7 @@ impl ReplicaSet {
     /// Stops the old replicas that nothing replaces.
     pub(crate) fn stop_removed(&mut self, cx: &mut Context<'_>) {
         cx.cancel_timer(TimerKind::Drained);
-        self.stop_replaced(cx, |replaced| replaced.by == usize::MAX);
+        self.stop_old_copies(cx, |copy| copy.by == usize::MAX);
     }
 
     /// Lets a running replica serve until the one with the index `by` runs. If it is a replacement that doesn't run yet,
@@ -50,7 +50,7 @@ impl ReplicaSet {
             let ports = services.iter().flat_map(|it| {
                 it.ports.iter().map(|port| ((it.name.clone(), (port.protocol, port.port)), port.target))
             });
-            self.replaced.add(Replaced {
+            self.old_copies.add(OldCopy {
                 request: *request,
                 on: place.on,
                 workload: replica.workload.name.clone(),
@@ -75,8 +75,8 @@ impl ReplicaSet {
     }
 
     /// Handles the end of an old replica's place: its replacement is needed at once.
-    pub(super) fn replaced_ended(&mut self, cx: &mut Context<'_>, request: RequestId) {
-        let Some(Replaced { on, origin, by, probe, .. }) = self.replaced.take(|copy| copy.request == request) else {
+    pub(super) fn old_copy_ended(&mut self, cx: &mut Context<'_>, request: RequestId) {
+        let Some(OldCopy { on, origin, by, probe, .. }) = self.old_copies.take(|copy| copy.request == request) else {
             return;
         };
         probe.into_iter().for_each(|probe| cx.release(probe));
@@ -90,13 +90,14 @@ impl ReplicaSet {
 
     /// Returns whether a replica replaces that of an older request, which may be stopping already.
     pub(crate) fn has_replaced(&self, index: usize, older: RequestId) -> bool {
-        self.replaced.iter().any(|replaced| replaced.request == older && replaced.by == index)
+        self.old_copies.iter().any(|copy| copy.request == older && replaced.by == index)
             || self.releases.iter().any(|release| release.request == older && release.replica == index)
     }
 
     /// Stops the old replicas that `is_over` selects.
-    pub(crate) fn stop_replaced(&mut self, cx: &mut Context<'_>, is_over: impl Fn(&Replaced) -> bool) {
-        while let Some(Replaced { request, on, workload, origin, by, left, probe, .. }) = self.replaced.take(&is_over) {
+    pub(crate) fn stop_old_copies(&mut self, cx: &mut Context<'_>, is_over: impl Fn(&OldCopy) -> bool) {
+        while let Some(OldCopy { request, on, workload, origin, by, left, probe, .. }) = self.old_copies.take(&is_over)
+        {
             probe.into_iter().for_each(|probe| cx.release(probe));
             // A silent provider learns of the end of its contract as soon as it responds.
             let stopping = left.is_none();
@@ -130,9 +131,9 @@ impl ReplicaSet {
     /// Stops an old replica if its replacement fits in its place.
     pub(crate) fn probed(&mut self, cx: &mut Context<'_>, request: RequestId, fits: bool) {
         if fits {
-            self.stop_replaced(cx, |it| it.probe == Some(request));
+            self.stop_old_copies(cx, |it| it.probe == Some(request));
         } else {
-            self.replaced.end_probe(cx, request);
+            self.old_copies.end_probe(cx, request);
         }
     }
 
@@ -140,13 +141,13 @@ impl ReplicaSet {
     pub(super) fn is_trial(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
         let may_repeat = self.is_live() && replica.policy.retries_update(false);
-        may_repeat && (replica.is_trial || self.replaced.serves_for(index))
+        may_repeat && (replica.is_trial || self.old_copies.serves_for(index))
     }
 
     /// Handles the failure of a replacement: the old replica goes on, and the replacement is tried again later.
     pub(super) fn replacement_failed(&mut self, cx: &mut Context<'_>, index: usize, reason: &str) {
         let name = &self.replicas[index].workload.name;
-        let why = if self.replaced.serves_for(index) {
+        let why = if self.old_copies.serves_for(index) {
             format!("the new version of workload '{name}' failed, so the old one is still running: {reason}")
         } else {
             format!("workload '{name}' failed and will be retried: {reason}")
@@ -167,12 +168,12 @@ impl Placer {
             let may_suit =
                 |old: &[String]| needed.is_empty() || old.is_empty() || old.iter().any(|it| needed.contains(it));
             let is_in_the_way =
-                |it: &Replaced| it.by == index && it.left.is_none() && !it.has_notice && may_suit(&it.architectures);
+                |it: &OldCopy| it.by == index && it.left.is_none() && !it.has_notice && may_suit(&it.architectures);
             let need = set[index].workload.resources;
-            set.stop_replaced(cx, |it| is_in_the_way(it) && it.resources.holds(&need).is_ok());
-            let unasked = set.replaced.iter().find(|copy| is_in_the_way(copy) && copy.probe.is_none());
-            if let Some(&Replaced { request, on, .. }) = unasked {
-                set.replaced.await_probe(request, set.probe(cx, index, on));
+            set.stop_old_copies(cx, |it| is_in_the_way(it) && it.resources.holds(&need).is_ok());
+            let unasked = set.old_copies.iter().find(|copy| is_in_the_way(copy) && copy.probe.is_none());
+            if let Some(&OldCopy { request, on, .. }) = unasked {
+                set.old_copies.await_probe(request, set.probe(cx, index, on));
             }
         }
     }

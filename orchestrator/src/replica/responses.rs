@@ -59,7 +59,7 @@ impl ReplicaSet {
     /// Releases a request's allocation, now that its workload has stopped or its place has ended.
     pub(crate) fn release_stopped(&mut self, cx: &mut Context<'_>, request: RequestId, is_confirmed: bool) {
         if !self.releases.stopped(cx, request, is_confirmed) {
-            self.replaced_ended(cx, request);
+            self.old_copy_ended(cx, request);
         }
     }
 
@@ -146,8 +146,8 @@ impl ReplicaSet {
             {
                 data.is_in_engine = replica.workload.image.needs_compose();
             }
-            self.replaced.take_ports_late(cx, &self.replicas, index);
-            self.stop_replaced(cx, |replaced| replaced.by == index);
+            self.old_copies.take_ports_late(cx, &self.replicas, index);
+            self.stop_old_copies(cx, |copy| copy.by == index);
             self.restart_relieved(cx);
         }
     }

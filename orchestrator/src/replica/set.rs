@@ -67,7 +67,7 @@ pub(crate) struct ReplicaSet {
     /// Whether all replicas have had a place at the same time; from then on each is replaced individually.
     pub(super) was_placed: bool,
     pub(crate) replicas: Replicas,
-    pub(crate) replaced: OldCopies,
+    pub(crate) old_copies: OldCopies,
     pub(super) releases: Releases,
     pub(crate) custody: Custody,
     pub(crate) inventory: Inventory,
@@ -120,7 +120,7 @@ impl ReplicaSet {
             target: TargetState::Live,
             was_placed: false,
             replicas,
-            replaced: OldCopies::default(),
+            old_copies: OldCopies::default(),
             releases: Releases::default(),
             custody: Custody::default(),
             inventory: Inventory::default(),

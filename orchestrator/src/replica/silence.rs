@@ -15,7 +15,7 @@ use super::{
     keep::Stop,
     list::Replicas,
     placer::Placer,
-    replaced::{Replaced, SilentPlace},
+    replaced::{OldCopy, SilentPlace},
     set::ReplicaSet,
     state::{ReplicaData, State},
 };
@@ -74,8 +74,8 @@ impl ReplicaSet {
         if !self.is_live() {
             return;
         }
-        let silent = self.replaced.take(|copy| copy.request == request && copy.left.is_some());
-        let Some(Replaced { by, workload, left, .. }) = silent else { return };
+        let silent = self.old_copies.take(|copy| copy.request == request && copy.left.is_some());
+        let Some(OldCopy { by, workload, left, .. }) = silent else { return };
         let Some(SilentPlace { place, run, data }) = left else { return };
         // Its task has gone to another slot, and a pod can't report whether that is still needed.
         if self.replicas[by].is_slot() && !self.replicas[by].workload.image.has_worker() {
@@ -89,7 +89,7 @@ impl ReplicaSet {
         } else {
             self.stop_and_release(cx, by);
         }
-        self.stop_replaced(cx, |replaced| replaced.by == by);
+        self.stop_old_copies(cx, |copy| copy.by == by);
         let replica = &mut self.replicas[by];
         debug_assert_eq!(replica.workload.name, workload);
         replica.data = data;
@@ -159,7 +159,7 @@ impl Placer {
         let files = replica.container_files().map(|data| ReplicaData { is_written: true, ..*data });
         match std::mem::replace(&mut replica.state, State::Empty) {
             State::Deployed { request, place, run } if !run.status.is_final() => {
-                set.replaced.add(Replaced::silent(request, place, run, replica, index));
+                set.old_copies.add(OldCopy::silent(request, place, run, replica, index));
                 replica.data = files.or(replica.data);
             }
             other => {

@@ -139,7 +139,7 @@ impl ReplicaSet {
     /// Stops a slot, and releases its capacity. Its provider keeps any results.
     pub(crate) fn release_slot(&mut self, cx: &mut Context<'_>, index: usize) {
         self.stop_and_release(cx, index);
-        self.stop_replaced(cx, |replaced| replaced.by == index);
+        self.stop_old_copies(cx, |copy| copy.by == index);
     }
 
     pub(crate) fn assign_task(&mut self, index: usize, attempt: Attempt) {

@@ -88,7 +88,7 @@ impl Placer {
             self.queue.await_lender(cx, set, left);
         }
         if repeat.is_some() {
-            self.standing_by.insert(set[index].origin);
+            self.standby_orders.insert(set[index].origin);
             self.queue.extend_wait(cx, set);
         } else if !may_pass && !set.was_placed && set.replicas.iter().any(Replica::is_preempting) {
             // The others can't start without this one, so their guests have left in vain.
@@ -132,7 +132,7 @@ impl Placer {
     /// Withdraws the standby orders of the replicas that have stopped searching.
     pub(crate) fn withdraw_standbys(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
         let is_over = |origin: &_| !set.replicas.iter().any(|it| it.origin == *origin && it.stands_by());
-        for origin in self.standing_by.extract_if(.., is_over) {
+        for origin in self.standby_orders.extract_if(.., is_over) {
             cx.emit(Effect::Rear(ToRear::EndStandby { origin }));
         }
     }

@@ -126,7 +126,8 @@ impl Placer {
                 Some(self.sentence(set, replica, trouble) + &end)
             }
             (_, Some(trouble @ Trouble::Refused(_)))
-                if let Some(old) = set.replaced.iter().find(|it| it.origin == replica.origin && it.left.is_none()) =>
+                if let Some(old) =
+                    set.old_copies.iter().find(|it| it.origin == replica.origin && it.left.is_none()) =>
             {
                 let meanwhile = if old.has_notice {
                     "it keeps running until the provider's notice period ends"

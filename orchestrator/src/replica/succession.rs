@@ -77,7 +77,7 @@ impl ReplicaSet {
                 cx.emit(Effect::Keep(Row::drop(Table::Ended, exit_key(&self.id, index))));
             }
         }
-        self.replaced.renumber(cx, successors);
+        self.old_copies.renumber(cx, successors);
         self.stop_removed(cx);
     }
 

@@ -9,7 +9,7 @@ use crate::{
     intent::{Component, Intent},
     replica::{
         inventory::Volume,
-        relocation::{BackupSource, Copied, Part, Relocation},
+        relocation::{BackupSource, Copied, Part, VolumeMove},
         volumes::mounts,
     },
     volumes::{BackupContents, VolumeOrigin},
@@ -17,7 +17,7 @@ use crate::{
 
 /// # Errors
 /// If a volume has no place in the intent. It may have been renamed, and its service would then start empty.
-pub(crate) fn plan_restore(mut intent: Intent, backup: BackupContents) -> Result<Relocation, Refusal> {
+pub(crate) fn plan_restore(mut intent: Intent, backup: BackupContents) -> Result<VolumeMove, Refusal> {
     let BackupContents { number, volumes } = backup;
     let refusal = |why: &str| Refusal::new(Code::Malformed, format!("cannot start from backup {number}: {why}"));
     if intent.job().is_some() {
@@ -53,5 +53,5 @@ pub(crate) fn plan_restore(mut intent: Intent, backup: BackupContents) -> Result
     });
     let services = intent.workloads.iter().flat_map(Component::service_names);
     let stopped_before = services.chain(intent.schedules.iter().map(|it| &*it.name)).map(str::to_owned).collect();
-    Ok(Relocation { intent, stopped: BTreeSet::new(), stopped_before, parts: parts.collect(), blocked_since: None })
+    Ok(VolumeMove { intent, stopped: BTreeSet::new(), stopped_before, parts: parts.collect(), blocked_since: None })
 }
