@@ -16,7 +16,7 @@ use crate::{
     endpoints::addresses::Endpoints,
     intent::Intent,
     messages::{Effect, Repair},
-    replica::{placer::Placer, relocation::VolumeMove, set::ReplicaSet},
+    replica::{data::volume_move::VolumeMove, placer::Placer, set::ReplicaSet},
     rollout::{proposal::Proposal, submissions::Submissions},
     schedule_times::ScheduleTimes,
     view::Phase,

@@ -12,16 +12,16 @@
 //!
 //! Replicas of one intent are placed all or nothing: the orchestrator purchases nothing before REAR holds capacity for
 //! every replica, and deploys nothing before every purchase succeeded. If one replica finds no capacity, the
-//! orchestrator releases everything and retries later (`replica/waiting.rs`). A provider that limits the orders of one
+//! orchestrator releases everything and retries later (`replica/search/waiting.rs`). A provider that limits the orders of one
 //! buyer gets them in portions. Once all replicas have had a place, the orchestrator replaces lost ones individually.
 //! It doesn't replace replicas that ended by themselves: it releases their capacity and keeps their exit status with
-//! the intent (`replica/finished.rs`).
+//! the intent (`replica/lifecycle/finished.rs`).
 //!
 //! | module | state | subject |
 //! |---|---|---|
 //! | `manager` | `Manager` | all intents; passes each input to one of them; queries |
 //! | `intent_state` | `IntentState` | holds the parts below, and handles the events that concern several of them |
-//! | `replica` | `Replica`, `ReplicaSet`, `Placer`, `Custody` | placement, deployment, failover, data and endings |
+//! | `replica` | `Replica`, `ReplicaSet` and its parts, `Placer` | placement, deployment, failover, data and endings |
 //! | `rollout` | `Rollout`, `Submissions` | updates, scaling, stopping and starting |
 //! | `batch` | `Batch`, `Slot` | the tasks of a job, and the slots that run them |
 //! | `queue` | `Line`, `QueueEntry` | the order and the deadlines of waiting intents; `survey` explains their wait |

@@ -28,7 +28,7 @@ use crate::{
         line::Line,
     },
     replica::{
-        capacity::CapacityState,
+        kinds::capacity::CapacityState,
         list::{MAX_LOG_BYTES, SHORT_LOG, replica_of},
         state::Assignment,
     },

@@ -1,55 +1,38 @@
 //! The replicas of an intent, and every change of their state. Other modules can read them, and call the operations here.
 //!
-//! There are three layers, and each calls only those before it: `Replica` (`state.rs`) is one replica, `ReplicaSet` (`set.rs`)
-//! deploys and stops them, and `Placer` (`placer.rs`) searches for capacity. The other files each cover one subject in all layers.
+//! There are four layers, and each calls only those before it:
+//!
+//! | layer | files |
+//! |---|---|
+//! | one `Replica` | `state.rs` |
+//! | parts that own their state | `list.rs`, `old_copies.rs`, `releases.rs`, `custody.rs`, `inventory.rs`, `reasons.rs`, `timeline.rs`, `events.rs` |
+//! | `ReplicaSet`, which connects the parts, and deploys and stops replicas | `set.rs` |
+//! | `Placer`, which searches for capacity, and its `Visits` to volumes | `placer.rs`, `visits.rs` |
+//!
+//! The folders `search`, `lifecycle`, `losses`, `updates`, `data`, `kinds`, `status` and `rows` each cover one subject in all layers.
 
 pub(crate) mod backoff;
-pub(crate) mod capacity;
 pub(crate) mod custody;
-mod data;
+pub(crate) mod data;
 mod events;
-mod eviction;
 pub(crate) mod exit;
-mod finished;
-mod home;
 mod identity;
 mod idle;
-mod idle_data;
-mod in_place;
 pub(crate) mod inventory;
-pub(crate) mod keep;
-mod lifecycle;
+pub(crate) mod kinds;
+pub(crate) mod lifecycle;
 pub(crate) mod list;
-mod moving;
-mod notes;
-mod order;
-mod persistence;
-mod pinned;
+mod losses;
+mod old_copies;
 pub(crate) mod placer;
-mod placing;
-pub(crate) mod ports;
-mod postponed;
-mod preemption;
 mod reasons;
 mod releases;
-pub(crate) mod relocation;
-mod replaced;
-mod replacing;
-mod responses;
-mod restarting;
+mod rows;
+mod search;
 pub(crate) mod set;
-mod silence;
-mod slots;
-mod standby;
-mod standing;
 pub(crate) mod state;
+mod status;
 mod stop_order;
-pub(crate) mod succession;
 mod timeline;
-mod unstarted;
-mod upgrade;
-mod uses;
-pub(crate) mod visits;
-pub(crate) mod volumes;
-mod waiting;
-mod writable_files;
+pub(crate) mod updates;
+mod visits;

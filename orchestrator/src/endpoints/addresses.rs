@@ -11,7 +11,7 @@ use super::backends::ready_replicas;
 use crate::{
     context::Context,
     intent::{Component, Intent, Port},
-    replica::{ports::port_of, set::ReplicaSet, state::State},
+    replica::{lifecycle::ports::port_of, set::ReplicaSet, state::State},
     services::SpreadPort,
     view::AddressView,
 };

@@ -13,7 +13,7 @@ use super::IntentState;
 use crate::{
     context::{Context, TimerKind},
     replica::{
-        relocation::{Copied, ORDER_RETRY_PAUSE, Part, VolumeMove},
+        data::volume_move::{Copied, ORDER_RETRY_PAUSE, Part, VolumeMove},
         set::ReplicaSet,
     },
     rollout::{

@@ -9,7 +9,7 @@ use crate::{
     intent::Intent,
     intent_state::IntentState,
     messages::{Control, Effect},
-    replica::capacity::CapacityState,
+    replica::kinds::capacity::CapacityState,
     rollout::{
         heirs::{Heirs, check_undivided, heirs, inherit_volumes},
         restoring::plan_restore,

@@ -10,8 +10,8 @@ use crate::{
     batch::spending::Spending,
     intent::{Intent, Kind},
     replica::{
+        data::volume_move::VolumeMove,
         inventory::Inventory,
-        relocation::VolumeMove,
         set::{Stopped, TargetState},
         state::{Failures, ReplicaData},
     },

@@ -14,9 +14,9 @@ use super::{
     events::Events,
     inventory::Inventory,
     list::Replicas,
+    old_copies::OldCopies,
     reasons::Reasons,
     releases::Releases,
-    replaced::OldCopies,
     state::{Course, PhaseTimes, Provider, Replica, State},
     timeline::Timeline,
 };

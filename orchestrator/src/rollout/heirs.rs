@@ -7,9 +7,9 @@ use rear_proto::{Code, Refusal};
 use crate::{
     intent::{Component, Intent},
     replica::{
+        data::volumes::mounts,
         inventory::{Contents, Holding, Volume},
         set::ReplicaSet,
-        volumes::mounts,
     },
 };
 

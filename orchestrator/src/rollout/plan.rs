@@ -21,12 +21,14 @@ use crate::{
     context::Context,
     intent::Intent,
     replica::{
+        data::{
+            keep::Stop,
+            volume_move::{Part, Source},
+        },
         inventory::Holding,
-        keep::Stop,
-        relocation::{Part, Source},
         set::ReplicaSet,
         state::Replica,
-        succession::{Claim, Fate},
+        updates::next_version::{Claim, Fate},
     },
 };
 

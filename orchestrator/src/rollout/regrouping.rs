@@ -11,8 +11,8 @@ use super::{
 use crate::{
     intent::Intent,
     replica::{
+        data::volume_move::{Part, Source},
         inventory::{Contents, Holding},
-        relocation::{Part, Source},
     },
 };
 

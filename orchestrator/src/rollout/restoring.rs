@@ -8,9 +8,11 @@ use super::heirs::{keep_size, key_in};
 use crate::{
     intent::{Component, Intent},
     replica::{
+        data::{
+            volume_move::{BackupSource, Copied, Part, VolumeMove},
+            volumes::mounts,
+        },
         inventory::Volume,
-        relocation::{BackupSource, Copied, Part, VolumeMove},
-        volumes::mounts,
     },
     volumes::{BackupContents, VolumeOrigin},
 };

@@ -10,15 +10,18 @@ use kernel::Span;
 use manager_messages::Keep;
 use rear_proto::{Code, Refusal};
 
-use super::{
-    custody::DataKind,
-    idle::{IdleData, Notice, service_of},
-    keep::Stop,
-    placer::Placer,
-    set::{ReplicaSet, TargetState},
-    state::{Replica, ReplicaData, Volumes},
+use super::keep::Stop;
+use crate::{
+    context::Context,
+    replica::{
+        custody::DataKind,
+        idle::{IdleData, Notice, service_of},
+        placer::Placer,
+        set::{ReplicaSet, TargetState},
+        state::{Replica, ReplicaData, Volumes},
+    },
+    view::Phase,
 };
-use crate::{context::Context, view::Phase};
 
 impl ReplicaSet {
     /// Takes the data from a replica that stops with `keep`, and won't use it for now.
@@ -83,14 +86,14 @@ impl ReplicaSet {
     }
 
     /// Applies the reason for a stop to all idle data.
-    pub(super) fn give_up_idle(&mut self, cx: &mut Context<'_>, stop: Stop) {
+    pub(in crate::replica) fn give_up_idle(&mut self, cx: &mut Context<'_>, stop: Stop) {
         let keep = self.keep(usize::MAX, stop);
         self.custody.lower(keep, |_| true);
         cx.mark_changed();
     }
 
     /// Gives up the accounts and the containers' files that no replica can return to after a change of the intent.
-    pub(super) fn give_up_unawaited(&mut self) {
+    pub(in crate::replica) fn give_up_unawaited(&mut self) {
         let keep = self.keep(usize::MAX, Stop::Removal);
         self.custody.lower(keep, |idle| {
             let is_stopped = self.stopped.is_some()

@@ -4,7 +4,7 @@ use kernel::planted::Mutation;
 use manager_messages::Keep;
 use rear_proto::data::Deletion;
 
-use super::set::{ReplicaSet, TargetState};
+use crate::replica::set::{ReplicaSet, TargetState};
 
 /// Why a replica stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

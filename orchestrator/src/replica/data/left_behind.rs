@@ -9,18 +9,21 @@
 use kernel::Span;
 use manager_messages::{DataPlace, Keep};
 
-use super::{
-    idle::IdleData,
-    keep::Stop,
-    placer::Placer,
-    set::ReplicaSet,
-    state::{Provider, RESULT_RETRIES, Replica, ReplicaData, State, Volumes},
+use super::keep::Stop;
+use crate::{
+    batch::slot::Slot,
+    context::Context,
+    replica::{
+        idle::IdleData,
+        placer::Placer,
+        set::ReplicaSet,
+        state::{Provider, RESULT_RETRIES, Replica, ReplicaData, State, Volumes},
+    },
 };
-use crate::{batch::slot::Slot, context::Context};
 
 impl Replica {
     /// Returns its data if it has no volumes, but containers that keep their files.
-    pub(super) fn container_files(&self) -> Option<&ReplicaData> {
+    pub(in crate::replica) fn container_files(&self) -> Option<&ReplicaData> {
         let keeps_files = self.policy.data.keeps_files() && self.provider != Provider::Outdated && !self.is_slot();
         let was_deployed =
             matches!(self.state, State::Deployed { .. } | State::Restarting { .. } | State::Reclaiming { .. })
@@ -39,14 +42,14 @@ impl Replica {
     }
 
     /// Returns the data that stays at its provider when it leaves.
-    pub(super) fn data_to_leave(&self) -> Option<&ReplicaData> {
+    pub(in crate::replica) fn data_to_leave(&self) -> Option<&ReplicaData> {
         self.own_data().or_else(|| self.container_files())
     }
 }
 
 impl ReplicaSet {
     /// Lets a replica that doesn't depend on its data start anywhere.
-    pub(super) fn leave_data(&mut self, cx: &mut Context<'_>, index: usize) {
+    pub(in crate::replica) fn leave_data(&mut self, cx: &mut Context<'_>, index: usize) {
         self.set_aside(cx, index, Keep::Wanted);
         self.replicas[index].data = None;
     }
@@ -60,7 +63,7 @@ impl ReplicaSet {
     }
 
     /// Lets the data that a replica has left expire, now that it has run elsewhere.
-    pub(super) fn expire_left_data(&mut self, cx: &mut Context<'_>, index: usize) {
+    pub(in crate::replica) fn expire_left_data(&mut self, cx: &mut Context<'_>, index: usize) {
         let keep = self.keep(index, Stop::Removal);
         let replica = &self.replicas[index];
         let places = self.custody.lower(keep, |idle| !replica.is_slot() && idle.awaits(replica));
@@ -73,7 +76,7 @@ impl ReplicaSet {
 impl Placer {
     /// Gives up a new place for the one with the data that the replica has left, if both are of the same offer or the replica can
     /// no longer do without the data. Returns whether it has.
-    pub(super) fn goes_back(
+    pub(in crate::replica) fn goes_back(
         &mut self,
         cx: &mut Context<'_>,
         set: &mut ReplicaSet,

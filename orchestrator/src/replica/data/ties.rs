@@ -8,7 +8,7 @@
 //!     └─ it ends, or is removed or deleted ──► its data is idle
 //! ```
 //! A replica also tries to return to a result, to its containers' files, and to its own copy of an image's volume, but it
-//! [moves](super::moving) rather than wait for these, except after a [preemption](super::preemption).
+//! [moves](super::left_behind) rather than wait for these, except after a [preemption](crate::replica::losses::preemption).
 
 use kernel::{
     NodeId, Span, Time,
@@ -21,18 +21,18 @@ use rear_proto::{
     workload::{Cause, Reason, Status},
 };
 
-use super::{
-    backoff::{backoff, search_pause},
-    keep::Stop,
-    list::Replicas,
-    placer::Placer,
-    reasons::{DATA_GONE, EMPTY_START, Why},
-    set::ReplicaSet,
-    state::{NOWHERE, Provider, RESULT_RETRIES, Replica, ReplicaData, Run, State, Trouble, Volumes},
-};
+use super::keep::Stop;
 use crate::{
     context::{Context, TimerKind},
     intent::Intent,
+    replica::{
+        backoff::{backoff, search_pause},
+        list::Replicas,
+        placer::Placer,
+        reasons::{DATA_GONE, EMPTY_START, Why},
+        set::ReplicaSet,
+        state::{NOWHERE, Provider, RESULT_RETRIES, Replica, ReplicaData, Run, State, Trouble, Volumes},
+    },
     view::{Obstacle, Phase, Tie},
 };
 
@@ -71,7 +71,7 @@ impl Replica {
     }
 
     /// Returns whether it waits for its provider for as long as that has its data.
-    pub(super) fn is_tied(&self) -> bool {
+    pub(in crate::replica) fn is_tied(&self) -> bool {
         self.has_data_to_find() || self.waits_for_files()
     }
 
@@ -83,11 +83,11 @@ impl Replica {
     }
 
     /// Returns whether its provider may have a result that it can't get again.
-    pub(super) fn awaits_result(&self) -> bool {
+    pub(in crate::replica) fn awaits_result(&self) -> bool {
         self.policy.runs_once() && self.exit.is_none() && self.needed_data().is_some_and(|data| !data.is_claimed)
     }
 
-    pub(super) fn tie(&self) -> Option<Tie> {
+    pub(in crate::replica) fn tie(&self) -> Option<Tie> {
         if self.lacks_data() {
             return Some(Tie::MissingData);
         }
@@ -100,7 +100,7 @@ impl Replica {
         }
     }
 
-    pub(super) const fn lacks_data(&self) -> bool {
+    pub(in crate::replica) const fn lacks_data(&self) -> bool {
         matches!(self.state, State::Deployed { run: Run { lacks_data: true, .. }, .. })
     }
 
@@ -114,13 +114,13 @@ impl Replica {
     }
 
     /// Takes the burstable containers from its intent, and returns whether they have changed.
-    pub(super) fn update_burstable(&mut self, intent: &Intent) -> bool {
+    pub(in crate::replica) fn update_burstable(&mut self, intent: &Intent) -> bool {
         let wanted = intent.component(&self.component).map(|it| it.burstable_containers()).unwrap_or_default();
         std::mem::replace(&mut self.course.burstable, wanted) != wanted
     }
 
     /// Returns the options of its Deploy.
-    pub(super) fn options(&self, intent: &Intent) -> DataOptions {
+    pub(in crate::replica) fn options(&self, intent: &Intent) -> DataOptions {
         let mut options = self.policy.data.options();
         options.expects_data = self.own_data().is_some_and(|data| data.volumes == Volumes::Certain);
         options.allowance = options.allowance.saturating_add(self.course.unmounted_bytes);
@@ -133,7 +133,7 @@ impl Replica {
     }
 
     /// Forgets that it has written anything in its place.
-    pub(super) fn forget_written(&mut self) {
+    pub(in crate::replica) fn forget_written(&mut self) {
         if let Some(data) = &mut self.data {
             data.is_written = false;
             data.volumes = Volumes::None;
@@ -184,7 +184,7 @@ impl Replica {
     }
 
     /// Notes that a replica has run or may have run, if it leaves anything that it would miss elsewhere.
-    pub(super) fn note_written(&mut self, cx: &mut Context<'_>, certainty: Volumes) {
+    pub(in crate::replica) fn note_written(&mut self, cx: &mut Context<'_>, certainty: Volumes) {
         if self.has_volumes() {
             self.update_data(cx, certainty);
         } else if self.data.is_some_and(|data| data.kept_for > Span::ZERO) && (self.is_service() || has_results(self)) {
@@ -208,7 +208,7 @@ impl Replica {
     }
 
     /// Notes that a replica has lost its place: from now on, its provider keeps the data for a limited time.
-    pub(super) fn note_custody(&mut self, cx: &mut Context<'_>) {
+    pub(in crate::replica) fn note_custody(&mut self, cx: &mut Context<'_>) {
         if let Some(data) = self.data.as_mut().filter(|data| data.is_written && data.until.is_none()) {
             data.until = Some(cx.now + data.kept_for);
             cx.is_dirty = true;
@@ -233,7 +233,7 @@ impl Replicas {
 
 impl ReplicaSet {
     /// Notes where the data of a replica will be. `terms` are those of another node.
-    pub(super) fn note_place(
+    pub(in crate::replica) fn note_place(
         &mut self,
         cx: &mut Context<'_>,
         index: usize,
@@ -259,7 +259,7 @@ impl ReplicaSet {
 
     /// Lets a replica whose contract has lapsed try its provider first. That may have its containers' files, or volumes of which
     /// this node has not heard yet.
-    pub(super) fn note_lapse(&mut self, index: usize) {
+    pub(in crate::replica) fn note_lapse(&mut self, index: usize) {
         let may_fail_over = self.replicas.away(&self.intent, index) == Span::ZERO;
         let replica = &mut self.replicas[index];
         let keeps_files = replica.policy.data.keeps_files() && replica.provider != Provider::Outdated;
@@ -293,7 +293,7 @@ impl ReplicaSet {
 
 impl Placer {
     /// Leaves a place that was bought for the data of a replica and does not have it; returns whether that is so.
-    pub(super) fn left_without_data(
+    pub(in crate::replica) fn left_without_data(
         &mut self,
         cx: &mut Context<'_>,
         set: &mut ReplicaSet,
@@ -326,7 +326,7 @@ impl Placer {
     }
 
     /// Handles the news that a provider no longer has the data of a replica.
-    pub(super) fn lose_data(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
+    pub(in crate::replica) fn lose_data(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
         let replica = &mut set.replicas[index];
         let Some(data) = &mut replica.data else { return };
         data.is_gone = true;
@@ -358,7 +358,7 @@ impl Placer {
     }
 
     /// Handles a refusal for a replica that needs its data: the replica waits for it.
-    pub(super) fn refused_at_data(
+    pub(in crate::replica) fn refused_at_data(
         &mut self,
         cx: &mut Context<'_>,
         set: &mut ReplicaSet,

@@ -10,20 +10,20 @@ use manager_messages::{
 use rear_proto::{Code, Mode, Refusal, Trace, local::Placement};
 use serde::{Deserialize, Serialize};
 
-use super::{
-    identity::{data_label, workload_key},
-    idle::{IdleData, Notice},
-    inventory::Contents,
-    keep::Stop,
-    set::ReplicaSet,
-    state::{ReplicaData, Volumes},
-    visits::Visits,
-};
+use super::keep::Stop;
 use crate::{
     context::Context,
     home::Home,
     intent::Intent,
     messages::Effect,
+    replica::{
+        identity::{data_label, workload_key},
+        idle::{IdleData, Notice},
+        inventory::Contents,
+        set::ReplicaSet,
+        state::{ReplicaData, Volumes},
+        visits::Visits,
+    },
     volumes::{CopySource, DataAccess, DataCopy, PlaceId, VolumeSizes},
 };
 

@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use kernel::{RequestId, Time};
 use rear_proto::{Code, Refusal, data::VolumeState, pod::Mount};
 
-use super::{
-    idle::Notice,
-    inventory::{Holding, Inventory},
-    keep::Stop,
-    set::ReplicaSet,
-    state::{ReplicaData, Volumes},
-};
+use super::keep::Stop;
 use crate::{
     context::Context,
     intent::{Component, label},
+    replica::{
+        idle::Notice,
+        inventory::{Holding, Inventory},
+        set::ReplicaSet,
+        state::{ReplicaData, Volumes},
+    },
     volumes::{PlaceId, VolumeMount, VolumeOrigin, VolumeUse, VolumeView},
 };
 

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 
 use manager_messages::DataPlace;
 
-use super::set::ReplicaSet;
-use crate::{context::Context, intent::Intent};
+use crate::{context::Context, intent::Intent, replica::set::ReplicaSet};
 
 impl ReplicaSet {
     /// Returns whether a replica without volumes may yet save a file that the `next` version needs.
@@ -21,7 +20,12 @@ impl ReplicaSet {
     }
 
     /// Turns the files that a provider lists into volumes.
-    pub(super) fn note_saved_files(&mut self, cx: &mut Context<'_>, place: DataPlace, used: &BTreeMap<String, u64>) {
+    pub(in crate::replica) fn note_saved_files(
+        &mut self,
+        cx: &mut Context<'_>,
+        place: DataPlace,
+        used: &BTreeMap<String, u64>,
+    ) {
         let mut contents = self.inventory.at(place).clone();
         if !contents.add_files(used, cx.now) {
             return;

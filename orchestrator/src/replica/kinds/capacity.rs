@@ -6,12 +6,14 @@
 
 use rear_proto::workload::{Cause, Reason, Status};
 
-use super::{
-    placer::Placer,
-    set::{ReplicaSet, TargetState},
-    state::{Assignment, Replica, State},
+use crate::{
+    context::Context,
+    replica::{
+        placer::Placer,
+        set::{ReplicaSet, TargetState},
+        state::{Assignment, Replica, State},
+    },
 };
-use crate::context::Context;
 
 /// The state of bought capacity, for the intents that use it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,7 +49,7 @@ impl ReplicaSet {
     }
 
     /// Notes that the contract for the capacity has ended or will end soon.
-    pub(super) fn lose_capacity(&mut self, cx: &mut Context<'_>, index: usize, why: String) {
+    pub(in crate::replica) fn lose_capacity(&mut self, cx: &mut Context<'_>, index: usize, why: String) {
         if self[index].exit.is_none() {
             self.reasons.explain(why.clone());
             self.replicas.note_exit(index, Status::Failed { reason: Reason::new(Cause::Lost, why) }, Vec::new());

@@ -8,16 +8,19 @@ use rear_proto::{
     workload::{Status, Workload},
 };
 
-use super::{
-    backoff::backoff,
-    exit::ReplicaExit,
-    keep::Stop,
-    list::Replicas,
-    placer::Placer,
-    set::{ReplicaSet, TargetState},
-    state::{Replica, ReplicaData, State},
+use crate::{
+    batch::slot::Slot,
+    context::Context,
+    replica::{
+        backoff::backoff,
+        data::keep::Stop,
+        exit::ReplicaExit,
+        list::Replicas,
+        placer::Placer,
+        set::{ReplicaSet, TargetState},
+        state::{Replica, ReplicaData, State},
+    },
 };
-use crate::{batch::slot::Slot, context::Context};
 
 impl Replica {
     /// Returns whether it is a slot that has no place, and looks for none.
@@ -41,7 +44,7 @@ impl Replica {
 
     /// Returns whether a slot keeps asking for its results after its retries. A task that can't run again is worth waiting for as
     /// long as the provider keeps data.
-    pub(super) fn insists_on_results(&mut self, now: Time, refusal: &Refusal) -> bool {
+    pub(in crate::replica) fn insists_on_results(&mut self, now: Time, refusal: &Refusal) -> bool {
         let Some(slot) = &mut self.slot else { return false };
         if self.policy.may_repeat() {
             refusal.code() == Code::Unavailable && slot.awaits_checkpoint(now)
@@ -74,7 +77,7 @@ impl Replica {
     }
 
     /// Returns the data of a slot that has lost its contract, but not the contact with its provider.
-    pub(super) fn uncollected_results(&self) -> Option<&ReplicaData> {
+    pub(in crate::replica) fn uncollected_results(&self) -> Option<&ReplicaData> {
         self.needed_data().filter(|_| self.on().is_none() && self.slot.as_ref().is_some_and(Slot::can_collect))
     }
 
@@ -109,7 +112,7 @@ impl Replicas {
     }
 
     /// Returns whether the provider with a slot's results is sending those of another slot. It only admits a few at a time.
-    pub(super) fn is_behind_collector(&self, index: usize) -> bool {
+    pub(in crate::replica) fn is_behind_collector(&self, index: usize) -> bool {
         let node = self[index].uncollected_results().map(|data| data.node);
         self.iter().filter(|it| it.is_collector()).filter_map(Replica::place).any(|it| Some(it.node) == node)
     }
@@ -157,7 +160,7 @@ impl Placer {
     }
 
     /// Handles a refusal for a further slot, which is no reason to report; returns whether it was one.
-    pub(super) fn refused_further_slot(
+    pub(in crate::replica) fn refused_further_slot(
         &mut self,
         cx: &mut Context<'_>,
         set: &mut ReplicaSet,

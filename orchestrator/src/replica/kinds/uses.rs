@@ -9,15 +9,15 @@
 
 use rear_proto::{local::Placement, workload::Status};
 
-use super::{
-    list::Replicas,
-    placer::Placer,
-    set::ReplicaSet,
-    state::{Replica, Run, State},
-};
 use crate::{
     context::Context,
     intent::Kind,
+    replica::{
+        list::Replicas,
+        placer::Placer,
+        set::ReplicaSet,
+        state::{Replica, Run, State},
+    },
     services::{Backend, PortView, ServiceView},
 };
 
@@ -81,7 +81,7 @@ impl Placer {
     }
 
     /// Stops the workloads that run with other accounts than the present ones, to deploy them again.
-    pub(super) fn renew_accounts(
+    pub(in crate::replica) fn renew_accounts(
         &mut self,
         cx: &mut Context<'_>,
         set: &mut ReplicaSet,

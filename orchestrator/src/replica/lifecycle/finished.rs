@@ -11,19 +11,23 @@ use rear_proto::{
     workload::{Cause, LogLine, Reason, Status},
 };
 
-use super::{
-    custody::DataKind,
-    list::{Replicas, exit_key},
-    placer::Placer,
-    reasons::{DATA_GONE, EMPTY_START},
-    set::{ReplicaSet, TargetState},
-    state::{Replica, State, Volumes},
+use crate::{
+    context::Context,
+    intent::Intent,
+    messages::Effect,
+    replica::{
+        custody::DataKind,
+        list::{Replicas, exit_key},
+        placer::Placer,
+        reasons::{DATA_GONE, EMPTY_START},
+        set::{ReplicaSet, TargetState},
+        state::{Replica, State, Volumes},
+    },
 };
-use crate::{context::Context, intent::Intent, messages::Effect};
 
 impl Replica {
     /// Returns whether it is a pod that has ended permanently.
-    pub(super) const fn is_ended_pod(&self) -> bool {
+    pub(in crate::replica) const fn is_ended_pod(&self) -> bool {
         self.exit.is_some() && self.is_pod
     }
 
@@ -45,7 +49,7 @@ impl Replica {
     }
 
     /// Returns why the provider restarts it, if it does.
-    pub(super) fn restart_reason(&self) -> Option<String> {
+    pub(in crate::replica) fn restart_reason(&self) -> Option<String> {
         let State::Deployed { run, .. } = &self.state else { return None };
         if run.lacks_data {
             return Some(format!("workload '{}' {DATA_GONE}. {EMPTY_START}", self.workload.name));
@@ -66,7 +70,7 @@ impl Replicas {
     }
 
     /// Counts the failure in a new status, and ends a replica that has failed more often than its workload may.
-    pub(super) fn limit_retries(&mut self, cx: &mut Context<'_>, intent: &Intent, index: usize) {
+    pub(in crate::replica) fn limit_retries(&mut self, cx: &mut Context<'_>, intent: &Intent, index: usize) {
         let is_excused = self.lacks_dependency(intent, &self[index]);
         let Replica { state: State::Deployed { request, run, .. }, failures, component, slot: None, .. } =
             &mut self[index]
@@ -88,7 +92,7 @@ impl Replicas {
 
 impl ReplicaSet {
     /// Returns whether a replica may have started where it is. One that claims its place after a restart had, if all had one.
-    pub(super) fn may_have_run(&self, replica: &Replica) -> bool {
+    pub(in crate::replica) fn may_have_run(&self, replica: &Replica) -> bool {
         match replica.state {
             State::Deployed { .. } | State::Restarting { .. } => true,
             State::Reclaiming { .. } | State::Placed { fresh: false, .. } => self.was_placed && !replica.awaits_others,
@@ -154,7 +158,13 @@ impl ReplicaSet {
 
 impl Placer {
     /// Handles the loss of a replica's place: replaces the replica, unless it has ended or may run only once.
-    pub(super) fn handle_loss(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
+    pub(in crate::replica) fn handle_loss(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        why: String,
+    ) {
         set.reasons.clear_restart();
         if set.buys_capacity() && set.was_placed {
             return set.lose_capacity(cx, index, why);

@@ -3,11 +3,15 @@
 use kernel::RequestId;
 use manager_messages::ToVfabric;
 
-use super::{
-    set::ReplicaSet,
-    state::{Replica, State, Trouble},
+use crate::{
+    context::Context,
+    messages::Effect,
+    replica::{
+        set::ReplicaSet,
+        state::{Replica, State, Trouble},
+    },
+    view::Endpoint,
 };
-use crate::{context::Context, messages::Effect, view::Endpoint};
 
 impl Replica {
     pub(crate) const fn has_port_trouble(&self) -> bool {

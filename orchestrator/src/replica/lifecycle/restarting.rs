@@ -3,14 +3,17 @@
 use manager_messages::ToVfabric;
 use rear_proto::{Code, Refusal};
 
-use super::{
-    in_place::stop_later,
-    keep::Stop,
-    placer::Placer,
-    set::ReplicaSet,
-    state::{Replica, State},
+use crate::{
+    context::Context,
+    messages::Effect,
+    replica::{
+        data::keep::Stop,
+        placer::Placer,
+        set::ReplicaSet,
+        state::{Replica, State},
+        updates::in_place::stop_later,
+    },
 };
-use crate::{context::Context, messages::Effect};
 
 impl ReplicaSet {
     /// Stops the workload of a replica, to deploy one again under the same contract.
@@ -18,7 +21,7 @@ impl ReplicaSet {
         self.stop_in_place(cx, index, Stop::Restart);
     }
 
-    pub(super) fn stop_in_place(&mut self, cx: &mut Context<'_>, index: usize, stop: Stop) {
+    pub(in crate::replica) fn stop_in_place(&mut self, cx: &mut Context<'_>, index: usize, stop: Stop) {
         let keep = self.keep(index, stop);
         let replica = &mut self.replicas[index];
         let (State::Deployed { request, place, .. } | State::Placed { request, place, .. }) = &replica.state else {

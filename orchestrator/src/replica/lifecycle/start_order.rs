@@ -3,16 +3,16 @@
 
 use rear_proto::workload::{Cause, Reason, Status};
 
-use super::{
-    list::Replicas,
-    placer::Placer,
-    set::ReplicaSet,
-    state::{Replica, State},
-    stop_order::depends_on,
-};
 use crate::{
     context::Context,
     intent::{Condition, Intent},
+    replica::{
+        list::Replicas,
+        placer::Placer,
+        set::ReplicaSet,
+        state::{Replica, State},
+        stop_order::depends_on,
+    },
 };
 
 impl Replica {
@@ -37,7 +37,7 @@ impl Replica {
 
 impl Replicas {
     /// Returns the replicas that one still waits for, each with the state that it lacks.
-    pub(super) fn awaited<'a>(
+    pub(in crate::replica) fn awaited<'a>(
         &'a self,
         intent: &'a Intent,
         replica: &Replica,
@@ -80,7 +80,7 @@ impl Replicas {
     }
 
     /// Returns whether a replica has its place, and waits for other workloads.
-    pub(super) fn awaits_turn(&self, intent: &Intent, replica: &Replica) -> bool {
+    pub(in crate::replica) fn awaits_turn(&self, intent: &Intent, replica: &Replica) -> bool {
         replica.is_placed_early() && self.awaited(intent, replica).next().is_some()
     }
 

@@ -11,14 +11,14 @@ use rear_proto::{
     workload::{Cause, Image, Reason},
 };
 
-use super::{
-    placer::Placer,
-    set::ReplicaSet,
-    state::{Replica, Run, State, Trouble},
-};
 use crate::{
     context::{Context, TimerKind},
     messages::Effect,
+    replica::{
+        placer::Placer,
+        set::ReplicaSet,
+        state::{Replica, Run, State, Trouble},
+    },
 };
 
 /// Number of checks within `start-within`.

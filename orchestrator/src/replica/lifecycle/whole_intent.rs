@@ -2,17 +2,17 @@
 
 use manager_messages::{ToRear, ToVfabric};
 
-use super::{
-    idle::Notice,
-    keep::Stop,
-    placer::Placer,
-    reasons::Why,
-    set::{ReplicaSet, TargetState},
-    state::State,
-};
 use crate::{
     context::{Context, TimerKind},
     messages::Effect,
+    replica::{
+        data::keep::Stop,
+        idle::Notice,
+        placer::Placer,
+        reasons::Why,
+        set::{ReplicaSet, TargetState},
+        state::State,
+    },
     view::{Change, Phase},
 };
 

@@ -7,23 +7,23 @@ use kernel::{NodeId, Span};
 use manager_messages::Outlook;
 use rear_proto::{Code, Refusal, lending::NoticeCause, local::Placement, price::Rate, workload::Status};
 
-use super::{
-    list::Replicas,
-    placer::Placer,
-    reasons::PAYING_REMEDY,
-    set::ReplicaSet,
-    state::{RESULT_RETRIES, Replica, SLOT_RETRIES},
-    stop_order::depends_on,
-};
 use crate::{
     context::Context,
     intent::{Intent, Kind},
+    replica::{
+        list::Replicas,
+        placer::Placer,
+        reasons::PAYING_REMEDY,
+        set::ReplicaSet,
+        state::{RESULT_RETRIES, Replica, SLOT_RETRIES},
+        stop_order::depends_on,
+    },
     view::Change,
 };
 
 impl Replica {
     /// Returns why its provider has given notice on its present contract.
-    pub(super) fn notice_cause(&self) -> Option<NoticeCause> {
+    pub(in crate::replica) fn notice_cause(&self) -> Option<NoticeCause> {
         self.course.notice.filter(|(of, _)| Some(*of) == self.request()).map(|(_, cause)| cause)
     }
 
@@ -33,13 +33,13 @@ impl Replica {
     }
 
     /// Returns the price of its present or latest place, if that is a free loan.
-    pub(super) fn loan_price(&self) -> Option<Rate> {
+    pub(in crate::replica) fn loan_price(&self) -> Option<Rate> {
         let Some(place) = self.place() else { return self.course.loan_price };
         place.notice.and(place.price).filter(|price| price.amount.0 == 0)
     }
 
     /// Returns whether it is expected back after a preemption.
-    pub(super) fn is_preempted(&self) -> bool {
+    pub(in crate::replica) fn is_preempted(&self) -> bool {
         self.exit.is_none() && (self.course.is_preempted || self.data.is_some_and(|data| data.is_preempted))
     }
 
@@ -53,7 +53,7 @@ impl Replica {
     }
 
     /// Returns whether a preemption has tied it to its container's files.
-    pub(super) fn waits_for_files(&self) -> bool {
+    pub(in crate::replica) fn waits_for_files(&self) -> bool {
         self.stays_with_files() && self.needed_data().is_some_and(|data| data.is_preempted)
     }
 
@@ -67,7 +67,7 @@ impl Replica {
     }
 
     /// Lets a container that has lost its contract ask its lender first, since this node may have missed a notice.
-    pub(super) fn suspect_preemption(&mut self) {
+    pub(in crate::replica) fn suspect_preemption(&mut self) {
         // After a restart, this node doesn't know the terms, and has yet to find the lender.
         let is_reclaiming = self.place().is_none() && matches!(self.on(), Some(Placement::Remote(_)));
         let is_guest = self.place().is_some_and(|place| place.notice.is_some());
@@ -78,7 +78,7 @@ impl Replica {
     }
 
     /// Learns from a refusal at its data whether the lender only needs the machine for now, or has ended the loan.
-    pub(super) fn note_lenders_refusal(&mut self, refusal: &Refusal) {
+    pub(in crate::replica) fn note_lenders_refusal(&mut self, refusal: &Refusal) {
         if matches!(self.outlook(), Some(Outlook::Closed { .. } | Outlook::NextInLine)) {
             self.note_preemption();
         } else if refusal.code() == Code::NotShared && self.waits_for_files() {
@@ -103,14 +103,14 @@ impl Replicas {
     }
 
     /// Returns whether a preemption has taken away something that a replica depends on.
-    pub(super) fn lacks_dependency(&self, intent: &Intent, replica: &Replica) -> bool {
+    pub(in crate::replica) fn lacks_dependency(&self, intent: &Intent, replica: &Replica) -> bool {
         let mut preempted = self.iter().filter(|it| it.is_preempted());
         preempted.any(|it| depends_on(intent, &replica.component, &it.component))
     }
 
     /// Returns the ceiling that keeps a former guest from starting to pay, unless its user has set a maximum price. Any slot
     /// may take over the tasks of another, so they share it.
-    pub(super) fn loan_ceiling(&self, intent: &Intent, replica: &Replica) -> Option<Rate> {
+    pub(in crate::replica) fn loan_ceiling(&self, intent: &Intent, replica: &Replica) -> Option<Rate> {
         let slots = || self.iter().filter(|it| replica.is_slot() && it.is_slot());
         let price = replica.course.loan_price.or_else(|| slots().find_map(|it| it.course.loan_price))?;
         let pays = slots().filter_map(|it| it.place()?.price).any(|price| price.amount.0 > 0);
@@ -127,7 +127,7 @@ impl ReplicaSet {
     }
 
     /// Returns a warning for a replica that has received notice, or that a notice would harm.
-    pub(super) fn preemption_note(&self, replica: &Replica) -> Option<String> {
+    pub(in crate::replica) fn preemption_note(&self, replica: &Replica) -> Option<String> {
         if let Some(cause) = replica.notice_cause() {
             return Some(format!(
                 "its provider is taking the machine back, so the workload will stop soon: {}",

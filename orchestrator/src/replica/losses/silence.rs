@@ -11,18 +11,18 @@ use kernel::{
 };
 use manager_messages::{ToRear, ToVfabric};
 
-use super::{
-    keep::Stop,
-    list::Replicas,
-    placer::Placer,
-    replaced::{OldCopy, SilentPlace},
-    set::ReplicaSet,
-    state::{ReplicaData, State},
-};
 use crate::{
     context::Context,
     intent::Intent,
     messages::Effect,
+    replica::{
+        data::keep::Stop,
+        list::Replicas,
+        old_copies::{OldCopy, SilentPlace},
+        placer::Placer,
+        set::ReplicaSet,
+        state::{ReplicaData, State},
+    },
     view::{Change, Silence},
 };
 

@@ -4,16 +4,16 @@ use kernel::{RequestId, Time};
 use manager_messages::Keep;
 use rear_proto::data::Deletion;
 
-use super::{
-    idle::{IdleData, Notice},
-    list::Replicas,
-    set::ReplicaSet,
-    state::{Replica, State},
-};
 use crate::{
     batch::slot::Slot,
     intent::Intent,
     record::fields::{IdleRecord, Progress, ReleaseRecord, ReplicaRecord, StoredKeep},
+    replica::{
+        idle::{IdleData, Notice},
+        list::Replicas,
+        set::ReplicaSet,
+        state::{Replica, State},
+    },
     story::Steps,
 };
 

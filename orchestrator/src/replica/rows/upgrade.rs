@@ -4,12 +4,14 @@ use kernel::Span;
 use manager_messages::DataPlace;
 use rear_proto::{local::Placement, story::StepNode, workload::Status};
 
-use super::{
-    keep::Stop,
-    set::ReplicaSet,
-    state::{NOWHERE, Replica, ReplicaData, Volumes},
+use crate::{
+    context::Context,
+    replica::{
+        data::keep::Stop,
+        set::ReplicaSet,
+        state::{NOWHERE, Replica, ReplicaData, Volumes},
+    },
 };
-use crate::context::Context;
 
 impl Replica {
     /// Takes the place of a replica's data from REAR, unless it is known.
@@ -33,7 +35,7 @@ impl ReplicaSet {
     }
 
     /// Notes the data of replicas whose row has nothing about it, and sets that of ended ones aside.
-    pub(super) fn note_earlier_data(&mut self, cx: &mut Context<'_>) {
+    pub(in crate::replica) fn note_earlier_data(&mut self, cx: &mut Context<'_>) {
         for index in 0..self.replicas.len() {
             match &self.replicas[index].exit {
                 // Its volumes were deleted with its success.

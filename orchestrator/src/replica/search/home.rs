@@ -4,12 +4,15 @@ use kernel::RequestId;
 use manager_messages::{ClusterId, Keep, Together};
 use rear_proto::{Selector, workload::Image};
 
-use super::{
-    placer::Placer,
-    set::ReplicaSet,
-    state::{Replica, State, Volumes},
+use crate::{
+    context::Context,
+    home::Home,
+    replica::{
+        placer::Placer,
+        set::ReplicaSet,
+        state::{Replica, State, Volumes},
+    },
 };
-use crate::{context::Context, home::Home};
 
 impl Replica {
     /// Notes the cluster of the place that its search is about to report.
@@ -18,7 +21,7 @@ impl Replica {
     }
 
     /// Returns the cluster that its current search has found.
-    pub(super) fn found_cluster(&self) -> Option<ClusterId> {
+    pub(in crate::replica) fn found_cluster(&self) -> Option<ClusterId> {
         self.course.cluster.filter(|(request, _)| self.request() == Some(*request)).map(|(_, cluster)| cluster)
     }
 
@@ -45,7 +48,7 @@ impl ReplicaSet {
     }
 
     /// Returns the home that is decided. A new place in a cluster decides it too, since the machines were preferred and lacked room.
-    pub(super) fn home(&self) -> Option<Home> {
+    pub(in crate::replica) fn home(&self) -> Option<Home> {
         let settled = self.replicas.iter().filter(|it| !it.can_follow());
         let with_data = || settled.clone().filter(|it| it.own_data().is_some()).find_map(Replica::home);
         let stopped = || {
@@ -59,7 +62,7 @@ impl ReplicaSet {
     }
 
     /// Returns the selector for the next place of a replica.
-    pub(super) fn selector(&self, index: usize) -> Selector {
+    pub(in crate::replica) fn selector(&self, index: usize) -> Selector {
         let replica = &self.replicas[index];
         let mut selector = self.intent.selector(&replica.component, &replica.workload);
         if let Some(home) = self.home().filter(|_| replica.is_container() && replica.needed_data().is_none()) {

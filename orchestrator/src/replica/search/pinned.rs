@@ -4,8 +4,12 @@ use kernel::RequestId;
 use manager_messages::ToRear;
 use rear_proto::{Code, Refusal};
 
-use super::{set::ReplicaSet, state::State};
-use crate::{context::Context, intent::LocalBuild, messages::Effect};
+use crate::{
+    context::Context,
+    intent::LocalBuild,
+    messages::Effect,
+    replica::{set::ReplicaSet, state::State},
+};
 
 impl ReplicaSet {
     pub(crate) fn local_build(&self, index: usize) -> Option<LocalBuild> {

@@ -9,16 +9,6 @@ use kernel::{
 use manager_messages::{DataPlace, Keep, SearchOptions, Site, ToRear, ToVfabric};
 use rear_proto::{Action, Code, Mode, Refusal, local::Placement, price::Rate, workload::Status};
 
-use super::{
-    backoff::backoff,
-    keep::Stop,
-    list::Replicas,
-    placer::Placer,
-    reasons::Why,
-    set::ReplicaSet,
-    state::{Assignment, PhaseTimes, Replica, Run, Stage, State, Trouble},
-    stop_order::stop_order,
-};
 use crate::{
     batch::slot::Slot,
     context::{Context, TimerKind, trace},
@@ -26,6 +16,16 @@ use crate::{
     queue::{
         demand::{exceeded_limit, has_rival},
         entry::longest_pause,
+    },
+    replica::{
+        backoff::backoff,
+        data::keep::Stop,
+        list::Replicas,
+        placer::Placer,
+        reasons::Why,
+        set::ReplicaSet,
+        state::{Assignment, PhaseTimes, Replica, Run, Stage, State, Trouble},
+        stop_order::stop_order,
     },
     view::{Need, Obstacle},
 };
@@ -182,7 +182,7 @@ impl ReplicaSet {
     }
 
     /// Returns a reason that names the workload or the used service, if the intent has any.
-    pub(super) fn about(&self, index: usize, reason: &impl Display) -> String {
+    pub(in crate::replica) fn about(&self, index: usize, reason: &impl Display) -> String {
         if self.buys_capacity() {
             return reason.to_string();
         }
@@ -191,7 +191,7 @@ impl ReplicaSet {
         format!("{what} '{}': {reason}", replica.workload.name)
     }
 
-    pub(super) fn wait(&mut self, cx: &mut Context<'_>, index: usize, delay: Span) {
+    pub(in crate::replica) fn wait(&mut self, cx: &mut Context<'_>, index: usize, delay: Span) {
         let until = cx.now + delay;
         self.replicas[index].state = State::Waiting { until };
         cx.set_timer(TimerKind::Replica(index), until);
@@ -268,7 +268,7 @@ impl ReplicaSet {
     }
 
     /// Releases a replica's allocation without waiting for the workload to stop.
-    pub(super) fn release(&mut self, cx: &mut Context<'_>, index: usize) {
+    pub(in crate::replica) fn release(&mut self, cx: &mut Context<'_>, index: usize) {
         if let Some(request) = self[index].request() {
             cx.emit(Effect::Rear(ToRear::Release { request }));
             self.releases.take_from(cx, index, &mut self.replicas[index], false);

@@ -9,12 +9,14 @@ use rear_proto::{
     workload::{Cause, Reason, Status},
 };
 
-use super::{
-    placer::Placer,
-    set::ReplicaSet,
-    state::{Assignment, RESULT_RETRIES, Replica, Run, SLOT_RETRIES, State, Volumes},
+use crate::{
+    context::{Context, TimerKind},
+    replica::{
+        placer::Placer,
+        set::ReplicaSet,
+        state::{Assignment, RESULT_RETRIES, Replica, Run, SLOT_RETRIES, State, Volumes},
+    },
 };
-use crate::context::{Context, TimerKind};
 
 /// A replica leaves a provider that has failed this often to prepare it; each further provider gets one more try, since the
 /// cause may be the same everywhere.

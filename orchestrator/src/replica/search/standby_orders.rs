@@ -4,14 +4,18 @@ use kernel::{RequestId, Resources, Span, Time};
 use manager_messages::{DataPlace, Outlook, SearchOptions, Site, ToRear};
 use rear_proto::{Code, Refusal};
 
-use super::{
-    identity::{data_label, workload_key},
-    list::Replicas,
-    placer::Placer,
-    set::ReplicaSet,
-    state::{Replica, State, Trouble},
+use crate::{
+    context::Context,
+    messages::Effect,
+    queue::entry::behind_earlier_intent,
+    replica::{
+        identity::{data_label, workload_key},
+        list::Replicas,
+        placer::Placer,
+        set::ReplicaSet,
+        state::{Replica, State, Trouble},
+    },
 };
-use crate::{context::Context, messages::Effect, queue::entry::behind_earlier_intent};
 
 impl Replicas {
     /// Returns the latest search that has found its lender closed.
@@ -35,7 +39,7 @@ impl ReplicaSet {
     }
 
     /// Returns whether a notice would stop a replica for a long time or permanently, or cost it its files.
-    pub(super) fn needs_firm_contract(&self, replica: &Replica) -> bool {
+    pub(in crate::replica) fn needs_firm_contract(&self, replica: &Replica) -> bool {
         replica.has_volumes()
             || replica.policy.data.keeps_files()
             || !replica.policy.may_repeat()

@@ -7,16 +7,16 @@
 use kernel::{Span, Time};
 use rear_proto::{Code, Refusal};
 
-use super::{
-    list::Replicas,
-    placer::Placer,
-    reasons::Why,
-    set::ReplicaSet,
-    state::{Replica, State, Trouble},
-};
 use crate::{
     context::{Context, TimerKind},
     queue::{demand::rank, line::Claim},
+    replica::{
+        list::Replicas,
+        placer::Placer,
+        reasons::Why,
+        set::ReplicaSet,
+        state::{Replica, State, Trouble},
+    },
     survey::Diagnosis,
     view::Obstacle,
 };
@@ -31,7 +31,7 @@ impl Replicas {
 
 impl ReplicaSet {
     /// Returns whether waiting can't help against a refusal: no other contract can replace the one that the user named.
-    pub(super) fn is_final(&self, refusal: &Refusal) -> bool {
+    pub(in crate::replica) fn is_final(&self, refusal: &Refusal) -> bool {
         let passes = matches!(refusal.code(), Code::Timeout | Code::Overloaded | Code::Storage);
         !passes && self.contract.is_some()
     }
@@ -138,7 +138,7 @@ impl Placer {
     }
 
     /// Fails the intent with the last reason for missing capacity and the time it waited.
-    pub(super) fn fail_wait(&self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
+    pub(in crate::replica) fn fail_wait(&self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
         let mut why = set.reasons.clear().unwrap_or_else(|| {
             "this node was stopped while the workload was still waiting for capacity".to_owned().into()
         });
@@ -173,7 +173,7 @@ impl Placer {
     }
 
     /// Gives an intent that has never run as much time to find capacity as a new one.
-    pub(super) fn wait_anew(&mut self, set: &mut ReplicaSet, now: Time) {
+    pub(in crate::replica) fn wait_anew(&mut self, set: &mut ReplicaSet, now: Time) {
         if !set.timeline.has_run() {
             set.timeline.arrive_at(now);
             self.queue.reset_search();

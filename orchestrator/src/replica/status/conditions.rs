@@ -7,16 +7,16 @@ use rear_proto::{
     workload::{Cause, Image, Reason, Status},
 };
 
-use super::{
-    list::Replicas,
-    placer::Placer,
-    reasons::{DATA_GONE, EMPTY_START, PAYING_REMEDY},
-    set::{ReplicaSet, TargetState},
-    state::{Replica, State, Trouble},
-};
 use crate::{
     home::Home,
     intent::Constraints,
+    replica::{
+        list::Replicas,
+        placer::Placer,
+        reasons::{DATA_GONE, EMPTY_START, PAYING_REMEDY},
+        set::{ReplicaSet, TargetState},
+        state::{Replica, State, Trouble},
+    },
     survey::{Diagnosis, amount, special_abilities},
     view::{Change, Condition, Standing},
 };
@@ -25,7 +25,7 @@ use crate::{
 const MAX_TEXT: usize = 240;
 
 impl Replica {
-    pub(super) fn is_unreachable(&self) -> bool {
+    pub(in crate::replica) fn is_unreachable(&self) -> bool {
         self.request().is_some_and(|request| self.course.unreachable == Some(request))
     }
 
@@ -35,7 +35,7 @@ impl Replica {
     }
 
     /// Returns a sentence about the end of its program, with the time until the next try if there is one.
-    pub(super) fn ending(&self, reason: &Reason, next: Option<Span>) -> String {
+    pub(in crate::replica) fn ending(&self, reason: &Reason, next: Option<Span>) -> String {
         let name = self.name_for_people();
         let text = cut(reason.text());
         let cause = match reason.cause {
@@ -198,7 +198,7 @@ impl Placer {
     }
 
     /// Returns why no provider can run a replica, if the latest survey has shown that capacity is not the cause.
-    pub(super) fn unsuitable(&self, set: &ReplicaSet, replica: &Replica) -> Option<&Diagnosis> {
+    pub(in crate::replica) fn unsuitable(&self, set: &ReplicaSet, replica: &Replica) -> Option<&Diagnosis> {
         let found = self.queue.unsuitable().filter(|found| !found.is_empty())?;
         let selector = set.intent.selector(&replica.component, &replica.workload);
         found.iter().find(|(need, _)| *need == selector).map(|(_, diagnosis)| diagnosis)
@@ -220,7 +220,7 @@ impl Placer {
     }
 
     /// Notes the cause for which a replica has no place.
-    pub(super) fn note_trouble(&self, set: &mut ReplicaSet, now: Time, index: usize, trouble: Trouble) {
+    pub(in crate::replica) fn note_trouble(&self, set: &mut ReplicaSet, now: Time, index: usize, trouble: Trouble) {
         let replica = &set[index];
         // It has left a provider that could not start it, which explains more than the search for another one.
         if replica.unprepared > 0 && matches!(replica.course.trouble, Some(Trouble::Ended(_))) {

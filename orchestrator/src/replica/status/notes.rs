@@ -2,17 +2,19 @@
 
 use kernel::Span;
 
-use super::{
-    placer::Placer,
-    set::ReplicaSet,
-    state::{Provider, Replica},
-    volumes::mounts,
+use crate::{
+    intent::Image,
+    replica::{
+        data::volumes::mounts,
+        placer::Placer,
+        set::ReplicaSet,
+        state::{Provider, Replica},
+    },
 };
-use crate::intent::Image;
 
 impl Replica {
     /// Returns whether it has volumes that would end with its contract.
-    pub(super) fn is_unprotected(&self) -> bool {
+    pub(in crate::replica) fn is_unprotected(&self) -> bool {
         self.provider != Provider::Unknown
             && self.on().is_some()
             && self.own_data().is_some_and(|data| data.kept_for == Span::ZERO)

@@ -10,12 +10,14 @@
 use kernel::Span;
 use rear_proto::workload::{Reason, Status, Workload};
 
-use super::{
-    list::Replicas,
-    set::ReplicaSet,
-    state::{Run, State, Volumes},
+use crate::{
+    context::{Context, TimerKind},
+    replica::{
+        list::Replicas,
+        set::ReplicaSet,
+        state::{Run, State, Volumes},
+    },
 };
-use crate::context::{Context, TimerKind};
 
 /// Pause before a stop that the provider has not confirmed is ordered again.
 const STOP_PAUSE: Span = Span::secs(1);
@@ -84,7 +86,7 @@ impl ReplicaSet {
     }
 
     /// Stops a replica on trial again, if it has failed or its stop is not confirmed.
-    pub(super) fn retry_in_place(&mut self, cx: &mut Context<'_>, index: usize) {
+    pub(in crate::replica) fn retry_in_place(&mut self, cx: &mut Context<'_>, index: usize) {
         let Some(replica) = self.replicas.get_mut(index).filter(|replica| replica.is_changing) else { return };
         match &replica.state {
             State::Deployed { run, .. } if run.status.is_final() => {}
@@ -98,6 +100,6 @@ impl ReplicaSet {
 }
 
 /// Plans another order to stop a replica.
-pub(super) fn stop_later(cx: &mut Context<'_>, index: usize) {
+pub(in crate::replica) fn stop_later(cx: &mut Context<'_>, index: usize) {
     cx.set_timer(TimerKind::Replica(index), cx.now + STOP_PAUSE);
 }

@@ -6,18 +6,18 @@ use kernel::{Span, Time};
 use manager_messages::ToVfabric;
 use rear_proto::{Row, Table};
 
-use super::{
-    custody::DataKind,
-    keep::Stop,
-    list::exit_key,
-    placer::Placer,
-    set::ReplicaSet,
-    state::{Replica, Run, State},
-    stop_order::stop_order,
-};
 use crate::{
     context::{Context, TimerKind},
     messages::Effect,
+    replica::{
+        custody::DataKind,
+        data::keep::Stop,
+        list::exit_key,
+        placer::Placer,
+        set::ReplicaSet,
+        state::{Replica, Run, State},
+        stop_order::stop_order,
+    },
     story::Steps,
 };
 

@@ -6,10 +6,10 @@ use kernel::{RequestId, Span};
 use manager_messages::{ToRear, ToVfabric};
 use rear_proto::{local::Placement, workload::Status};
 
-use super::{keep::Stop, placer::Placer, replaced::OldCopy, set::ReplicaSet, state::State};
 use crate::{
     context::{Context, TimerKind},
     messages::Effect,
+    replica::{data::keep::Stop, old_copies::OldCopy, placer::Placer, set::ReplicaSet, state::State},
 };
 
 /// Time between the last new connection to a removed replica and its stop. A server that stops closes the connections whose
@@ -75,7 +75,7 @@ impl ReplicaSet {
     }
 
     /// Handles the end of an old replica's place: its replacement is needed at once.
-    pub(super) fn old_copy_ended(&mut self, cx: &mut Context<'_>, request: RequestId) {
+    pub(in crate::replica) fn old_copy_ended(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(OldCopy { on, origin, by, probe, .. }) = self.old_copies.take(|copy| copy.request == request) else {
             return;
         };
@@ -138,14 +138,14 @@ impl ReplicaSet {
     }
 
     /// Returns whether the failure of a replica doesn't concern the others, which ran before the intent changed.
-    pub(super) fn is_trial(&self, index: usize) -> bool {
+    pub(in crate::replica) fn is_trial(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
         let may_repeat = self.is_live() && replica.policy.retries_update(false);
         may_repeat && (replica.is_trial || self.old_copies.serves_for(index))
     }
 
     /// Handles the failure of a replacement: the old replica goes on, and the replacement is tried again later.
-    pub(super) fn replacement_failed(&mut self, cx: &mut Context<'_>, index: usize, reason: &str) {
+    pub(in crate::replica) fn replacement_failed(&mut self, cx: &mut Context<'_>, index: usize, reason: &str) {
         let name = &self.replicas[index].workload.name;
         let why = if self.old_copies.serves_for(index) {
             format!("the new version of workload '{name}' failed, so the old one is still running: {reason}")
@@ -162,7 +162,7 @@ impl ReplicaSet {
 
 impl Placer {
     /// Makes room for a replacement that has found no capacity several times.
-    pub(super) fn make_room(&self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
+    pub(in crate::replica) fn make_room(&self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
         if set[index].losses.max(self.queue.refusals()) >= REFUSALS && !set[index].is_preempting() {
             let needed = set.intent.architectures(&set[index].component).to_vec();
             let may_suit =

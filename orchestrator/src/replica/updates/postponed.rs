@@ -3,12 +3,14 @@
 use kernel::Span;
 use rear_proto::workload::{Status, Workload};
 
-use super::{
-    list::Replicas,
-    set::ReplicaSet,
-    state::{Postponed, Replica, Run},
+use crate::{
+    context::{Context, TimerKind},
+    replica::{
+        list::Replicas,
+        set::ReplicaSet,
+        state::{Postponed, Replica, Run},
+    },
 };
-use crate::context::{Context, TimerKind};
 
 /// The interval between two checks for siblings that have started without becoming ready.
 const PATIENCE: Span = Span::secs(150);
@@ -41,7 +43,7 @@ impl ReplicaSet {
     }
 
     /// Restarts the replicas that have a sibling to serve in their place.
-    pub(super) fn restart_relieved(&mut self, cx: &mut Context<'_>) {
+    pub(in crate::replica) fn restart_relieved(&mut self, cx: &mut Context<'_>) {
         for index in self.postponed() {
             if self.replicas.runs_of_siblings(index).any(|run| run.status == Status::Running) {
                 self.end_postponement(cx, index);
@@ -63,7 +65,7 @@ impl ReplicaSet {
     }
 
     /// Applies a replica's postponed change, if it has one. A replica that has ended doesn't run again for it.
-    pub(super) fn end_postponement(&mut self, cx: &mut Context<'_>, index: usize) {
+    pub(in crate::replica) fn end_postponement(&mut self, cx: &mut Context<'_>, index: usize) {
         let replica = &mut self[index];
         let Some(postponed) = replica.course.postponed.take() else { return };
         if replica.exit.is_some() || replica.run().is_some_and(|run| run.status.is_final()) {

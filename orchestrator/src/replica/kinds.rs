@@ -1,0 +1,5 @@
+//! Replicas that aren't ordinary workloads: the slots of a job, used services, and bought capacity.
+
+pub(crate) mod capacity;
+mod slots;
+mod uses;

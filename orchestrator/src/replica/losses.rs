@@ -1,0 +1,5 @@
+//! The ways in which a replica loses its provider.
+
+mod eviction;
+mod preemption;
+mod silence;

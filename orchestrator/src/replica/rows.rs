@@ -1,0 +1,4 @@
+//! The replicas' part of the stored row.
+
+mod persistence;
+mod upgrade;

@@ -1,0 +1,4 @@
+//! What people are told about replicas.
+
+mod conditions;
+mod notes;
