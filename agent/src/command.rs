@@ -39,7 +39,7 @@ pub enum Command {
     DeleteData(IntentId),
     /// Start a deleted or failed intent again, with the data that its providers keep.
     Restore(IntentId),
-    /// Restart replicas of an intent, or act on its tasks.
+    /// Act on the replicas, tasks or volumes of an intent, or take an executor's report on them.
     Control(IntentId, orchestrator::messages::Control),
     /// Return lines of a replica's log.
     Logs {

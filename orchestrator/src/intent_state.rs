@@ -1,6 +1,7 @@
 //! The life of one intent, from its arrival until everything is released.
 
 mod moves;
+mod reports;
 mod responses;
 mod rows;
 mod updates;

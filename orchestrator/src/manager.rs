@@ -22,7 +22,7 @@ use crate::{
     config::Config,
     context::{Context, Requests, Timer, TimerKind},
     intent_state::IntentState,
-    messages::{Effect, Input},
+    messages::{Control, Effect, ExecutorReport, Input},
     queue::{
         demand::{held, rank},
         line::Line,
@@ -363,7 +363,16 @@ impl kernel::Manager for Manager {
             Input::Restore { ticket, id } => {
                 respond(ticket, id, self.change_data(cx, id, IntentState::restore_deleted), cx)
             }
-            Input::Control { ticket, id, control } => self.control(cx, ticket, id, control),
+            Input::Control { ticket, id, control: Control::User(command) } => {
+                self.handle_command(cx, ticket, id, command)
+            }
+            Input::Control { ticket, id, control: Control::Executor(ExecutorReport::Survey(providers)) } => {
+                self.apply_survey(cx, id, &providers);
+                respond(ticket, id, Ok(()), cx);
+            }
+            Input::Control { ticket, id, control: Control::Executor(report) } => {
+                respond(ticket, id, self.try_with(cx, id, |state, cx| state.handle_report(cx, report)), cx)
+            }
             Input::CapacityMayBeAvailable => self.retry_sooner(cx, None),
             Input::NotExposed { request, port, why } => {
                 self.with_replica(cx, request, |state, cx, index| state.set.not_exposed(cx, index, &port, &why));

@@ -63,13 +63,13 @@ pub enum Input {
         /// The intent.
         id: IntentId,
     },
-    /// A user gives a command for the replicas or the tasks of an intent.
+    /// A user gives a command for an intent, or an executor reports on it.
     Control {
         /// Identifies the caller that waits for the response.
         ticket: Ticket,
         /// The intent.
         id: IntentId,
-        /// The command.
+        /// The command or the report.
         control: Control,
     },
     /// Capacity may have become available: a peer can be reached, or offers have arrived.
@@ -146,25 +146,36 @@ pub struct AccountRequest {
     pub deadline: Span,
 }
 
-/// A command for the replicas or the tasks of an intent.
+/// An input about the replicas, the tasks or the volumes of an intent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Control {
+    User(UserCommand),
+    Executor(ExecutorReport),
+}
+
+impl From<UserCommand> for Control {
+    fn from(command: UserCommand) -> Self {
+        Self::User(command)
+    }
+}
+
+impl From<ExecutorReport> for Control {
+    fn from(report: ExecutorReport) -> Self {
+        Self::Executor(report)
+    }
+}
+
+/// What a user can tell an intent to do.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum UserCommand {
     /// Stop the running replicas, and start them again in their places: all, or those of the named workload or replica.
     Restart(Option<String>),
     /// Change the intent. Replicas that wait for their data, or can't take their image's volume along, start empty.
     UpdateDeletingData(Box<Intent>),
-    /// Note the images that this machine has pulled since this version of the intent was submitted.
-    LearnImages(Box<Intent>),
     /// Stop the job; its results stay.
     StopTasks,
     /// Run the failed tasks again, and those that a stopped job has left.
     RetryTasks(Repair),
-    /// Note that the stored results of these tasks are gone. A running job repeats them; in any other, they have failed.
-    LoseResults(Vec<u32>),
-    /// Take news of workers, from the executor of jobs. The response confirms that their results count.
-    Report(Vec<(RequestId, SlotNews)>),
-    /// Take the state of all providers, to explain why this job and those behind it in the queue are waiting.
-    Survey(std::sync::Arc<[crate::survey::Provider]>),
     /// Set the numbers of replicas of these workloads.
     Scale(BTreeMap<String, u16>),
     /// Stop these services and schedules, or all of them. Their data and addresses stay.
@@ -175,12 +186,25 @@ pub enum Control {
     Move(String),
     /// Submit a new intent, which starts once its volumes have been restored from this backup.
     SubmitFromBackup(Box<Intent>, crate::volumes::BackupContents),
+    /// Change the size of a volume, until a submission changes it.
+    ResizeVolume { place: PlaceId, key: String, size: u64 },
+}
+
+/// What the daemon has found out or done for an intent, or needs for its work.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ExecutorReport {
+    /// Note the images that this machine has pulled since this version of the intent was submitted.
+    LearnImages(Box<Intent>),
+    /// Note that the stored results of these tasks are gone. A running job repeats them; in any other, they have failed.
+    LoseResults(Vec<u32>),
+    /// Take news of workers, from the executor of jobs. The response confirms that their results count.
+    Workers(Vec<(RequestId, SlotNews)>),
+    /// Take the state of all providers, to explain why this job and those behind it in the queue are waiting.
+    Survey(std::sync::Arc<[crate::survey::Provider]>),
     /// Note the bytes that a copy has done, and their total.
     Copying { id: u64, bytes: (u64, u64) },
     /// Take the result of a [copy](crate::volumes::DataCopy). A failure cancels the move.
     Copied { id: u64, result: Result<(), String> },
-    /// Change the size of a volume, until a submission changes it.
-    ResizeVolume { place: PlaceId, key: String, size: u64 },
     /// Note that a volume has been deleted at its provider.
     ForgetVolume { place: PlaceId, key: String },
     /// Note the bytes in all volumes of a place, by their keys.

@@ -14,7 +14,7 @@ use daemon_http::{
 use daemon_volumes::{Backups, Holes};
 use futures::stream;
 use kernel::IntentId;
-use orchestrator::{intent::split_name, messages::Control};
+use orchestrator::{intent::split_name, messages::UserCommand};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::sync::mpsc;
@@ -78,7 +78,11 @@ pub(crate) async fn submit(
     check_images(&state, &intent).await?;
     let _turn = state.0.applying.lock().await;
     let id = IntentId(rand::random());
-    state.0.agent.command(Command::Control(id, Control::SubmitFromBackup(Box::new(intent.clone()), contents))).await?;
+    state
+        .0
+        .agent
+        .command(Command::Control(id, UserCommand::SubmitFromBackup(Box::new(intent.clone()), contents).into()))
+        .await?;
     follow_images(&state, id, intent);
     Ok(axum::Json(Submitted { id }))
 }

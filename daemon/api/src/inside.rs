@@ -23,7 +23,7 @@ use hyper_util::rt::TokioIo;
 use kernel::IntentId;
 use orchestrator::{
     intent::{ServicePlace, current_name},
-    messages::Control,
+    messages::UserCommand,
 };
 use rear_proto::{
     Code, Refusal,
@@ -392,7 +392,7 @@ pub(crate) async fn restart(
              containers. The other services in the same workload will restart too"
         ));
     }
-    let restarted = jobs::control(&state, &id, Control::Restart(place.map(|place| place.workload))).await?;
+    let restarted = jobs::control(&state, &id, UserCommand::Restart(place.map(|place| place.workload))).await?;
     Ok(axum::Json(Restarted { id: restarted.id, note }))
 }
 

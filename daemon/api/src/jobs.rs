@@ -16,7 +16,7 @@ use daemon_jobs::{Entry, Jobs};
 use daemon_library::PublishedFile;
 use kernel::{Digest, IntentId, Time};
 use orchestrator::{
-    messages::{Control, Repair},
+    messages::{ExecutorReport, Repair, UserCommand},
     view::TasksView,
 };
 use rear_proto::{Code, Refusal};
@@ -62,14 +62,14 @@ pub(crate) async fn input(state: State, Json(body): Json<InputBody>) -> Answer<J
 }
 
 /// Sends a command for the replicas or the tasks of an intent.
-pub(crate) async fn control(state: &State, id: &str, control: Control) -> Answer<Submitted> {
+pub(crate) async fn control(state: &State, id: &str, control: UserCommand) -> Answer<Submitted> {
     let id = resolve::intent(state, id).await?;
-    state.0.agent.command(Command::Control(id, control)).await?;
+    state.0.agent.command(Command::Control(id, control.into())).await?;
     Ok(axum::Json(Submitted { id }))
 }
 
 pub(crate) async fn stop(state: State, Path(id): Path<String>) -> Answer<Submitted> {
-    control(&state, &id, Control::StopTasks).await
+    control(&state, &id, UserCommand::StopTasks).await
 }
 
 /// The changes of a retry; none if the request has no body.
@@ -109,7 +109,7 @@ pub(crate) async fn retry(
     }
     let input = retry_input(&state, id, input).await?;
     let repair = Repair { input, memory, time, storage, logins: logins.map(|bundle| (bundle, shares_logins)) };
-    state.0.agent.command(Command::Control(id, Control::RetryTasks(repair))).await?;
+    state.0.agent.command(Command::Control(id, UserCommand::RetryTasks(repair).into())).await?;
     // A refused retry must keep them. No slot reads them before its container has started.
     if from_start {
         let removed = jobs(&state)?.checkpoints(id).values().try_for_each(std::fs::remove_file);
@@ -203,7 +203,7 @@ pub(crate) async fn results(
     let TasksView { has_ended, resets_folder, count, .. } = tasks(&state, id).await?;
     let page = if has_ended {
         // The response follows all orders to store ends that the agent has counted.
-        state.0.agent.command(Command::Control(id, Control::Report(Vec::new()))).await?;
+        state.0.agent.command(Command::Control(id, ExecutorReport::Workers(Vec::new()).into())).await?;
         jobs.settled(id).await;
         jobs.results(id, after, task, Duration::ZERO).await
     } else {

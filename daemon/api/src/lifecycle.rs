@@ -1,7 +1,7 @@
 //! Stops, starts and moves a live intent.
 
 use daemon_http::body::{Json, Path};
-use orchestrator::messages::Control;
+use orchestrator::messages::UserCommand;
 
 use super::{
     State,
@@ -11,18 +11,18 @@ use super::{
 };
 
 pub(crate) async fn stop(state: State, Path(id): Path<String>, Json(body): Json<ServiceNames>) -> Answer<Submitted> {
-    change(&state, &id, Control::Stop(body.services)).await
+    change(&state, &id, UserCommand::Stop(body.services)).await
 }
 
 pub(crate) async fn start(state: State, Path(id): Path<String>, Json(body): Json<ServiceNames>) -> Answer<Submitted> {
-    change(&state, &id, Control::Start(body.services)).await
+    change(&state, &id, UserCommand::Start(body.services)).await
 }
 
 pub(crate) async fn move_to(state: State, Path(id): Path<String>, Json(body): Json<MoveBody>) -> Answer<Submitted> {
-    change(&state, &id, Control::Move(body.to)).await
+    change(&state, &id, UserCommand::Move(body.to)).await
 }
 
-async fn change(state: &State, id: &str, control: Control) -> Answer<Submitted> {
+async fn change(state: &State, id: &str, control: UserCommand) -> Answer<Submitted> {
     let _turn = state.0.applying.lock().await;
     jobs::control(state, id, control).await
 }

@@ -8,7 +8,7 @@ use daemon_http::{
     problem::Problem,
 };
 use kernel::IntentId;
-use orchestrator::messages::Control;
+use orchestrator::messages::UserCommand;
 
 use super::{State, answer::Answer, jobs, resolve, schema::ScaleBody, services};
 
@@ -25,7 +25,7 @@ pub(crate) async fn change(
     let _turn = state.0.applying.lock().await;
     let intent = resolve::intent(&state, &id).await?;
     let replicas = state.0.agent.read(move |managers, _| by_workload(managers, &intent, replicas)).await??;
-    let changed = jobs::control(&state, &id, Control::Scale(replicas)).await?;
+    let changed = jobs::control(&state, &id, UserCommand::Scale(replicas)).await?;
     counts(&state, changed.id).await
 }
 

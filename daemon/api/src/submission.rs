@@ -8,7 +8,7 @@ use kernel::{ContractId, IntentId};
 use orchestrator::{
     Phase,
     intent::Intent,
-    messages::Control,
+    messages::{ExecutorReport, UserCommand},
     survey::{Diagnosis, WITHOUT_WORKER},
 };
 
@@ -83,7 +83,7 @@ pub(super) async fn submit(
 /// Changes a live intent.
 pub(super) async fn update(state: &State, id: IntentId, intent: Intent, deletes_data: bool) -> Result<(), Problem> {
     let command = if deletes_data {
-        Command::Control(id, Control::UpdateDeletingData(Box::new(intent.clone())))
+        Command::Control(id, UserCommand::UpdateDeletingData(Box::new(intent.clone())).into())
     } else {
         Command::Update { id, intent: intent.clone() }
     };
@@ -109,6 +109,6 @@ async fn learn_images(state: State, id: IntentId, mut intent: Intent) -> Result<
         };
     }
     posted_intent::note_images(&state, &mut intent).await?;
-    state.0.agent.command(Command::Control(id, Control::LearnImages(Box::new(intent)))).await?;
+    state.0.agent.command(Command::Control(id, ExecutorReport::LearnImages(Box::new(intent)).into())).await?;
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use agent::{Command, Managers};
 use daemon_http::problem::Problem;
 use kernel::Time;
-use orchestrator::{messages::Control, survey::Provider};
+use orchestrator::{messages::ExecutorReport, survey::Provider};
 use rear_proto::{Selector, limits::MAX_LIST};
 use tokio::time::{sleep, timeout};
 
@@ -59,7 +59,7 @@ async fn report(state: &State) -> Result<(), Problem> {
     }
     let providers: Arc<[Provider]> = take(state).await?.into();
     for (id, _) in intents {
-        state.0.agent.command(Command::Control(id, Control::Survey(Arc::clone(&providers)))).await?;
+        state.0.agent.command(Command::Control(id, ExecutorReport::Survey(Arc::clone(&providers)).into())).await?;
     }
     Ok(())
 }

@@ -17,7 +17,7 @@ use daemon_views::{
 use daemon_volumes::Providers;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use orchestrator::{messages::Control, volumes::VolumeView};
+use orchestrator::{messages::UserCommand, volumes::VolumeView};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, split};
@@ -57,8 +57,8 @@ pub(crate) async fn resize(state: State, Path(id): Path<String>, Json(body): Jso
     // An application that is submitted at the same time compares itself with the intent first.
     let _turn = state.0.applying.lock().await;
     let VolumeView { intent, place, key, .. } = find(&state, &id).await?;
-    let resize = Control::ResizeVolume { place, key, size: body.size.to_units() };
-    state.0.agent.command(Command::Control(intent, resize)).await?;
+    let resize = UserCommand::ResizeVolume { place, key, size: body.size.to_units() };
+    state.0.agent.command(Command::Control(intent, resize.into())).await?;
     Ok(axum::Json(Submitted { id: intent }))
 }
 

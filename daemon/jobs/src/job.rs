@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, fs, io, sync::Arc, time::Duration};
 use agent::Command;
 use daemon_host::host::AgentHandle;
 use kernel::{Digest, IntentId, RequestId};
-use orchestrator::messages::{Control, SlotNews};
+use orchestrator::messages::{ExecutorReport, SlotNews};
 use rear_proto::Code;
 use tokio::{
     sync::{OwnedSemaphorePermit, mpsc, oneshot, watch},
@@ -200,7 +200,7 @@ impl Writer {
         if !entries.is_empty() {
             self.store(entries).await;
         }
-        if !all_news.is_empty() && self.report(Control::Report(all_news)).await {
+        if !all_news.is_empty() && self.report(ExecutorReport::Workers(all_news)).await {
             // The connection may have ended; the worker then reports the result again.
             for (run, confirm) in confirmations {
                 let _ = confirm.try_send(run);
@@ -224,7 +224,7 @@ impl Writer {
         let lost: Vec<_> = succeeded.filter(|task| missing.contains(task)).collect();
         if !lost.is_empty() {
             tracing::warn!(tasks = lost.len(), "results in {} are missing or damaged", self.folder.0.display());
-            self.report(Control::LoseResults(lost)).await;
+            self.report(ExecutorReport::LoseResults(lost)).await;
         }
         Ok(missing)
     }
@@ -249,9 +249,9 @@ impl Writer {
     }
 
     /// Returns whether the agent has stored the news.
-    async fn report(&self, news: Control) -> bool {
+    async fn report(&self, news: ExecutorReport) -> bool {
         loop {
-            match self.agent.command(Command::Control(self.intent, news.clone())).await {
+            match self.agent.command(Command::Control(self.intent, news.clone().into())).await {
                 Err(refusal) if matches!(refusal.code(), Code::Overloaded | Code::Storage) => sleep(RETRY_PAUSE).await,
                 response => return response.is_ok(),
             }

@@ -39,7 +39,7 @@ use daemon_channels::expose::Opener;
 use daemon_host::{clock::Clock, host::AgentHandle};
 use futures::future::BoxFuture;
 use kernel::{Digest, IntentId, NodeId, RequestId, Time};
-use orchestrator::messages::{Control, JobOrder, WorkerPlace};
+use orchestrator::messages::{ExecutorReport, JobOrder, WorkerPlace};
 use parking_lot::Mutex;
 use rear_proto::{
     local::Placement,
@@ -213,7 +213,7 @@ impl Jobs {
                 return Ok(Some(Vec::new()));
             }
             // The response follows all orders to store these ends.
-            if agent.command(Command::Control(intent, Control::Report(Vec::new()))).await.is_err() {
+            if agent.command(Command::Control(intent, ExecutorReport::Workers(Vec::new()).into())).await.is_err() {
                 return Ok(None);
             }
             let missing = self.job(intent).check(ended, suspect).await?;

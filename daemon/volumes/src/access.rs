@@ -8,7 +8,7 @@ use daemon_host::host::AgentHandle;
 use daemon_schema::CopyProgress;
 use kernel::IntentId;
 use orchestrator::{
-    messages::Control,
+    messages::ExecutorReport,
     volumes::{DataAccess, VolumeUse, VolumeView},
 };
 use rear_proto::{Code, Refusal, local::Placement};
@@ -38,7 +38,7 @@ pub struct Access {
 impl Drop for Access {
     fn drop(&mut self) {
         let agent = self.agent.clone();
-        let close = Command::Control(self.intent, Control::CloseData { access: self.number });
+        let close = Command::Control(self.intent, ExecutorReport::CloseData { access: self.number }.into());
         tokio::spawn(async move { agent.report(close).await });
     }
 }
@@ -49,7 +49,7 @@ impl Providers {
         let intent = volume.intent;
         let number = rand::random();
         let access = Access { agent: self.agent.clone(), intent, number };
-        self.control(intent, Control::OpenData { access: number, place: volume.place, writes }).await?;
+        self.control(intent, ExecutorReport::OpenData { access: number, place: volume.place, writes }).await?;
         let stream = self.stream_of(&access, writes).await?;
         Ok((access, stream))
     }
@@ -87,7 +87,7 @@ impl Providers {
             Err(refusal) if refusal.code() == Code::NotFound && volume.state == VolumeUse::Missing => {}
             Err(refusal) => return Err(refusal),
         }
-        self.control(volume.intent, Control::ForgetVolume { place: volume.place, key: volume.key.clone() }).await
+        self.control(volume.intent, ExecutorReport::ForgetVolume { place: volume.place, key: volume.key.clone() }).await
     }
 
     /// Updates the known use of a workload's volumes. Providers only report it while the workload runs.
@@ -97,7 +97,7 @@ impl Providers {
         let keys = self.keys_beside(volume, &listing).await?;
         let key = |id: VolumeId| keys.get(&id).cloned().unwrap_or_else(|| id.to_string());
         let used = listing.volumes.iter().map(|it| (key(it.id), it.bytes)).collect();
-        self.control(volume.intent, Control::VolumeUse { place: volume.place, used }).await
+        self.control(volume.intent, ExecutorReport::VolumeUse { place: volume.place, used }).await
     }
 
     /// Returns the keys of all known volumes in the same place as this one.
@@ -112,8 +112,8 @@ impl Providers {
         Ok(all.into_iter().filter(|it| it.place == volume.place).map(|it| (id_in(listing, &it.key), it.key)).collect())
     }
 
-    async fn control(&self, intent: IntentId, control: Control) -> Result<(), Refusal> {
-        self.agent.command(Command::Control(intent, control)).await.map(drop)
+    async fn control(&self, intent: IntentId, control: ExecutorReport) -> Result<(), Refusal> {
+        self.agent.command(Command::Control(intent, control.into())).await.map(drop)
     }
 }
 

@@ -11,7 +11,7 @@ use agent::Command;
 use daemon_host::clock::Stopwatch;
 use futures::future::BoxFuture;
 use orchestrator::{
-    messages::Control,
+    messages::ExecutorReport,
     volumes::{CopySource, DataCopy, VolumeUse},
 };
 use rear_proto::{Code, Refusal};
@@ -60,7 +60,10 @@ async fn run(providers: Providers, backups: Arc<Backups>, copy: DataCopy) {
                 break outcome;
             }
             let bytes = (progress.compared.load(Relaxed), progress.total.load(Relaxed));
-            providers.agent.report(Command::Control(copy.intent, Control::Copying { id: copy.id, bytes })).await;
+            providers
+                .agent
+                .report(Command::Control(copy.intent, ExecutorReport::Copying { id: copy.id, bytes }.into()))
+                .await;
         };
         let (reason, is_transient) = match outcome {
             Ok(Ok(())) => break Ok(()),
@@ -79,7 +82,7 @@ async fn run(providers: Providers, backups: Arc<Backups>, copy: DataCopy) {
         tracing::debug!(intent = %copy.intent, reason, "retrying the copy of a volume");
         sleep(RETRY_PAUSE).await;
     };
-    providers.agent.report(Command::Control(copy.intent, Control::Copied { id: copy.id, result })).await;
+    providers.agent.report(Command::Control(copy.intent, ExecutorReport::Copied { id: copy.id, result }.into())).await;
 }
 
 /// Returns the result of the copy, unless a provider refuses its stream.

@@ -8,13 +8,12 @@ use crate::{
     context::Context,
     intent::Intent,
     intent_state::IntentState,
-    messages::{Control, Effect},
+    messages::{Effect, UserCommand},
     replica::kinds::capacity::CapacityState,
     rollout::{
         heirs::{Heirs, check_undivided, heirs, inherit_volumes},
         restoring::plan_restore,
         revision::Revision,
-        submissions::learn_images,
     },
     volumes::BackupContents,
 };
@@ -158,99 +157,47 @@ impl Manager {
         result
     }
 
-    pub(super) fn control(
+    /// Runs `act` on one intent, and returns its result.
+    pub(super) fn try_with(
+        &mut self,
+        cx: &mut kernel::Context<'_, Effect>,
+        id: IntentId,
+        act: impl FnOnce(&mut IntentState, &mut Context<'_>) -> Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
+        let mut result = Err(Refusal::new(Code::NotFound, format!("there is no workload {id}")));
+        self.with(cx, id, |state, cx| result = act(state, cx));
+        result
+    }
+
+    pub(super) fn handle_command(
         &mut self,
         cx: &mut kernel::Context<'_, Effect>,
         ticket: Ticket,
         id: IntentId,
-        control: Control,
+        command: UserCommand,
     ) {
-        match control {
-            Control::UpdateDeletingData(intent) => self.update(cx, ticket, id, *intent, true),
-            Control::SubmitFromBackup(intent, backup) => {
-                respond(ticket, id, self.submit(cx, id, *intent, None, Some(backup)), cx)
+        let result = match command {
+            // These respond by themselves, since they may have to ask providers first.
+            UserCommand::UpdateDeletingData(intent) => return self.update(cx, ticket, id, *intent, true),
+            UserCommand::Scale(replicas) => return self.revise(cx, ticket, id, |set| Revision::scale(set, &replicas)),
+            UserCommand::Move(domain) => return self.move_to(cx, ticket, id, domain),
+            UserCommand::Stop(names) => return self.revise(cx, ticket, id, |set| Revision::stop(set, &names)),
+            UserCommand::Start(names) => return self.revise(cx, ticket, id, |set| Revision::start(set, &names)),
+            UserCommand::ResizeVolume { place, key, size } => {
+                return self.revise(cx, ticket, id, |set| Revision::resize(set, place, &key, size));
             }
-            Control::Scale(replicas) => self.revise(cx, ticket, id, |set| Revision::scale(set, &replicas)),
-            Control::Move(domain) => self.move_to(cx, ticket, id, domain),
-            Control::Stop(names) => self.revise(cx, ticket, id, |set| Revision::stop(set, &names)),
-            Control::Start(names) => self.revise(cx, ticket, id, |set| Revision::start(set, &names)),
-            Control::ResizeVolume { place, key, size } => {
-                self.revise(cx, ticket, id, |set| Revision::resize(set, place, &key, size))
+            UserCommand::SubmitFromBackup(intent, backup) => self.submit(cx, id, *intent, None, Some(backup)),
+            UserCommand::Restart(workload) => self.try_with(cx, id, |state, cx| {
+                state.placer.restart_replicas(cx, &mut state.set, workload.as_deref())?;
+                state.submissions.renew();
+                Ok(())
+            }),
+            UserCommand::StopTasks => {
+                self.try_with(cx, id, |state, cx| state.job_parts().map(|(batch, set, _)| batch.stop_tasks(cx, set)))
             }
-            Control::Survey(providers) => {
-                self.apply_survey(cx, id, &providers);
-                respond(ticket, id, Ok(()), cx);
-            }
-            other => respond(ticket, id, self.control_parts(cx, id, other), cx),
-        }
-    }
-
-    /// Carries out a command that leaves the intent as it is.
-    fn control_parts(
-        &mut self,
-        cx: &mut kernel::Context<'_, Effect>,
-        id: IntentId,
-        control: Control,
-    ) -> Result<(), Refusal> {
-        let mut result = Err(Refusal::new(Code::NotFound, format!("there is no workload {id}")));
-        self.with(cx, id, |state, cx| {
-            result = match control {
-                Control::Restart(workload) => state
-                    .placer
-                    .restart_replicas(cx, &mut state.set, workload.as_deref())
-                    .inspect(|()| state.submissions.renew()),
-                Control::Copying { id, bytes } => {
-                    state.copying(cx, id, bytes);
-                    Ok(())
-                }
-                Control::Copied { id, result } => {
-                    state.copied(cx, id, result);
-                    Ok(())
-                }
-                Control::OpenData { access, place, writes } => {
-                    state.placer.visits.open(cx, &state.set, access, place, writes)
-                }
-                Control::CloseData { access } => {
-                    state.placer.visits.close(cx, &mut state.set, access);
-                    Ok(())
-                }
-                Control::VolumeUse { place, used } => {
-                    state.set.note_use(cx, place, used);
-                    Ok(())
-                }
-                Control::ForgetVolume { place, key } => state.set.forget_volume(cx, place, &key),
-                Control::Address { workload, port, opened } => {
-                    state.endpoints.address_opened(cx, &mut state.set, &workload, &port, opened);
-                    Ok(())
-                }
-                Control::LearnImages(intent) => {
-                    learn_images(cx, &mut state.set, &intent);
-                    Ok(())
-                }
-                Control::UpdateDeletingData(_)
-                | Control::SubmitFromBackup(..)
-                | Control::Scale(_)
-                | Control::Move(_)
-                | Control::Stop(_)
-                | Control::Start(_)
-                | Control::ResizeVolume { .. }
-                | Control::Survey(_) => Ok(()),
-                Control::StopTasks => state.job_parts().map(|(batch, set, _)| batch.stop_tasks(cx, set)),
-                Control::RetryTasks(repair) => state.retry_job(cx, repair),
-                Control::LoseResults(tasks) => {
-                    state.job_parts().map(|(batch, set, placer)| batch.lose_results(cx, set, placer, &tasks))
-                }
-                Control::Report(news) => {
-                    news.into_iter().for_each(|(request, news)| {
-                        if let Some(batch) = &mut state.batch {
-                            batch.slot_news(cx, &mut state.set, request, news);
-                        }
-                    });
-                    Ok(())
-                }
-            };
-        });
-        result
+            UserCommand::RetryTasks(repair) => self.try_with(cx, id, |state, cx| state.retry_job(cx, repair)),
+        };
+        respond(ticket, id, result, cx);
     }
 
     pub(super) fn delete(

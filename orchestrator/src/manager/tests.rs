@@ -55,7 +55,7 @@ use super::*;
 use crate::{
     check_story,
     intent::{Intent, Port},
-    messages::Control,
+    messages::UserCommand,
     parse,
     view::Phase,
 };

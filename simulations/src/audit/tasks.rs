@@ -7,7 +7,7 @@ use agent::{Batch, Command, Event, Managers, Output, Watch};
 use kernel::{IntentId, RequestId, Span, Ticket};
 use orchestrator::{
     Intent,
-    messages::{Control, JobOrder, SlotNews},
+    messages::{Control, ExecutorReport, JobOrder, SlotNews},
     view::TasksView,
 };
 use rear_proto::{
@@ -87,7 +87,7 @@ impl Tasks {
             Command::Update { id, .. } | Command::Delete(id) | Command::DeleteWithData(id) => {
                 self.jobs.remove(&(node, *id));
             }
-            Command::Control(id, Control::Report(news)) => {
+            Command::Control(id, Control::Executor(ExecutorReport::Workers(news))) => {
                 let Some(job) = self.jobs.get_mut(&(node, *id)) else { return };
                 let ends =
                     news.iter().filter_map(|(_, it)| if let SlotNews::Ended(end) = it { Some(end) } else { None });

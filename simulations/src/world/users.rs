@@ -4,7 +4,7 @@ use agent::{Command, Event};
 use kernel::{Digest, Span, Ticket};
 use orchestrator::{
     intent::{Image, Intent},
-    messages::Control,
+    messages::UserCommand,
 };
 
 use super::{ScheduledEvent, World, observe::WorldEvent, retries::PendingStep};
@@ -59,14 +59,14 @@ impl World {
         let id = Self::intent(number);
         let volume = self.managers(node).and_then(|it| it.orchestrator.volumes_of(&id).pop());
         let control = match (self.rng.below(4), volume) {
-            (0, _) => Control::Stop(Vec::new()),
+            (0, _) => UserCommand::Stop(Vec::new()),
             (1, Some(it)) => {
-                Control::ResizeVolume { place: it.place, key: it.key, size: it.size.unwrap_or(0) + (1 << 20) }
+                UserCommand::ResizeVolume { place: it.place, key: it.key, size: it.size.unwrap_or(0) + (1 << 20) }
             }
-            _ => Control::Start(Vec::new()),
+            _ => UserCommand::Start(Vec::new()),
         };
         if !self.is_asleep(node) {
-            self.command(node, Command::Control(id, control), None);
+            self.command(node, Command::Control(id, control.into()), None);
         }
         self.plan_change(number);
     }

@@ -4,7 +4,7 @@ mod database;
 
 use agent::Command;
 use kernel::{Rng, Span};
-use orchestrator::{Phase, messages::Control};
+use orchestrator::{Phase, messages::UserCommand};
 use simulations::plan::NodeNo;
 
 use self::database::{Database, OWNER, database};
@@ -63,7 +63,7 @@ impl Database {
                 self.world.heal();
             }
             Disturbance::FailedCopy => self.fail_copy(),
-            Disturbance::Stop => self.control(Control::Stop(Vec::new())),
+            Disturbance::Stop => self.control(UserCommand::Stop(Vec::new())),
             Disturbance::Delete => self.delete(),
             Disturbance::Resubmit => self.submit(database(to, "1")),
             Disturbance::Cancel => self.submit(database(from, "1")),
@@ -121,10 +121,10 @@ fn a_start_after_an_import_waits_for_the_provider_without_being_refused() {
     let mut database = Database::new(1);
     database.move_to(OWNER);
     database.settle();
-    database.control(Control::Stop(Vec::new()));
+    database.control(UserCommand::Stop(Vec::new()));
     database.run(Span::secs(1));
     database.import();
-    database.control(Control::Start(Vec::new()));
+    database.control(UserCommand::Start(Vec::new()));
     assert_eq!(database.view().obstacle, None);
     database.run(Span::millis(150));
     assert_eq!(database.place(), Some(OWNER));

@@ -6,7 +6,7 @@ use agent::Command;
 use kernel::{Rng, Span};
 use orchestrator::{
     Phase,
-    messages::{Control, Repair},
+    messages::{Repair, UserCommand},
     view::TasksView,
 };
 use rear_proto::Table;
@@ -170,7 +170,7 @@ fn stopped_job_collects_its_running_tasks_although_its_node_crashes() {
         let _repeat = PrintsRepeat { seed };
         for worker in [true, false] {
             let mut world = with_long_tasks(seed, worker);
-            let ticket = world.command(CUSTOMER, Command::Control(id(1), Control::StopTasks));
+            let ticket = world.command(CUSTOMER, Command::Control(id(1), UserCommand::StopTasks.into()));
             while world.response(CUSTOMER, ticket).is_none() {
                 world.run(Span::millis(1));
             }
@@ -178,7 +178,7 @@ fn stopped_job_collects_its_running_tasks_although_its_node_crashes() {
             world.crash(CUSTOMER, CrashKind::Seen);
             let tasks = ended_within(&mut world, Span::secs(30));
             assert_eq!((tasks.succeeded, tasks.failed, tasks_with_output(&world)), (0, 0, 6));
-            world.command(CUSTOMER, Command::Control(id(1), Control::RetryTasks(Repair::default())));
+            world.command(CUSTOMER, Command::Control(id(1), UserCommand::RetryTasks(Repair::default()).into()));
             world.run(Span::secs(1));
             assert_eq!(ended_within(&mut world, Span::secs(200)).succeeded, 8);
             check_quiet(&mut world);

@@ -3,7 +3,7 @@
 use std::{io, net::SocketAddr, time::Duration};
 
 use agent::{Command, Event};
-use orchestrator::{intent::Protocol, messages::Control};
+use orchestrator::{intent::Protocol, messages::ExecutorReport};
 use rear_proto::local::LocalPort;
 
 use super::{
@@ -98,7 +98,9 @@ impl Expose {
             (Owner::Replica { request, port }, Ok(url)) => Event::Exposed { request, port, url },
             (Owner::Replica { request, port }, Err(why)) => Event::NotExposed { request, port, why },
             (Owner::Workload { intent, workload, port }, opened) => {
-                self.agent.report(Command::Control(intent, Control::Address { workload, port, opened })).await;
+                self.agent
+                    .report(Command::Control(intent, ExecutorReport::Address { workload, port, opened }.into()))
+                    .await;
                 return Some(());
             }
         };

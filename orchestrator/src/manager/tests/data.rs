@@ -99,8 +99,8 @@ pub(super) fn update(harness: &mut Harness, intent: Intent) -> Vec<Effect> {
     harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent })
 }
 
-pub(super) fn control(harness: &mut Harness, control: Control) -> Vec<Effect> {
-    harness.handle(Input::Control { ticket: Ticket(2), id: ID, control })
+pub(super) fn control(harness: &mut Harness, control: impl Into<Control>) -> Vec<Effect> {
+    harness.handle(Input::Control { ticket: Ticket(2), id: ID, control: control.into() })
 }
 
 /// Confirms that a provider has room for a change.

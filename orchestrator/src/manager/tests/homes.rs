@@ -118,7 +118,7 @@ fn all_volumes_move_to_the_same_cluster() {
         let used = [(key.to_owned(), 50)].into();
         send(&mut harness, ToOrchestrator::VolumeUse { request: RequestId(request), used });
     }
-    let first = searches(&control(&mut harness, Control::Move("second".into())));
+    let first = searches(&control(&mut harness, UserCommand::Move("second".into())));
     assert_eq!(Vec::from_iter(first.into_iter().map(|(_, together)| together)), [Some(Together::default())]);
     assert_eq!(searches(&place_in_cluster(&mut harness, 3, 6)), [within(6)]);
 }

@@ -107,7 +107,11 @@ fn the_runs_of_a_schedule_take_turns_with_one_claim() {
 #[test]
 fn a_service_with_restart_no_can_be_restarted_also_after_its_end() {
     let restart = |harness: &mut Harness| {
-        harness.handle(Input::Control { ticket: Ticket(2), id: ID, control: Control::Restart(Some("db".into())) })
+        harness.handle(Input::Control {
+            ticket: Ticket(2),
+            id: ID,
+            control: UserCommand::Restart(Some("db".into())).into(),
+        })
     };
     let mut harness = running(one_shot(DataRules::COMPOSE));
     assert_eq!(keeps(&restart(&mut harness)), [Keep::Wanted]);

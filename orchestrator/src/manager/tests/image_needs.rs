@@ -56,7 +56,7 @@ fn images_are_checked_again_after_a_submission_or_a_restart() {
     let mut keys = BTreeSet::from([key(&harness)]);
     update(&mut harness, web("web:1", ImageNeeds::default()));
     assert!(keys.insert(key(&harness)));
-    harness.handle(Input::Control { ticket: Ticket(3), id: ID, control: Control::Restart(None) });
+    harness.handle(Input::Control { ticket: Ticket(3), id: ID, control: UserCommand::Restart(None).into() });
     assert!(keys.insert(key(&harness)));
     harness.now = harness.now + Span::secs(1);
     harness.restart();

@@ -21,7 +21,7 @@ fn with_volume(intent: Intent) -> Harness {
 }
 
 fn scale(harness: &mut Harness, replicas: u16) -> Vec<Effect> {
-    control(harness, Control::Scale([("db".to_owned(), replicas)].into()))
+    control(harness, UserCommand::Scale([("db".to_owned(), replicas)].into()))
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn a_single_replica_moves_only_at_its_owners_command() {
     let mut moved = service();
     moved.place.domains = vec!["elsewhere".into()];
     assert!(requests_in(&update(&mut harness, moved.clone()))[0].contains("--delete-data"));
-    let out = control(&mut harness, Control::UpdateDeletingData(Box::new(moved)));
+    let out = control(&mut harness, UserCommand::UpdateDeletingData(Box::new(moved)));
     assert_eq!((keeps(&out), asked(&out)), (vec![DELETED], None));
 
     assert_eq!(silent(&mut with_volume(service()), LONG), ["acquire 2 Direct"]);
@@ -263,7 +263,7 @@ fn a_single_replica_becomes_ephemeral_only_if_its_owner_gives_up_its_data() {
     let (mut harness, mut ephemeral) = (with_volume(service()), service());
     ephemeral.workloads[0].workload.data = DataRules::default();
     assert!(requests_in(&update(&mut harness, ephemeral.clone()))[0].contains("--delete-data"));
-    assert_eq!(keeps(&control(&mut harness, Control::UpdateDeletingData(Box::new(ephemeral)))), [DELETED]);
+    assert_eq!(keeps(&control(&mut harness, UserCommand::UpdateDeletingData(Box::new(ephemeral)))), [DELETED]);
 }
 
 #[test]
@@ -326,7 +326,7 @@ fn a_stopped_replica_does_not_start_without_its_volume_after_a_change() {
         release(&mut harness, 1);
         assert!(requests_in(&update(&mut harness, changed.clone()))[0].contains("--delete-data"));
         assert_eq!(
-            asked(&control(&mut harness, Control::UpdateDeletingData(Box::new(changed)))),
+            asked(&control(&mut harness, UserCommand::UpdateDeletingData(Box::new(changed)))),
             Some((RequestId(3), 5))
         );
         assert_eq!(keeps(&sell(&mut harness, 3, 5)), [DELETED]);

@@ -31,7 +31,7 @@ fn volumes_are_missing_until_their_provider_lists_them() {
     assert_eq!(states(&harness), [InUse, InUse]);
     report(&mut harness, 1, VolumeState::Missing);
     list(&mut harness, &["data"]);
-    control(&mut harness, Control::Stop(Vec::new()));
+    control(&mut harness, UserCommand::Stop(Vec::new()));
     harness.restart();
     assert_eq!(states(&harness), [Idle, Missing]);
 }
@@ -39,10 +39,10 @@ fn volumes_are_missing_until_their_provider_lists_them() {
 #[test]
 fn a_refused_empty_order_means_missing_data_unless_the_provider_is_too_old_for_it() {
     for (mut harness, expected) in [(at_engine(shop()), Missing), (running(shop()), Idle)] {
-        control(&mut harness, Control::Stop(Vec::new()));
+        control(&mut harness, UserCommand::Stop(Vec::new()));
         release(&mut harness, 1);
         let place = volume(&harness).place;
-        control(&mut harness, Control::OpenData { access: 1, place, writes: false });
+        control(&mut harness, ExecutorReport::OpenData { access: 1, place, writes: false });
         send(&mut harness, ToOrchestrator::Failed { request: RequestId(2), refusal: Code::BelowMinimum.into() });
         let access = harness.manager.data_access(&ID, 1);
         assert_eq!(matches!(access, DataAccess::Failed(it) if it.code() == Code::NotFound), expected == Missing);

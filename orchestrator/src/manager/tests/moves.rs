@@ -10,12 +10,12 @@ fn finish_copy(harness: &mut Harness, is_final: bool, result: Result<(), String>
     let CopySource::Replica(from, _) = copy.from else { panic!("expected a replica") };
     assert_eq!([from, copy.to.0], [5, 6].map(|it| Placement::Remote(contract(it))));
     assert_eq!(copy.is_final, is_final);
-    control(harness, Control::Copied { id: copy.id, result })
+    control(harness, ExecutorReport::Copied { id: copy.id, result })
 }
 
 fn searching() -> Harness {
     let mut harness = at_engine(shop());
-    assert_eq!(requests_in(&control(&mut harness, Control::Move("second".into()))), ["look up 2", "respond 2"]);
+    assert_eq!(requests_in(&control(&mut harness, UserCommand::Move("second".into()))), ["look up 2", "respond 2"]);
     harness
 }
 
@@ -29,7 +29,7 @@ fn almost_moved() -> Harness {
     assert_eq!(asked(&release(&mut harness, 1)), Some((RequestId(3), 5)));
     sell(&mut harness, 3, 5);
     // A repeated report doesn't count for the last copy.
-    control(&mut harness, Control::Copied { id: first, result: Ok(()) });
+    control(&mut harness, ExecutorReport::Copied { id: first, result: Ok(()) });
     harness
 }
 
@@ -125,7 +125,7 @@ fn a_removed_service_follows_a_move_when_it_returns() {
     let mut harness = at_engine(shop());
     update(&mut harness, application(&[(&["web"], &[])]));
     release(&mut harness, 1);
-    control(&mut harness, Control::Move("second".into()));
+    control(&mut harness, UserCommand::Move("second".into()));
     let mut back = shop();
     back.place.domains = vec!["second".into()];
     update(&mut harness, back);
@@ -134,7 +134,7 @@ fn a_removed_service_follows_a_move_when_it_returns() {
 
 fn finish_copies(harness: &mut Harness) {
     while let Some(copy) = harness.manager.data_copies().pop() {
-        control(harness, Control::Copied { id: copy.id, result: Ok(()) });
+        control(harness, ExecutorReport::Copied { id: copy.id, result: Ok(()) });
     }
 }
 

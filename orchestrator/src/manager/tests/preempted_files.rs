@@ -76,21 +76,21 @@ fn a_container_moves_when_the_loan_has_ended() {
 #[test]
 fn one_of_several_replicas_moves_during_its_notice() {
     let mut harness = running(service());
-    control(&mut harness, Control::Scale([("db".to_owned(), 2)].into()));
+    control(&mut harness, UserCommand::Scale([("db".to_owned(), 2)].into()));
     assert_eq!(give_notice(&mut harness), ["look up 3"]);
 }
 
 #[test]
 fn the_stop_of_a_preempted_server_needs_no_confirmation() {
     let mut harness = preempted(database());
-    control(&mut harness, Control::Stop(Vec::new()));
+    control(&mut harness, UserCommand::Stop(Vec::new()));
     assert_eq!(harness.view().standing.problem, None);
 }
 
 #[test]
 fn a_move_reports_that_the_files_stay_behind() {
     let mut harness = preempted(service());
-    control(&mut harness, Control::Move("second".into()));
+    control(&mut harness, UserCommand::Move("second".into()));
     let events = format!("{:?}", Vec::from_iter(harness.manager.events(&ID)));
     assert!(events.contains("without the files"), "{events}");
 }

@@ -14,7 +14,7 @@ use super::{
     *,
 };
 use crate::{
-    messages::{Control, JobOrder, SlotNews},
+    messages::{JobOrder, SlotNews},
     survey::{Access, Offer, Provider, WITHOUT_WORKER},
 };
 
@@ -74,7 +74,11 @@ pub(super) fn offering(runtimes: &str, total: u64, free: u64, limit: Option<u64>
 }
 
 fn survey(harness: &mut Harness, providers: &[Provider]) -> Vec<Effect> {
-    harness.handle(Input::Control { ticket: Ticket(2), id: ID, control: Control::Survey(providers.into()) })
+    harness.handle(Input::Control {
+        ticket: Ticket(2),
+        id: ID,
+        control: ExecutorReport::Survey(providers.into()).into(),
+    })
 }
 
 #[test]
@@ -234,7 +238,11 @@ fn job_that_loses_its_slots_gives_up_after_a_week_and_keeps_its_results() {
     harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));
     let end = TaskEnd { attempt: Attempt::first(1), failure: None, duration: Span::secs(1) };
     for news in [SlotNews::Connected { connection: 1, progress: Progress::default() }, SlotNews::Ended(end)] {
-        harness.handle(Input::Control { ticket: Ticket(2), id: ID, control: Control::Report(vec![(request, news)]) });
+        harness.handle(Input::Control {
+            ticket: Ticket(2),
+            id: ID,
+            control: ExecutorReport::Workers(vec![(request, news)]).into(),
+        });
     }
     let requests = looked_up(&harness.handle(ended(request)));
     refuse(&mut harness, &requests);
@@ -243,7 +251,8 @@ fn job_that_loses_its_slots_gives_up_after_a_week_and_keeps_its_results() {
     assert!(!harness.wake().iter().any(|effect| matches!(effect, Effect::Job(JobOrder::Forget { .. }))));
     assert_eq!((harness.view().phase, harness.view().tasks.unwrap().succeeded), (Phase::Failed, 1));
 
-    let retry = Input::Control { ticket: Ticket(2), id: ID, control: Control::RetryTasks(Default::default()) };
+    let retry =
+        Input::Control { ticket: Ticket(2), id: ID, control: UserCommand::RetryTasks(Default::default()).into() };
     let requests = looked_up(&harness.handle(retry));
     refuse(&mut harness, &requests);
     assert_eq!(harness.view().standing.deadline, Some(harness.now + DAY.times(7)));

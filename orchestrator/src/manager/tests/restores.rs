@@ -9,15 +9,15 @@ fn restoring(intent: Intent) -> (Harness, Vec<String>) {
     lost.workloads[0].resize_volume("data", 200);
     let backup = BackupContents { number: 1, volumes: [("data".into(), volume(&at_engine(lost)).origin)].into() };
     let mut harness = Harness::new();
-    let out = control(&mut harness, Control::SubmitFromBackup(Box::new(intent), backup));
+    let out = control(&mut harness, UserCommand::SubmitFromBackup(Box::new(intent), backup));
     (harness, requests_in(&out))
 }
 
 fn finish_copy(harness: &mut Harness, result: Result<(), String>) -> Vec<Effect> {
     let id = harness.manager.data_copies()[0].id;
-    control(harness, Control::Copying { id, bytes: (1 << 20, 3 << 20) });
+    control(harness, ExecutorReport::Copying { id, bytes: (1 << 20, 3 << 20) });
     assert_eq!(harness.view().standing.problem.unwrap(), "copying the volumes (1 of 3 MiB)");
-    control(harness, Control::Copied { id, result })
+    control(harness, ExecutorReport::Copied { id, result })
 }
 
 #[test]

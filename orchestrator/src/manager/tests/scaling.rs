@@ -20,16 +20,16 @@ fn page(replicas: u16) -> Intent {
 }
 
 impl Harness {
-    fn control(&mut self, control: Control) -> Vec<String> {
-        requests_in(&self.handle(Input::Control { ticket: Ticket(2), id: ID, control }))
+    fn control(&mut self, control: impl Into<Control>) -> Vec<String> {
+        requests_in(&self.handle(Input::Control { ticket: Ticket(2), id: ID, control: control.into() }))
     }
 
     fn scale(&mut self, workload: &str, replicas: u16) -> Vec<String> {
-        self.control(Control::Scale(BTreeMap::from([(workload.to_owned(), replicas)])))
+        self.control(UserCommand::Scale(BTreeMap::from([(workload.to_owned(), replicas)])))
     }
 
     fn report_address(&mut self, opened: Result<String, String>) -> Vec<String> {
-        self.control(Control::Address { workload: "web".to_owned(), port: "http".to_owned(), opened })
+        self.control(ExecutorReport::Address { workload: "web".to_owned(), port: "http".to_owned(), opened })
     }
 
     fn report_port(&mut self, request: u64, number: u16) -> Vec<String> {

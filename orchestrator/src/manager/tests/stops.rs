@@ -11,7 +11,7 @@ use crate::view::Condition;
 
 pub(super) fn stopped(intent: Intent) -> Harness {
     let mut harness = at_engine(intent);
-    assert_eq!(keeps(&control(&mut harness, Control::Stop(Vec::new()))), [Keep::Wanted]);
+    assert_eq!(keeps(&control(&mut harness, UserCommand::Stop(Vec::new()))), [Keep::Wanted]);
     assert!(harness.view().is_stopping);
     release(&mut harness, 1);
     harness
@@ -27,7 +27,7 @@ fn a_stop_survives_a_restart_and_leads_back_to_volumes_and_files() {
             let out = if submits {
                 update(&mut harness, intent.clone())
             } else {
-                control(&mut harness, Control::Start(Vec::new()))
+                control(&mut harness, UserCommand::Start(Vec::new()))
             };
             assert_eq!(asked(&out), Some((RequestId(1), 5)));
             assert!(harness.manager.is_submitted(&ID, &intent));
@@ -38,7 +38,7 @@ fn a_stop_survives_a_restart_and_leads_back_to_volumes_and_files() {
 #[test]
 fn one_service_of_a_shared_pod_stops_alone() {
     let mut harness = at_engine(application(&[(&["db", "backup"], &["data"])]));
-    control(&mut harness, Control::Stop(vec!["db".into()]));
+    control(&mut harness, UserCommand::Stop(vec!["db".into()]));
     let deployed = confirm(&mut harness, 1).into_iter().find_map(|it| {
         if let Effect::Vfabric(ToVfabric::Deploy { workload, .. }) = it { Some(workload.image) } else { None }
     });
@@ -55,7 +55,7 @@ fn an_application_that_was_deleted_while_stopped_can_be_restored() {
 
 #[test]
 fn a_stop_is_refused_if_the_start_would_fail() {
-    let refusal = |mut harness: Harness| requests_in(&control(&mut harness, Control::Stop(Vec::new()))).remove(0);
+    let refusal = |mut harness: Harness| requests_in(&control(&mut harness, UserCommand::Stop(Vec::new()))).remove(0);
     let mut once = database();
     once.workloads[0].workload.restart = Restart::Never;
     assert!(refusal(running(once)).contains("restart: never"));
@@ -73,9 +73,9 @@ fn a_service_only_starts_without_data_if_its_provider_would_have_reported_any() 
         harness.submit_intent(shop());
         place(&mut harness, 1, 5);
         terms(&mut harness, reports.then_some(LONG));
-        control(&mut harness, Control::Stop(Vec::new()));
+        control(&mut harness, UserCommand::Stop(Vec::new()));
         release(&mut harness, 1);
-        control(&mut harness, Control::Start(Vec::new()));
+        control(&mut harness, UserCommand::Start(Vec::new()));
         let data = Some(manager_messages::DataTerms { kept_for: WEEK, ..Default::default() });
         let empty = ToOrchestrator::Ready {
             request: RequestId(2),
@@ -98,8 +98,8 @@ fn a_start_includes_dependencies_even_behind_a_running_service() {
     let mut intent = application(&[(&["web", "api", "db", "other"], &["data"])]);
     intent.workloads[0].depends_on = [("web".into(), vec!["api".into()]), ("api".into(), vec!["db".into()])].into();
     let mut harness = at_engine(intent);
-    control(&mut harness, Control::Stop(vec!["web".into(), "db".into(), "other".into()]));
-    control(&mut harness, Control::Start(vec!["web".into()]));
+    control(&mut harness, UserCommand::Stop(vec!["web".into(), "db".into(), "other".into()]));
+    control(&mut harness, UserCommand::Start(vec!["web".into()]));
     assert_eq!(harness.view().stopped, ["other"]);
 }
 
@@ -108,6 +108,6 @@ fn a_start_that_would_run_nothing_is_refused() {
     let mut intent = application(&[(&["migrate", "web"], &["data"])]);
     let pod = intent.workloads[0].workload.make_pod().unwrap();
     pod.init_containers.push(pod.containers.remove(0));
-    let out = control(&mut stopped(intent), Control::Start(vec!["migrate".into()]));
+    let out = control(&mut stopped(intent), UserCommand::Start(vec!["migrate".into()]));
     assert!(requests_in(&out)[0].contains("start both"));
 }

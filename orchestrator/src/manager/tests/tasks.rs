@@ -14,7 +14,7 @@ use rear_proto::{
 };
 
 use super::*;
-use crate::messages::{Control, JobOrder, Repair, SlotNews};
+use crate::messages::{JobOrder, Repair, SlotNews};
 
 /// A job whose slots all find a place, and the latest plan of each.
 struct Batch {
@@ -126,12 +126,12 @@ impl Batch {
         self.report(slot, SlotNews::Progress(Progress { running: None, finished: vec![Attempt::first(task)] }));
     }
 
-    fn control(&mut self, control: Control) {
-        self.handle(Input::Control { ticket: Ticket(2), id: ID, control });
+    fn control(&mut self, control: impl Into<Control>) {
+        self.handle(Input::Control { ticket: Ticket(2), id: ID, control: control.into() });
     }
 
     fn report(&mut self, slot: usize, news: SlotNews) {
-        self.control(Control::Report(vec![(self.slots[slot], news)]));
+        self.control(ExecutorReport::Workers(vec![(self.slots[slot], news)]));
     }
 
     fn connect(&mut self, slot: usize) {
@@ -254,7 +254,7 @@ fn retry_after_a_restart_runs_only_the_failed_tasks() {
     (1..=3).for_each(|task| batch.end(0, (task, 1), i32::from(task == 2)));
     batch.harness.restart();
     assert_eq!((batch.harness.view().phase, batch.counts()), (Phase::Failed, (2, 1)));
-    batch.control(Control::RetryTasks(Repair::default()));
+    batch.control(UserCommand::RetryTasks(Repair::default()));
     batch.connect(1);
     assert_eq!(batch.plan(1), [2]);
     // The old failure is no failure of the new attempt.

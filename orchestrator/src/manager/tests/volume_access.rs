@@ -5,7 +5,7 @@ use crate::volumes::DataAccess;
 
 fn open(harness: &mut Harness, access: u64, writes: bool) -> Vec<String> {
     let place = volume(harness).place;
-    requests_in(&control(harness, Control::OpenData { access, place, writes }))
+    requests_in(&control(harness, ExecutorReport::OpenData { access, place, writes }))
 }
 
 fn is_ready(harness: &Harness) -> bool {
@@ -27,9 +27,12 @@ fn a_writer_excludes_others_and_holds_back_the_start() {
     assert_eq!(open(&mut harness, 7, true), ["acquire 2 Direct", "respond 2"]);
     sell(&mut harness, 2, 5);
     assert!(open(&mut harness, 8, false)[0].contains("another command"));
-    assert_eq!(requests_in(&control(&mut harness, Control::Start(Vec::new()))), ["respond 2"]);
+    assert_eq!(requests_in(&control(&mut harness, UserCommand::Start(Vec::new()))), ["respond 2"]);
     assert!(is_ready(&harness));
-    assert_eq!(requests_in(&control(&mut harness, Control::CloseData { access: 7 })), ["release 2", "respond 2"]);
+    assert_eq!(
+        requests_in(&control(&mut harness, ExecutorReport::CloseData { access: 7 })),
+        ["release 2", "respond 2"]
+    );
     assert_eq!(asked(&harness.wake()), None);
     send(&mut harness, ToOrchestrator::Released { request: RequestId(2) });
     assert_eq!(asked(&harness.wake()), Some((RequestId(3), 5)));
@@ -59,8 +62,8 @@ fn an_access_gives_up_on_a_silent_provider() {
 fn a_service_starts_empty_after_its_last_volume_was_deleted() {
     let mut harness = stopped(shop());
     let place = volume(&harness).place;
-    control(&mut harness, Control::ForgetVolume { place, key: "data".into() });
+    control(&mut harness, ExecutorReport::ForgetVolume { place, key: "data".into() });
     assert_eq!(harness.manager.volumes(), []);
-    control(&mut harness, Control::Start(Vec::new()));
+    control(&mut harness, UserCommand::Start(Vec::new()));
     assert!(!options(&sell(&mut harness, 2, 5)).expects_data);
 }

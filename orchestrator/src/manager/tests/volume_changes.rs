@@ -147,7 +147,7 @@ fn volumes_are_not_joined_if_their_provider_cannot_copy_them() {
 fn a_new_size_lasts_until_the_file_has_another_one() {
     let mut harness = at_engine(shop());
     let place = volume(&harness).place;
-    let resize = |size| Control::ResizeVolume { place, key: "data".into(), size };
+    let resize = |size| UserCommand::ResizeVolume { place, key: "data".into(), size };
     assert!(requests_in(&control(&mut harness, resize(10)))[0].contains("Choose a larger size"));
     control(&mut harness, resize(300));
     grant(&mut harness, 2);
@@ -175,12 +175,12 @@ fn the_capacity_in_a_cluster_outlasts_a_shrink_but_not_a_growth() {
     let mut harness = at_engine(shop());
     let capacities = [("data".to_owned(), 80)].into();
     send(&mut harness, ToOrchestrator::VolumeCapacities { request: RequestId(1), capacities });
-    control(&mut harness, Control::Stop(Vec::new()));
+    control(&mut harness, UserCommand::Stop(Vec::new()));
     harness.restart();
     assert_eq!((volume(&harness).size, volume(&harness).capacity), (Some(100), Some(80)));
     let place = volume(&harness).place;
     for (size, capacity) in [(60, Some(80)), (300, None)] {
-        control(&mut harness, Control::ResizeVolume { place, key: "data".into(), size });
+        control(&mut harness, UserCommand::ResizeVolume { place, key: "data".into(), size });
         assert_eq!((volume(&harness).size, volume(&harness).capacity), (Some(size), capacity));
     }
 }
@@ -188,7 +188,7 @@ fn the_capacity_in_a_cluster_outlasts_a_shrink_but_not_a_growth() {
 #[test]
 fn the_use_at_a_stop_is_stored() {
     let mut harness = at_engine(shop());
-    control(&mut harness, Control::Stop(Vec::new()));
+    control(&mut harness, UserCommand::Stop(Vec::new()));
     let used = [(volume(&harness).key, 12_345)].into();
     send(&mut harness, ToOrchestrator::VolumeUse { request: RequestId(1), used });
     harness.restart();

@@ -59,7 +59,7 @@ fn a_larger_version_returns_to_the_file_even_if_its_report_is_lost() {
 
 #[test]
 fn a_stop_or_a_deletion_keeps_the_file_as_a_volume() {
-    let stop = Input::Control { ticket: Ticket(2), id: ID, control: Control::Stop(Vec::new()) };
+    let stop = Input::Control { ticket: Ticket(2), id: ID, control: UserCommand::Stop(Vec::new()).into() };
     for input in [stop, Input::Delete { ticket: Ticket(2), id: ID, deletes_data: false }] {
         let mut harness = unsaved();
         harness.handle(input);
@@ -76,9 +76,9 @@ fn a_move_takes_the_file_along_if_it_is_saved() {
         let mut harness = unsaved();
         let copy = |harness: &mut Harness| {
             let id = harness.manager.data_copies()[0].id;
-            control(harness, Control::Copied { id, result: Ok(()) });
+            control(harness, ExecutorReport::Copied { id, result: Ok(()) });
         };
-        control(&mut harness, Control::Move("second".into()));
+        control(&mut harness, UserCommand::Move("second".into()));
         place(&mut harness, 2, 6);
         copy(&mut harness);
         if is_saved {
@@ -106,10 +106,10 @@ fn a_changed_file_follows_its_service_to_another_name() {
 #[test]
 fn a_stopped_service_without_volumes_does_not_ask_its_old_provider_after_a_move() {
     let mut harness = unsaved();
-    control(&mut harness, Control::Stop(Vec::new()));
+    control(&mut harness, UserCommand::Stop(Vec::new()));
     release(&mut harness, 1);
-    control(&mut harness, Control::Move("second".into()));
-    assert_eq!(asked(&control(&mut harness, Control::Start(Vec::new()))), None);
+    control(&mut harness, UserCommand::Move("second".into()));
+    assert_eq!(asked(&control(&mut harness, UserCommand::Start(Vec::new()))), None);
 }
 
 #[test]

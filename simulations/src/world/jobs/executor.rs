@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent::{Command, CommandResponse};
 use kernel::{IntentId, RequestId, Span};
-use orchestrator::messages::{Control, JobOrder, SlotNews, WorkerPlace};
+use orchestrator::messages::{ExecutorReport, JobOrder, SlotNews, WorkerPlace};
 use rear_proto::{
     Code, Refusal,
     tasks::{Brief, TaskEnd},
@@ -139,7 +139,7 @@ impl World {
         }
         let news = reports.batch.iter().map(|it| (it.request, it.news.clone())).collect();
         let step = PendingStep::Reported { node: job.0, intent: job.1, batch };
-        self.command(job.0, Command::Control(job.1, Control::Report(news)), Some(step));
+        self.command(job.0, Command::Control(job.1, ExecutorReport::Workers(news).into()), Some(step));
     }
 
     /// Handles the agent's response to a batch.

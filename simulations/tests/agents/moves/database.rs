@@ -7,7 +7,7 @@ use kernel::{Quantity, Span, Time};
 use orchestrator::{
     Intent, Phase,
     intent::{DataRules, Image},
-    messages::Control,
+    messages::{ExecutorReport, UserCommand},
     view::IntentView,
     volumes::{CopySource, DataAccess, DataCopy},
 };
@@ -91,11 +91,15 @@ impl Database {
         Self { world, newest: 0, writes, copy: None, is_stopped: false, is_deleted: false }
     }
 
-    pub(super) fn control(&mut self, control: Control) {
-        if matches!(control, Control::Stop(_) | Control::Start(_)) {
-            self.is_stopped = matches!(control, Control::Stop(_));
+    pub(super) fn control(&mut self, control: UserCommand) {
+        if matches!(control, UserCommand::Stop(_) | UserCommand::Start(_)) {
+            self.is_stopped = matches!(control, UserCommand::Stop(_));
         }
-        self.world.command(OWNER, Command::Control(id(1), control));
+        self.world.command(OWNER, Command::Control(id(1), control.into()));
+    }
+
+    fn report(&mut self, report: ExecutorReport) {
+        self.world.command(OWNER, Command::Control(id(1), report.into()));
     }
 
     pub(super) fn submit(&mut self, intent: Intent) {
@@ -103,25 +107,25 @@ impl Database {
     }
 
     pub(super) fn move_to(&mut self, node: NodeNo) {
-        self.control(Control::Move(self.world.domain_name(node)));
+        self.control(UserCommand::Move(self.world.domain_name(node)));
     }
 
     pub(super) fn fail_copy(&mut self) {
         if let Some(copy) = self.due_copy() {
-            self.control(Control::Copied { id: copy.id, result: Err("it has stalled".into()) });
+            self.report(ExecutorReport::Copied { id: copy.id, result: Err("it has stalled".into()) });
         }
     }
 
     pub(super) fn import(&mut self) {
         let place = self.world.managers_of(OWNER).orchestrator.volumes()[0].place;
-        self.control(Control::OpenData { access: 1, place, writes: true });
+        self.report(ExecutorReport::OpenData { access: 1, place, writes: true });
         self.run(Span::secs(1));
         let access = self.world.managers_of(OWNER).orchestrator.data_access(&id(1), 1);
         let DataAccess::Ready { on, workload } = access else { panic!("{access:?}") };
         let stream = self.admit(&(on, workload)).unwrap();
         self.open(&stream, true);
         self.close(stream);
-        self.control(Control::CloseData { access: 1 });
+        self.report(ExecutorReport::CloseData { access: 1 });
     }
 
     pub(super) fn delete(&mut self) {
@@ -160,7 +164,7 @@ impl Database {
             } else if self.is_deleted {
                 self.delete();
             } else if self.is_stopped && !view.is_moving {
-                self.control(Control::Start(Vec::new()));
+                self.control(UserCommand::Start(Vec::new()));
             } else if let Some(node) = self.place()
                 && parties == if node == OWNER { 0 } else { 2 }
                 && (1..3).all(|lender| self.world.are_in_touch(OWNER, lender))
@@ -217,7 +221,7 @@ impl Database {
                 }
                 self.writes.extend(order.is_final.then(|| (streams[1].instance.clone(), copy.write)));
                 streams.into_iter().for_each(|it| self.close(it));
-                self.control(Control::Copied { id: order.id, result: Ok(()) });
+                self.report(ExecutorReport::Copied { id: order.id, result: Ok(()) });
             }
             (Some(broken), _) => broken.streams.into_iter().for_each(|it| self.close(it)),
             (None, Some((streams, order))) => {

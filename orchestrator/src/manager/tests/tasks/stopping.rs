@@ -14,7 +14,7 @@ fn stopped_while_running() -> Batch {
     let mut batch = Batch::new("count: 9, atOnce: 1");
     batch.connect(0);
     batch.begin(0, Some(1));
-    batch.control(Control::StopTasks);
+    batch.control(UserCommand::StopTasks);
     batch
 }
 
@@ -24,7 +24,7 @@ fn job_ends_only_after_its_interrupted_and_finished_tasks_have_arrived() {
     batch.connect(0);
     batch.finish(0, 1);
     batch.begin(0, Some(2));
-    batch.control(Control::StopTasks);
+    batch.control(UserCommand::StopTasks);
     assert!(batch.effects.iter().any(|it| matches!(it, Effect::Job(JobOrder::Give { interrupts: true, .. }))));
     assert!(batch.plan(0).is_empty() && batch.reason().starts_with("stopping"));
     interrupt(&mut batch, 0, 2);
@@ -47,7 +47,7 @@ fn limits_interrupt_the_running_tasks() {
         batch.end(0, (1, 1), 1);
         batch.pass(30);
         assert!(!batch.has_ended() && batch.plan(1).is_empty());
-        batch.control(Control::StopTasks);
+        batch.control(UserCommand::StopTasks);
         interrupt(&mut batch, 1, 2);
         assert!(batch.has_ended() && batch.reason().contains("limit") && !is_stopped(&batch));
     }
@@ -73,7 +73,7 @@ fn job_counts_as_stopped_from_its_end_until_a_retry() {
     interrupt(&mut batch, 0, 1);
     batch.harness.restart();
     assert!(is_stopped(&batch));
-    batch.control(Control::RetryTasks(Repair::default()));
+    batch.control(UserCommand::RetryTasks(Repair::default()));
     assert!(!is_stopped(&batch));
 }
 
@@ -88,7 +88,7 @@ fn job_ends_when_an_old_worker_has_killed_its_task() {
 fn stop_waits_briefly_for_a_task_that_may_have_begun() {
     let mut batch = Batch::new("count: 1");
     batch.connect(0);
-    batch.control(Control::StopTasks);
+    batch.control(UserCommand::StopTasks);
     assert!(!batch.has_ended());
     batch.pass(3);
     assert!(batch.has_ended());

@@ -45,6 +45,6 @@ fn full_disk_stops_the_job_after_a_day_and_a_retry_returns_to_its_results() {
     assert_eq!((batch.has_ended(), batch.kept()), (true, vec![Keep::Data]));
     let out = batch.harness.restart();
     assert!(out.iter().any(|it| matches!(it, Effect::Vfabric(ToVfabric::Undeploy { keep: Keep::Data, .. }))));
-    batch.control(Control::RetryTasks(Repair::default()));
+    batch.control(UserCommand::RetryTasks(Repair::default()));
     assert!(batch.effects.iter().any(|it| matches!(it, Effect::Rear(ToRear::Acquire { data: Some(_), .. }))));
 }

@@ -1,0 +1,38 @@
+//! Passes the reports of executors to the parts of an intent that they concern.
+
+use rear_proto::Refusal;
+
+use super::IntentState;
+use crate::{context::Context, messages::ExecutorReport, rollout::submissions::learn_images};
+
+impl IntentState {
+    pub(crate) fn handle_report(&mut self, cx: &mut Context<'_>, report: ExecutorReport) -> Result<(), Refusal> {
+        match report {
+            ExecutorReport::Copying { id, bytes } => self.copying(cx, id, bytes),
+            ExecutorReport::Copied { id, result } => self.copied(cx, id, result),
+            ExecutorReport::OpenData { access, place, writes } => {
+                self.placer.visits.open(cx, &self.set, access, place, writes)?
+            }
+            ExecutorReport::CloseData { access } => self.placer.visits.close(cx, &mut self.set, access),
+            ExecutorReport::VolumeUse { place, used } => self.set.note_use(cx, place, used),
+            ExecutorReport::ForgetVolume { place, key } => self.set.forget_volume(cx, place, &key)?,
+            ExecutorReport::Address { workload, port, opened } => {
+                self.endpoints.address_opened(cx, &mut self.set, &workload, &port, opened)
+            }
+            ExecutorReport::LearnImages(intent) => learn_images(cx, &mut self.set, &intent),
+            ExecutorReport::LoseResults(tasks) => {
+                let (batch, set, placer) = self.job_parts()?;
+                batch.lose_results(cx, set, placer, &tasks);
+            }
+            ExecutorReport::Workers(all_news) => {
+                let Some(batch) = &mut self.batch else { return Ok(()) };
+                for (request, news) in all_news {
+                    batch.slot_news(cx, &mut self.set, request, news);
+                }
+            }
+            // It concerns the whole queue, so the manager handles it.
+            ExecutorReport::Survey(_) => {}
+        }
+        Ok(())
+    }
+}
