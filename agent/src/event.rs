@@ -241,8 +241,8 @@ pub enum Output {
     },
     /// Get the account at a service, and report it by [`Event::AccountOpened`] or [`Event::AccountFailed`].
     FetchAccount(orchestrator::messages::AccountRequest),
-    /// Carry out an order for the tasks of a job. News of workers returns by [`Command::Control`].
-    Job(Box<orchestrator::messages::JobOrder>),
+    /// Carry out an order for the tasks of a job, or for a copy of volumes. Reports return by [`Command::Control`].
+    Job(Box<orchestrator::messages::Order>),
     // -- to the library and the gateway -----------------------------------------------------------------
     /// Ask the partner of a subscription for the changes of its library, and report the end by [`Command::Library`].
     AskLibrary(library::SubscriptionId, Box<library::Subscription>),

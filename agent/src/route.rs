@@ -99,7 +99,7 @@ manager_messages! {
 }
 
 pub(crate) fn orchestrator(effect: orchestrator::Effect, out: &mut Vec<Destination>) {
-    use orchestrator::Effect as E;
+    use orchestrator::{Effect as E, messages::Order};
     let last = match effect {
         E::Rear(message) => message.into(),
         E::Vfabric(message) => message.into(),
@@ -107,7 +107,8 @@ pub(crate) fn orchestrator(effect: orchestrator::Effect, out: &mut Vec<Destinati
             Destination::Output(Output::Respond { ticket, result: result.map(CommandResponse::Intent) })
         }
         E::FetchAccount(request) => Destination::Output(Output::FetchAccount(request)),
-        E::Job(order) => Destination::Output(Output::Job(Box::new(order))),
+        E::Job(order) => Destination::Output(Output::Job(Box::new(Order::Job(order)))),
+        E::Copy(order) => Destination::Output(Output::Job(Box::new(Order::Copy(order)))),
         E::Changed { intent } => Destination::Output(Output::Changed(Watch::Intent(intent))),
         E::Keep(row) => Destination::Row(row),
         E::StepDone(trace, action) => Destination::StepDone(trace, action),

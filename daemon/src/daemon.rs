@@ -217,8 +217,9 @@ async fn serve_api(
 fn start_volumes(node: &RunningNode, folder: PathBuf, floor_mib: u64) -> Arc<Backups> {
     let providers = Providers { agent: node.agent_handle.clone(), tunnels: node.tunnels.clone() };
     // At the floor itself, the node would refuse new contracts.
-    let backups = Backups::open(providers.clone(), folder, floor_mib.saturating_mul(2 * MIB));
-    node.spawn(daemon_volumes::follow_moves(providers, Arc::clone(&backups)));
+    let backups = Backups::open(providers, folder, floor_mib.saturating_mul(2 * MIB));
+    // Nothing else sets it.
+    let _ = node.backups.set(Arc::clone(&backups));
     node.spawn(Arc::clone(&backups).follow_schedules());
     backups
 }

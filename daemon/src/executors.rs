@@ -13,8 +13,9 @@ use daemon_host::host::{AgentHandle, Executor};
 use daemon_http::partners::tls::GatewayIdentity;
 use daemon_jobs::Jobs;
 use daemon_library::Library;
+use daemon_volumes::Copier;
 use futures::future::BoxFuture;
-use orchestrator::intent::Protocol;
+use orchestrator::{intent::Protocol, messages::Order};
 use rear_proto::workload::Image;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use vfabric::messages::RuntimeCommand;
@@ -37,6 +38,8 @@ pub(crate) struct Executors {
     pub(crate) expose: Expose,
     /// Workers and results of jobs.
     pub(crate) jobs: Jobs,
+    /// Copies of volumes.
+    pub(crate) copier: Copier,
     /// The library, if the node has one.
     pub(crate) library: Option<Library>,
     /// The certificate for calls to partners that use HTTP.
@@ -90,7 +93,10 @@ impl Executor for Executors {
             Output::FetchAccount(request) => {
                 self.spawn(Arc::clone(&self.accounts).fetch(self.tunnels.clone(), request))
             }
-            Output::Job(order) => self.jobs.perform(*order),
+            Output::Job(order) => match *order {
+                Order::Job(order) => self.jobs.perform(order),
+                Order::Copy(order) => self.copier.perform(order),
+            },
             Output::AskLibrary(id, subscription) => {
                 if let Some(library) = self.library.clone() {
                     self.spawn(library.follow(id, *subscription));

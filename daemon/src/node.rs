@@ -26,6 +26,7 @@ use daemon_host::{
 use daemon_http::partners::tls::GatewayIdentity;
 use daemon_jobs::Jobs;
 use daemon_library::Library;
+use daemon_volumes::{Copier, LateBackups, Providers};
 use futures::future::BoxFuture;
 use kernel::{NodeId, Rng, Time};
 use ledger::{commit::CommitLog, row::Tables};
@@ -107,6 +108,8 @@ pub struct RunningNode {
     pub(crate) gateway: GatewayIdentity,
     /// The results of its jobs.
     pub jobs: Jobs,
+    /// The backups of its volumes, which are opened later.
+    pub(crate) backups: LateBackups,
     /// The cluster whose capacity it sells.
     pub(crate) cluster: Option<Provider>,
     /// Its sales to FLUIDOS.
@@ -236,6 +239,8 @@ impl RunningNode {
                 stop: stop.child_token(),
             });
 
+            let backups = LateBackups::default();
+            let providers = Providers { agent: agent_handle.clone(), tunnels: tunnels.clone() };
             let executors = Executors {
                 net: net.clone(),
                 tunnels: tunnels.clone(),
@@ -244,6 +249,7 @@ impl RunningNode {
                 accounts,
                 expose: expose.clone(),
                 jobs: jobs.clone(),
+                copier: Copier::new(providers, Arc::clone(&backups)),
                 library: library.clone(),
                 gateway: gateway.clone(),
                 agent: agent_handle.clone(),
@@ -296,6 +302,7 @@ impl RunningNode {
                 net,
                 gateway,
                 jobs,
+                backups,
                 cluster,
                 fluidos,
                 public_ports,

@@ -40,6 +40,7 @@ impl TimerKey for Timer {
             TimerKind::Stable(_) => "check whether a replica is stable",
             TimerKind::IdleData => "expiry of unused data, or next request that its provider keep it",
             TimerKind::Move => "next step of a move",
+            TimerKind::Copies => "next attempt to copy volumes",
             TimerKind::Visits => "next request for access to volumes",
             TimerKind::Proposal => "end of the wait for providers to agree to a change",
             TimerKind::Schedules => "next run of a schedule",
@@ -66,6 +67,8 @@ pub(crate) enum TimerKind {
     IdleData,
     /// A move needs another order, or has waited for too long.
     Move,
+    /// The pause after a failed attempt to copy volumes is over.
+    Copies,
     /// An access to volumes needs another order, or has waited for too long.
     Visits,
     /// The providers have not said in time whether they can grant a change.
@@ -90,6 +93,8 @@ pub(crate) enum TimerKind {
 #[derive(Debug)]
 pub(crate) struct Requests {
     last: u64,
+    /// The number of the latest attempt to copy volumes.
+    last_copy: u64,
     open: BTreeMap<RequestId, Owner>,
 }
 
@@ -112,12 +117,17 @@ kernel::rebase!(Owner: began);
 
 impl Requests {
     pub(crate) const fn new() -> Self {
-        Self { last: 0, open: BTreeMap::new() }
+        Self { last: 0, last_copy: 0, open: BTreeMap::new() }
     }
 
     /// Returns the latest request.
     pub(crate) const fn last(&self) -> RequestId {
         RequestId(self.last)
+    }
+
+    pub(crate) const fn next_copy(&mut self) -> u64 {
+        self.last_copy += 1;
+        self.last_copy
     }
 
     pub(crate) fn owner(&self, request: RequestId) -> Option<Owner> {

@@ -14,6 +14,7 @@ use crate::{
     accounts::Accounts,
     batch::state::Batch,
     context::{Context, Timer, TimerKind},
+    copies::Copies,
     endpoints::addresses::Endpoints,
     intent::Intent,
     messages::{Effect, Repair},
@@ -36,6 +37,7 @@ pub(crate) struct IntentState {
     pub(crate) submissions: Submissions,
     pub(crate) proposal: Option<Box<Proposal>>,
     pub(crate) volume_move: Option<Box<VolumeMove>>,
+    copies: Copies,
     pub(crate) move_failure: Option<String>,
 }
 
@@ -51,6 +53,7 @@ impl IntentState {
             submissions: Submissions::default(),
             proposal: None,
             volume_move: None,
+            copies: Copies::default(),
             move_failure: None,
         }
     }
@@ -67,6 +70,7 @@ impl IntentState {
         self.placer.queue.update_line(cx, &self.set, self.placer.swaps_contract(&self.set));
         self.placer.withdraw_standbys(cx, &self.set);
         self.placer.tend_data(cx, &mut self.set);
+        self.order_copies(cx);
         if self.phase() == Phase::Deleted {
             self.set.reasons.clear();
         }
@@ -111,6 +115,7 @@ impl IntentState {
         self.placer.visits.rebase(correction);
         self.batch.rebase(correction);
         self.volume_move.iter_mut().for_each(|it| it.rebase(correction));
+        self.copies.rebase(correction);
         self.accounts.rebase(correction);
     }
 

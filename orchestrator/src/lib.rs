@@ -26,6 +26,7 @@
 //! | `batch` | `Batch`, `Slot` | the tasks of a job, and the slots that run them |
 //! | `queue` | `Line`, `QueueEntry` | the order and the deadlines of waiting intents; `survey` explains their wait |
 //! | `endpoints` | `Endpoints` | local addresses, and the names by which workloads reach each other |
+//! | `copies` | `Copies` | the attempts to copy volumes for a move or a restore, and their retries |
 //! | `accounts` | `Accounts` | the accounts at used services |
 //! | `schedules`, `schedule_times` | `ScheduleTimes` | recurring runs |
 //! | `record` | | the rows on disk |
@@ -40,6 +41,7 @@ mod accounts;
 mod batch;
 pub mod config;
 mod context;
+mod copies;
 mod endpoints;
 mod home;
 mod intent_state;

@@ -442,7 +442,9 @@ impl kernel::Manager for Manager {
                 }
                 TimerKind::Proposal => self.with(cx, intent, IntentState::probes_overdue),
                 // Closing the event takes the next step.
-                TimerKind::IdleData | TimerKind::Visits | TimerKind::Move => self.with(cx, intent, |_, _| {}),
+                TimerKind::IdleData | TimerKind::Visits | TimerKind::Move | TimerKind::Copies => {
+                    self.with(cx, intent, |_, _| {})
+                }
                 TimerKind::Starts => self.with(cx, intent, IntentState::check_starts),
                 TimerKind::Schedules => self.follow_schedules(cx, intent),
                 TimerKind::Drained => self.with(cx, intent, |state, cx| state.set.stop_removed(cx)),

@@ -12,7 +12,10 @@ use rear_proto::{
     workload::LogLine,
 };
 
-use crate::{intent::Intent, volumes::PlaceId};
+use crate::{
+    intent::Intent,
+    volumes::{CopyFailure, CopyOrder, PlaceId},
+};
 
 /// Everything that can happen to the orchestrator.
 #[derive(Debug, Clone)]
@@ -115,6 +118,8 @@ pub enum Effect {
     FetchAccount(AccountRequest),
     /// Gives an order to the executor of jobs.
     Job(JobOrder),
+    /// Gives an order to the executor that copies volumes.
+    Copy(CopyOrder),
     /// Responds to the user.
     Respond {
         /// Identifies the caller that waits.
@@ -201,10 +206,10 @@ pub enum ExecutorReport {
     Workers(Vec<(RequestId, SlotNews)>),
     /// Take the state of all providers, to explain why this job and those behind it in the queue are waiting.
     Survey(std::sync::Arc<[crate::survey::Provider]>),
-    /// Note the bytes that a copy has done, and their total.
-    Copying { id: u64, bytes: (u64, u64) },
-    /// Take the result of a [copy](crate::volumes::DataCopy). A failure cancels the move.
-    Copied { id: u64, result: Result<(), String> },
+    /// Note the bytes that an [attempt](crate::volumes::CopyAttempt) to copy volumes has done, and their total.
+    Copying { attempt: u64, bytes: (u64, u64) },
+    /// Take the result of such an attempt.
+    Copied { attempt: u64, result: Result<(), CopyFailure> },
     /// Note that a volume has been deleted at its provider.
     ForgetVolume { place: PlaceId, key: String },
     /// Note the bytes in all volumes of a place, by their keys.
@@ -277,6 +282,13 @@ pub enum SlotNews {
     Checkpoint(u32),
     /// The connection has ended; the daemon tries again.
     Disconnected,
+}
+
+/// An order for work in the background, whose results return as an [`ExecutorReport`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Order {
+    Job(JobOrder),
+    Copy(CopyOrder),
 }
 
 /// An order for the executor of jobs.

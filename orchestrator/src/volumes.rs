@@ -114,8 +114,7 @@ pub enum DataAccess {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DataCopy {
     pub intent: IntentId,
-    /// It changes whenever another field does.
-    pub id: u64,
+
     pub from: CopySource,
     /// A placement, and the provider's name of the replica.
     pub to: (Placement, String),
@@ -123,12 +122,47 @@ pub struct DataCopy {
     pub keys: Option<BTreeMap<String, String>>,
     /// Whether the source has stopped. The copy must then be exact, and on disk.
     pub is_final: bool,
-    pub sizes: VolumeSizes,
+    pub(crate) sizes: VolumeSizes,
+}
+
+/// An order for the executor that copies volumes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CopyOrder {
+    /// Try a copy once, and report its progress and its result.
+    Start(Box<CopyAttempt>),
+    /// Abort the attempt with this number, without a report.
+    Cancel(u64),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CopyAttempt {
+    /// It is unique until this node restarts, which ends all attempts.
+    pub number: u64,
+    pub copy: DataCopy,
+    /// The size of each volume at the target, by its key; 0 if the workload asks for none.
+    pub sizes: Vec<(String, u64)>,
+    /// The keys of the volumes that the source must have. The target would create a lost one again, empty.
+    pub required: Vec<String>,
+}
+
+/// Why an attempt to copy volumes has failed. The texts are for people.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CopyFailure {
+    /// A provider hasn't opened the volumes.
+    Refused(Refusal),
+    /// The connection to a provider has broken, maybe after some data had been sent.
+    Disconnected { text: String, has_sent: bool },
+    /// The volumes are in use or have changed, or a provider's engine has failed.
+    Disturbed(String),
+    /// The source lacks the required volume with this key.
+    Missing(String),
+    /// Something that another attempt wouldn't change, such as a full disk.
+    Permanent(String),
 }
 
 /// The room that a workload asks for, which a cluster must know to create its volumes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct VolumeSizes {
+pub(crate) struct VolumeSizes {
     /// By the keys of the volumes.
     declared: BTreeMap<String, u64>,
     /// What the volumes of its images share.
@@ -142,7 +176,7 @@ impl VolumeSizes {
     }
 
     /// Returns the size for each of these keys; 0 if the workload asks for none.
-    pub fn of(&self, keys: BTreeSet<String>) -> Vec<(String, u64)> {
+    pub(crate) fn of(&self, keys: BTreeSet<String>) -> Vec<(String, u64)> {
         let is_of_image = |key: &String| key.split('/').next().is_some_and(|name| name.contains(':'));
         let share = self.disk / (keys.iter().filter(|key| is_of_image(key)).count() as u64).max(1);
         let size = |key: &String| self.declared.get(key).copied().or_else(|| is_of_image(key).then_some(share));

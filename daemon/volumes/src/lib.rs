@@ -7,7 +7,7 @@
 //! | `backups/history.rs` | decides when a backup is due, and which ones to keep |
 //! | `backups/reading.rs` | writes a backup to an archive or a provider |
 //! | `backups/schedules.rs` | copies the schedules into a backup of the node, and back |
-//! | `moves.rs` | copies volumes to a new provider, from the old one or from a backup |
+//! | `moves.rs` | copies volumes to a new provider, from the old one or from a backup, on the orchestrator's orders |
 //!
 //! Exports and imports run in the command line, to which the API relays a stream.
 
@@ -17,5 +17,5 @@ mod moves;
 
 pub use access::{Access, Providers, id_in, progress};
 pub use backups::{Backups, schedules::copy_schedules};
-pub use moves::follow_moves;
+pub use moves::{Copier, LateBackups};
 pub use volume_sync::Holes;

@@ -1,4 +1,5 @@
-//! Runs the copies that the orchestrator needs to move volumes. The data passes through this node, but isn't stored here.
+//! Carries out the orchestrator's orders to copy volumes, one attempt for each. The data passes through this node, but isn't
+//! stored here.
 
 use std::{
     collections::BTreeMap,
@@ -8,139 +9,131 @@ use std::{
 };
 
 use agent::Command;
-use daemon_host::clock::Stopwatch;
-use futures::future::BoxFuture;
 use orchestrator::{
     messages::ExecutorReport,
-    volumes::{CopySource, DataCopy, VolumeUse},
+    volumes::{CopyAttempt, CopyFailure, CopyOrder, CopySource},
 };
-use rear_proto::{Code, Refusal};
-use tokio::time::{sleep, timeout};
+use rear_proto::local::Placement;
+use tokio::{sync::SetOnce, time::timeout};
 use tokio_util::task::AbortOnDropHandle;
 use volume_sync::{Error, Progress, Transfer, VolumeId, Volumes};
 
 use crate::{access::Providers, backups::Backups};
 
-/// The shortest time between two checks for new copies. It adds to a service's downtime.
-const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(20);
-const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// Often enough for a person who watches the progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// How long a copy may keep failing without progress: enough for a provider to reboot.
-const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Starts each copy that the orchestrator lists, and cancels it when it leaves the list.
-pub fn follow_moves(providers: Providers, backups: Arc<Backups>) -> BoxFuture<'static, ()> {
-    Box::pin(async move {
-        let mut running = BTreeMap::<u64, AbortOnDropHandle<()>>::new();
-        loop {
-            let mut changes = providers.agent.watch();
-            running.retain(|_, task| !task.is_finished());
-            let Ok(wanted) = providers.agent.read(|managers, _| managers.orchestrator.data_copies()).await else {
-                return;
-            };
-            running.retain(|id, _| wanted.iter().any(|copy| copy.id == *id));
-            for copy in wanted {
-                running.entry(copy.id).or_insert_with(|| {
-                    AbortOnDropHandle::new(tokio::spawn(run(providers.clone(), Arc::clone(&backups), copy)))
-                });
-            }
-            let _ = tokio::join!(timeout(MAX_CHECK_INTERVAL, changes.recv()), sleep(MIN_CHECK_INTERVAL));
-        }
-    })
+/// The backups, which the daemon opens after its agent has started. A restore waits for that.
+pub type LateBackups = Arc<SetOnce<Arc<Backups>>>;
+
+/// Runs the attempts to copy volumes. Dropping it aborts them.
+pub struct Copier {
+    providers: Providers,
+    backups: LateBackups,
+    running: BTreeMap<u64, AbortOnDropHandle<()>>,
 }
 
-async fn run(providers: Providers, backups: Arc<Backups>, copy: DataCopy) {
-    let mut failing_since = None;
+impl Copier {
+    pub const fn new(providers: Providers, backups: LateBackups) -> Self {
+        Self { providers, backups, running: BTreeMap::new() }
+    }
+
+    /// Carries out an order of the agent, without waiting.
+    pub fn perform(&mut self, order: CopyOrder) {
+        self.running.retain(|_, task| !task.is_finished());
+        match order {
+            CopyOrder::Start(attempt) => {
+                let number = attempt.number;
+                let task = tokio::spawn(run(self.providers.clone(), Arc::clone(&self.backups), *attempt));
+                self.running.insert(number, AbortOnDropHandle::new(task));
+            }
+            CopyOrder::Cancel(number) => drop(self.running.remove(&number)),
+        }
+    }
+}
+
+async fn run(providers: Providers, backups: LateBackups, attempt: CopyAttempt) {
+    let intent = attempt.copy.intent;
+    let progress = Progress::default();
+    let mut work = pin!(copy(&providers, &backups, &attempt, &progress));
     let result = loop {
-        let progress = Progress::default();
-        let mut work = pin!(attempt(&providers, &backups, &copy, &progress));
-        let outcome = loop {
-            if let Ok(outcome) = timeout(REPORT_INTERVAL, &mut work).await {
-                break outcome;
-            }
-            let bytes = (progress.compared.load(Relaxed), progress.total.load(Relaxed));
-            providers
-                .agent
-                .report(Command::Control(copy.intent, ExecutorReport::Copying { id: copy.id, bytes }.into()))
-                .await;
-        };
-        let (reason, is_transient) = match outcome {
-            Ok(Ok(())) => break Ok(()),
-            // A provider that has just restarted may not know the contract yet.
-            Err(refusal) => (refusal.text(), refusal.code() != Code::UnsupportedVersion),
-            Ok(Err(error)) => {
-                if error == Error::Disconnected && progress.sent.load(Relaxed) > 0 {
-                    failing_since = None;
-                }
-                (error.to_string(), error.is_transient() || error == Error::InUse)
-            }
-        };
-        if !is_transient || failing_since.get_or_insert_with(Stopwatch::start).elapsed() >= STALL_TIMEOUT {
-            break Err(reason);
+        if let Ok(result) = timeout(REPORT_INTERVAL, &mut work).await {
+            break result;
         }
-        tracing::debug!(intent = %copy.intent, reason, "retrying the copy of a volume");
-        sleep(RETRY_PAUSE).await;
+        let bytes = (progress.compared.load(Relaxed), progress.total.load(Relaxed));
+        let report = ExecutorReport::Copying { attempt: attempt.number, bytes };
+        providers.agent.report(Command::Control(intent, report.into())).await;
     };
-    providers.agent.report(Command::Control(copy.intent, ExecutorReport::Copied { id: copy.id, result }.into())).await;
+    if let Err(failure) = &result {
+        tracing::debug!(%intent, ?failure, "an attempt to copy volumes has failed");
+    }
+    let report = ExecutorReport::Copied { attempt: attempt.number, result };
+    providers.agent.report(Command::Control(intent, report.into())).await;
 }
 
-/// Returns the result of the copy, unless a provider refuses its stream.
-async fn attempt(
+async fn copy(
     providers: &Providers,
-    backups: &Backups,
-    copy: &DataCopy,
+    backups: &LateBackups,
+    attempt: &CopyAttempt,
     progress: &Progress,
-) -> Result<Result<(), Error>, Refusal> {
-    let sink = async { providers.stream(copy.to.0, &copy.to.1, true).await.map(Volumes::connect) };
-    Ok(match &copy.from {
+) -> Result<(), CopyFailure> {
+    let (on, workload) = &attempt.copy.to;
+    let sink = connect(providers, *on, workload, true);
+    match &attempt.copy.from {
         CopySource::Replica(on, workload) => {
-            let source = async { providers.stream(*on, workload, false).await.map(Volumes::connect) };
-            let (source, sink) = tokio::try_join!(source, sink)?;
-            transfer(providers, copy, workload, &source, sink, progress).await
+            let (source, sink) = tokio::try_join!(connect(providers, *on, workload, false), sink)?;
+            transfer(attempt, &source, &sink.with_sizes(attempt.sizes.clone()), progress).await
         }
         CopySource::Backup { application, number } => {
-            let keys = copy.keys.clone().unwrap_or_default();
-            let sink = sink.await?.with_sizes(copy.sizes.of(keys.values().cloned().collect()));
-            backups.restore(application, *number, &keys, &sink, progress).await
+            let keys = attempt.copy.keys.clone().unwrap_or_default();
+            let sink = sink.await?.with_sizes(attempt.sizes.clone());
+            let restored = backups.wait().await.restore(application, *number, &keys, &sink, progress).await;
+            restored.map_err(|error| failure(&error, progress))
         }
-    })
+    }
+}
+
+async fn connect(providers: &Providers, on: Placement, workload: &str, writes: bool) -> Result<Volumes, CopyFailure> {
+    providers.stream(on, workload, writes).await.map(Volumes::connect).map_err(CopyFailure::Refused)
 }
 
 async fn transfer(
-    providers: &Providers,
-    copy: &DataCopy,
-    workload: &str,
+    attempt: &CopyAttempt,
     source: &Volumes,
-    sink: Volumes,
+    sink: &Volumes,
     progress: &Progress,
-) -> Result<(), Error> {
+) -> Result<(), CopyFailure> {
+    let copy = &attempt.copy;
     // Each provider starts a container for its first request.
-    let (listing, _) = tokio::try_join!(source.list(), sink.list())?;
+    let (listing, _) = tokio::try_join!(source.list(), sink.list()).map_err(|error| failure(&error, progress))?;
     if copy.is_final && listing.is_running {
-        return Err(Error::InUse);
+        return Err(failure(&Error::InUse, progress));
     }
-    let target = |id| match &copy.keys {
-        Some(keys) => keys.iter().find(|(from, _)| VolumeId::of(from) == id).map(|(_, to)| VolumeId::of(to)),
-        None => Some(id),
-    };
-    let ids: Vec<_> = listing.volumes.iter().filter_map(|it| Some((it.id, target(it.id)?))).collect();
-    // The new provider would create a lost volume again, empty.
-    let intent = copy.intent;
-    let known = providers.agent.read(move |managers, _| managers.orchestrator.volumes_of(&intent)).await;
-    let mut known = known.map_err(|_| Error::Disconnected)?;
-    known.retain(|volume| volume.workload == workload);
-    for volume in &known {
-        let has_data = volume.state != VolumeUse::Unused && volume.used > Some(0);
-        if has_data && !listing.volumes.iter().any(|it| it.id == VolumeId::of(&volume.key)) {
-            return Err(Error::Failed(format!("the provider no longer has the volume '{}'", volume.name)));
+    for key in &attempt.required {
+        if !listing.volumes.iter().any(|volume| volume.id == VolumeId::of(key)) {
+            return Err(CopyFailure::Missing(key.clone()));
         }
     }
-    let keys = match &copy.keys {
-        Some(keys) => keys.values().cloned().collect(),
-        None => known.into_iter().map(|volume| volume.key).collect(),
-    };
-    let sink = &sink.with_sizes(copy.sizes.of(keys));
+    let mut ids = Vec::new();
+    for volume in &listing.volumes {
+        let target = match &copy.keys {
+            Some(keys) => keys.iter().find(|(from, _)| VolumeId::of(from) == volume.id).map(|(_, to)| VolumeId::of(to)),
+            None => Some(volume.id),
+        };
+        ids.extend(target.map(|target| (volume.id, target)));
+    }
     let transfer = Transfer { source, sink, volumes: &ids, progress };
-    if copy.is_final { transfer.run().await.map(drop) } else { transfer.precopy().await }
+    let result = if copy.is_final { transfer.run().await.map(drop) } else { transfer.precopy().await };
+    result.map_err(|error| failure(&error, progress))
+}
+
+fn failure(error: &Error, progress: &Progress) -> CopyFailure {
+    let text = error.to_string();
+    if *error == Error::Disconnected {
+        CopyFailure::Disconnected { text, has_sent: progress.sent.load(Relaxed) > 0 }
+    } else if error.is_transient() || *error == Error::InUse {
+        CopyFailure::Disturbed(text)
+    } else {
+        CopyFailure::Permanent(text)
+    }
 }

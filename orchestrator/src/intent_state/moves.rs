@@ -20,7 +20,7 @@ use crate::{
         plan::Rollout,
         revision::{Revision, UpdateKind},
     },
-    volumes::DataCopy,
+    volumes::CopyFailure,
 };
 
 /// How long a move looks for providers: as long as a new server does.
@@ -137,31 +137,29 @@ impl IntentState {
         }
     }
 
-    pub(crate) fn data_copies(&self) -> impl Iterator<Item = DataCopy> {
-        let parts = self.volume_move.iter().flat_map(|it| &it.parts);
-        parts.filter_map(|part| part.next_copy(&self.set, &self.placer.visits))
+    pub(super) fn order_copies(&mut self, cx: &mut Context<'_>) {
+        let parts = self.volume_move.iter().flat_map(|volume_move| &volume_move.parts);
+        let needed = parts.filter_map(|part| part.next_copy(&self.set, &self.placer.visits)).collect();
+        self.copies.follow(cx, &self.set, needed);
     }
 
-    pub(crate) fn copying(&mut self, cx: &mut Context<'_>, id: u64, bytes: (u64, u64)) {
-        let mut parts = self.volume_move.iter_mut().flat_map(|it| &mut it.parts);
-        if let Some(part) =
-            parts.find(|it| it.next_copy(&self.set, &self.placer.visits).is_some_and(|copy| copy.id == id))
-        {
+    pub(super) fn copying(&mut self, cx: &mut Context<'_>, attempt: u64, bytes: (u64, u64)) {
+        let (Some(copy), Some(volume_move)) = (self.copies.copy_of(attempt), &mut self.volume_move) else { return };
+        if let Some(part) = volume_move.part_of(copy) {
             cx.changed |= std::mem::replace(&mut part.bytes, bytes) != bytes;
         }
     }
 
-    pub(crate) fn copied(&mut self, cx: &mut Context<'_>, id: u64, result: Result<(), String>) {
-        let mut parts = self.volume_move.iter_mut().flat_map(|it| &mut it.parts);
-        let Some(part) =
-            parts.find(|it| it.next_copy(&self.set, &self.placer.visits).is_some_and(|copy| copy.id == id))
-        else {
-            return;
-        };
-        cx.changed = true;
-        match result {
-            Ok(()) => part.note_copy(&self.set),
-            Err(why) => self.cancel_move(cx, &why),
+    pub(super) fn copied(&mut self, cx: &mut Context<'_>, attempt: u64, result: Result<(), CopyFailure>) {
+        let (Some(copy), Some(volume_move)) = (self.copies.copy_of(attempt), &mut self.volume_move) else { return };
+        if let Err(failure) = result {
+            if let Err(why) = self.copies.failed(cx.now, &self.set, attempt, failure) {
+                self.cancel_move(cx, &why);
+            }
+        } else if let Some(part) = volume_move.part_of(copy) {
+            part.note_copy(&self.set);
+            self.copies.succeeded(attempt);
+            cx.changed = true;
         }
     }
 

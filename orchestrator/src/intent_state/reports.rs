@@ -8,8 +8,8 @@ use crate::{context::Context, messages::ExecutorReport, rollout::submissions::le
 impl IntentState {
     pub(crate) fn handle_report(&mut self, cx: &mut Context<'_>, report: ExecutorReport) -> Result<(), Refusal> {
         match report {
-            ExecutorReport::Copying { id, bytes } => self.copying(cx, id, bytes),
-            ExecutorReport::Copied { id, result } => self.copied(cx, id, result),
+            ExecutorReport::Copying { attempt, bytes } => self.copying(cx, attempt, bytes),
+            ExecutorReport::Copied { attempt, result } => self.copied(cx, attempt, result),
             ExecutorReport::OpenData { access, place, writes } => {
                 self.placer.visits.open(cx, &self.set, access, place, writes)?
             }

@@ -13,7 +13,7 @@ use crate::{
     messages::Effect,
     replica::custody::orders::OrderNews,
     view::DataRisk,
-    volumes::{DataAccess, DataCopy, VolumeView},
+    volumes::{DataAccess, VolumeView},
 };
 
 impl Manager {
@@ -45,11 +45,6 @@ impl Manager {
 
     pub fn volumes_of(&self, id: &IntentId) -> Vec<VolumeView> {
         self.intents.get(id).map(|state| state.set.volume_views()).unwrap_or_default()
-    }
-
-    /// Returns the copies that moves are waiting for. One that leaves this list is no longer needed.
-    pub fn data_copies(&self) -> Vec<DataCopy> {
-        self.intents.values().flat_map(IntentState::data_copies).collect()
     }
 
     pub fn data_access(&self, id: &IntentId, access: u64) -> DataAccess {

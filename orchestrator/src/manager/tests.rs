@@ -5,6 +5,7 @@
 mod all_or_nothing;
 mod applications;
 mod capacity_intents;
+mod copies;
 mod data;
 mod deletion;
 mod failover;
@@ -58,6 +59,7 @@ use crate::{
     messages::UserCommand,
     parse,
     view::Phase,
+    volumes::{CopyAttempt, CopyFailure, CopyOrder},
 };
 
 pub(super) const ME: NodeId = NodeId([1; 32]);
@@ -97,12 +99,14 @@ pub(super) struct Harness {
     pub(super) manager: Manager,
     pub(super) now: Time,
     pub(super) rows: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The attempts to copy volumes that are running.
+    pub(super) copies: Vec<CopyAttempt>,
 }
 
 impl Harness {
     pub(super) fn new() -> Self {
         let manager = Manager::new(Config::default(), ME);
-        Self { manager, now: Time(1_000_000), rows: BTreeMap::new() }
+        Self { manager, now: Time(1_000_000), rows: BTreeMap::new(), copies: Vec::new() }
     }
 
     pub(super) fn handle(&mut self, input: Input) -> Vec<Effect> {
@@ -127,6 +131,8 @@ impl Harness {
                 Effect::Keep(Row { key, value: None, .. }) => {
                     self.rows.remove(key);
                 }
+                Effect::Copy(CopyOrder::Start(attempt)) => self.copies.push((**attempt).clone()),
+                Effect::Copy(CopyOrder::Cancel(number)) => self.copies.retain(|attempt| attempt.number != *number),
                 _ => {}
             }
         }
@@ -140,8 +146,15 @@ impl Harness {
         out
     }
 
+    /// Ends the latest attempt to copy volumes.
+    pub(super) fn end_copy(&mut self, result: Result<(), CopyFailure>) -> Vec<Effect> {
+        let attempt = self.copies.pop().expect("a copy must be running").number;
+        data::control(self, ExecutorReport::Copied { attempt, result })
+    }
+
     /// Simulates a crash and a restart from the rows.
     pub(super) fn restart(&mut self) -> Vec<Effect> {
+        self.copies.clear();
         self.manager = Manager::new(Config::default(), ME);
         for (key, value) in &self.rows {
             // The key of a row is the id of its intent, and a number with a length for each table.
@@ -248,7 +261,9 @@ fn short(effect: &Effect) -> Option<String> {
             Ok(_) => format!("respond {}", ticket.0),
             Err(refusal) => format!("respond {} {refusal}", ticket.0),
         },
-        Effect::Changed { .. } | Effect::Keep(_) | Effect::StepDone(..) | Effect::Job(_) => return None,
+        Effect::Changed { .. } | Effect::Keep(_) | Effect::StepDone(..) | Effect::Job(_) | Effect::Copy(_) => {
+            return None;
+        }
         other => panic!("unexpected effect: {other:?}"),
     })
 }

@@ -7,7 +7,7 @@ use agent::{Batch, Command, Event, Managers, Output, Watch};
 use kernel::{IntentId, RequestId, Span, Ticket};
 use orchestrator::{
     Intent,
-    messages::{Control, ExecutorReport, JobOrder, SlotNews},
+    messages::{Control, ExecutorReport, JobOrder, Order, SlotNews},
     view::TasksView,
 };
 use rear_proto::{
@@ -110,7 +110,9 @@ impl Tasks {
         let mut changed = BTreeSet::new();
         for output in &batch.outputs {
             match output {
-                Output::Job(order) => changed.extend(self.record_order(node, order)),
+                Output::Job(order) if let Order::Job(order) = &**order => {
+                    changed.extend(self.record_order(node, order))
+                }
                 Output::Changed(Watch::Intent(intent)) => changed.extend([*intent]),
                 _ => {}
             }
@@ -190,7 +192,9 @@ impl Tasks {
                 Some(_) | None => return Ok(()),
             },
             Output::Job(order) => match &**order {
-                JobOrder::Record { intent, end, .. } => (*intent, success(end).into_iter().collect(), false),
+                Order::Job(JobOrder::Record { intent, end, .. }) => {
+                    (*intent, success(end).into_iter().collect(), false)
+                }
                 _ => return Ok(()),
             },
             _ => return Ok(()),

@@ -2,7 +2,7 @@
 
 use agent::{Event, Output};
 use kernel::Span;
-use orchestrator::messages::AccountRequest;
+use orchestrator::messages::{AccountRequest, Order};
 use rear_proto::ResponseMessage;
 
 use super::{Call, ScheduledEvent, World, message::ChannelRequest, observe::WorldEvent, trace::abridged};
@@ -54,7 +54,11 @@ impl World {
                 let within = self.controls.ship_within.unwrap_or(TRANSFER_TIMEOUT);
                 self.send_in_channel(node, id, contract, ChannelRequest::Component(digest), within);
             }
-            Output::Job(order) => self.perform_job_order(node, *order),
+            Output::Job(order) => match *order {
+                Order::Job(order) => self.perform_job_order(node, order),
+                // No scenario moves volumes. The tests that do take these orders through an output filter.
+                Order::Copy(_) => {}
+            },
             Output::Install(route) => {
                 self.node_mut(node).running.routes.insert(route.contract, route);
             }

@@ -50,9 +50,8 @@ impl Database {
             }
             Disturbance::Outage(node) => {
                 self.world.kill(node);
-                self.run(Span::secs(200));
-                self.fail_copy();
-                self.run(Span::secs(300));
+                // A copy may stall for five minutes, and the move may then wait as long for another contract.
+                self.run(Span::secs(620));
                 assert!(node == OWNER || !self.view().is_moving, "the move never ends");
                 self.world.revive(node);
             }

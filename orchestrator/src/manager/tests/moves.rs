@@ -5,31 +5,31 @@ use manager_messages::Keep;
 use super::{data::*, volume_changes::*, *};
 use crate::volumes::CopySource;
 
-fn finish_copy(harness: &mut Harness, is_final: bool, result: Result<(), String>) -> Vec<Effect> {
-    let [copy] = &harness.manager.data_copies()[..] else { panic!("expected one copy") };
+fn finish_copy(harness: &mut Harness, is_final: bool, result: Result<(), CopyFailure>) -> Vec<Effect> {
+    let [CopyAttempt { copy, .. }] = &harness.copies[..] else { panic!("expected one copy") };
     let CopySource::Replica(from, _) = copy.from else { panic!("expected a replica") };
     assert_eq!([from, copy.to.0], [5, 6].map(|it| Placement::Remote(contract(it))));
     assert_eq!(copy.is_final, is_final);
-    control(harness, ExecutorReport::Copied { id: copy.id, result })
+    harness.end_copy(result)
 }
 
-fn searching() -> Harness {
+pub(super) fn searching() -> Harness {
     let mut harness = at_engine(shop());
     assert_eq!(requests_in(&control(&mut harness, UserCommand::Move("second".into()))), ["look up 2", "respond 2"]);
     harness
 }
 
 /// Takes a move from provider 5 to provider 6 as far as its last copy.
-fn almost_moved() -> Harness {
+pub(super) fn almost_moved() -> Harness {
     let mut harness = searching();
     assert_eq!(requests_in(&place(&mut harness, 2, 6)), [""; 0]);
-    let first = harness.manager.data_copies()[0].id;
+    let first = harness.copies[0].number;
     assert_eq!(keeps(&finish_copy(&mut harness, false, Ok(()))), [Keep::Wanted]);
-    assert_eq!(harness.manager.data_copies(), []);
+    assert_eq!(harness.copies, []);
     assert_eq!(asked(&release(&mut harness, 1)), Some((RequestId(3), 5)));
     sell(&mut harness, 3, 5);
     // A repeated report doesn't count for the last copy.
-    control(&mut harness, ExecutorReport::Copied { id: first, result: Ok(()) });
+    control(&mut harness, ExecutorReport::Copied { attempt: first, result: Ok(()) });
     harness
 }
 
@@ -62,8 +62,11 @@ fn a_move_continues_after_a_restart() {
 fn a_failed_or_cancelled_move_returns_to_the_original() {
     for fails in [true, false] {
         let mut harness = almost_moved();
-        let out =
-            if fails { finish_copy(&mut harness, true, Err("full".into())) } else { update(&mut harness, shop()) };
+        let out = if fails {
+            finish_copy(&mut harness, true, Err(CopyFailure::Permanent("full".into())))
+        } else {
+            update(&mut harness, shop())
+        };
         assert_eq!(keeps(&out), [DELETED]);
         send(&mut harness, ToOrchestrator::Released { request: RequestId(3) });
         assert_eq!(asked(&harness.wake()), Some((RequestId(4), 5)));
@@ -117,7 +120,7 @@ fn a_refused_submission_does_not_cancel_a_move() {
     let mut too_small = shop();
     too_small.workloads[0].resize_volume("data", 1);
     assert!(requests_in(&update(&mut harness, too_small))[0].contains("cannot change"));
-    assert_eq!(harness.manager.data_copies().len(), 1);
+    assert_eq!(harness.copies.len(), 1);
 }
 
 #[test]
@@ -133,8 +136,8 @@ fn a_removed_service_follows_a_move_when_it_returns() {
 }
 
 fn finish_copies(harness: &mut Harness) {
-    while let Some(copy) = harness.manager.data_copies().pop() {
-        control(harness, ExecutorReport::Copied { id: copy.id, result: Ok(()) });
+    while !harness.copies.is_empty() {
+        harness.end_copy(Ok(()));
     }
 }
 
@@ -183,5 +186,5 @@ fn data_is_copied_if_another_service_takes_the_name_that_it_is_stored_under() {
     let mut harness = at_engine(shop());
     update(&mut harness, application(&[(&["postgres"], &["data"]), (&["db"], &[])]));
     sell(&mut harness, 2, 6);
-    assert_eq!(harness.manager.data_copies()[0].to.1, "postgres");
+    assert_eq!(harness.copies[0].copy.to.1, "postgres");
 }

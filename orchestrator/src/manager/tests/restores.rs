@@ -13,11 +13,11 @@ fn restoring(intent: Intent) -> (Harness, Vec<String>) {
     (harness, requests_in(&out))
 }
 
-fn finish_copy(harness: &mut Harness, result: Result<(), String>) -> Vec<Effect> {
-    let id = harness.manager.data_copies()[0].id;
-    control(harness, ExecutorReport::Copying { id, bytes: (1 << 20, 3 << 20) });
+fn finish_copy(harness: &mut Harness, result: Result<(), CopyFailure>) -> Vec<Effect> {
+    let attempt = harness.copies[0].number;
+    control(harness, ExecutorReport::Copying { attempt, bytes: (1 << 20, 3 << 20) });
     assert_eq!(harness.view().standing.problem.unwrap(), "copying the volumes (1 of 3 MiB)");
-    control(harness, ExecutorReport::Copied { id, result })
+    harness.end_copy(result)
 }
 
 #[test]
@@ -28,7 +28,7 @@ fn nothing_starts_before_the_volumes_are_restored() {
     assert!(requests_in(&update(&mut harness, shop()))[0].contains("being restored"));
     assert_eq!(requests_in(&harness.restart()), ["acquire 1 Direct"]);
     sell(&mut harness, 1, 6);
-    assert_eq!(harness.manager.data_copies()[0].keys, Some([("data".into(), "moved".into())].into()));
+    assert_eq!(harness.copies[0].copy.keys, Some([("data".into(), "moved".into())].into()));
     finish_copy(&mut harness, Ok(()));
     let restored = volume(&harness);
     assert_eq!((restored.node.0[0], restored.size), (6, Some(200)));
@@ -39,7 +39,7 @@ fn nothing_starts_before_the_volumes_are_restored() {
 fn a_failed_restore_ends_the_application() {
     let (mut harness, _) = restoring(shop());
     place(&mut harness, 1, 6);
-    assert_eq!(keeps(&finish_copy(&mut harness, Err("full".into()))), [DELETED]);
+    assert_eq!(keeps(&finish_copy(&mut harness, Err(CopyFailure::Permanent("full".into())))), [DELETED]);
     assert_eq!(harness.view().phase, Phase::Failed);
 }
 

@@ -74,19 +74,16 @@ fn a_stop_or_a_deletion_keeps_the_file_as_a_volume() {
 fn a_move_takes_the_file_along_if_it_is_saved() {
     for is_saved in [true, false] {
         let mut harness = unsaved();
-        let copy = |harness: &mut Harness| {
-            let id = harness.manager.data_copies()[0].id;
-            control(harness, ExecutorReport::Copied { id, result: Ok(()) });
-        };
+
         control(&mut harness, UserCommand::Move("second".into()));
         place(&mut harness, 2, 6);
-        copy(&mut harness);
+        harness.end_copy(Ok(()));
         if is_saved {
             save(&mut harness);
         }
         release(&mut harness, 1);
         sell(&mut harness, 3, 5);
-        copy(&mut harness);
+        harness.end_copy(Ok(()));
         let nodes: Vec<_> = harness.manager.volumes().iter().map(|it| it.node.0[0]).collect();
         assert_eq!(nodes, if is_saved { &[6, 5][..] } else { &[] });
         assert_eq!(harness.manager.needs(&ID)[0].tie.is_some(), is_saved);

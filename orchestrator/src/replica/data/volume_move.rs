@@ -118,6 +118,11 @@ impl VolumeMove {
     pub(crate) fn backup(&self) -> Option<u64> {
         Some(self.parts.first()?.backup.as_ref()?.number)
     }
+
+    /// Returns the part whose target a copy fills.
+    pub(crate) fn part_of(&mut self, copy: &DataCopy) -> Option<&mut Part> {
+        self.parts.iter_mut().find(|part| part.destination().as_ref() == Some(&copy.to))
+    }
 }
 
 impl Source {
@@ -132,7 +137,8 @@ impl Source {
     }
 
     fn access(&self) -> u64 {
-        number(PlaceId::from(self.place).0)
+        let PlaceId(Key(bytes)) = self.place.into();
+        bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
     }
 
     /// Keeps its access open, and returns what has prevented that.
@@ -243,18 +249,23 @@ impl Part {
     /// Returns the copy that is due. A place takes one writer at a time.
     pub(crate) fn next_copy(&self, set: &ReplicaSet, visits: &Visits) -> Option<DataCopy> {
         if let Some(backup) = self.backup.as_ref().filter(|it| it.progress < Copied::All) {
-            let (request, to) = self.order?;
             return Some(DataCopy {
                 intent: set.id,
-                id: request.0,
+
                 from: CopySource::Backup { application: set.intent.full_name(), number: backup.number },
-                to: (to?, self.name.clone()),
+                to: self.destination()?,
                 keys: Some(backup.keys.clone()),
                 is_final: true,
                 sizes: self.sizes.clone(),
             });
         }
         self.copy_of(self.sources.iter().find(|it| it.progress < it.goal(set))?, set, visits)
+    }
+
+    /// Returns the contract for its target, and the provider's name of the replica.
+    fn destination(&self) -> Option<(Placement, String)> {
+        let (_, on) = self.order?;
+        Some((on?, self.name.clone()))
     }
 
     /// Notes that the copy that was due has succeeded.
@@ -266,19 +277,13 @@ impl Part {
     }
 
     fn copy_of(&self, source: &Source, set: &ReplicaSet, visits: &Visits) -> Option<DataCopy> {
-        let (request, to) = self.order?;
         let DataAccess::Ready { on: from, workload } = visits.access(set, source.access())? else { return None };
         let is_final = source.goal(set) == Copied::All;
-        let placement = match from {
-            Placement::Local(allocation) => allocation.0,
-            Placement::Remote(contract) => contract.0,
-        };
-        let id = number(Key::derive("copy", &[&placement, &request.0.to_le_bytes(), &[is_final.into()]]));
+
         Some(DataCopy {
             intent: set.id,
-            id,
             from: CopySource::Replica(from, workload),
-            to: (to?, self.name.clone()),
+            to: self.destination()?,
             keys: source.keys.clone(),
             is_final,
             sizes: self.sizes.clone(),
@@ -496,8 +501,4 @@ impl Part {
     fn origin(&self, cx: &Context<'_>) -> Key {
         Key::derive("origin of a move", &[cx.intent.as_bytes(), self.name.as_bytes()])
     }
-}
-
-fn number(key: Key) -> u64 {
-    key.0.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
 }

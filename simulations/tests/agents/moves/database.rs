@@ -9,10 +9,10 @@ use orchestrator::{
     intent::{DataRules, Image},
     messages::{ExecutorReport, UserCommand},
     view::IntentView,
-    volumes::{CopySource, DataAccess, DataCopy},
+    volumes::{CopyAttempt, CopyFailure, CopySource, DataAccess},
 };
 use rear_proto::{
-    Kind,
+    Code, Kind,
     local::Placement,
     pod::{Container, Mount, Pod, Volume, VolumeSource},
 };
@@ -52,7 +52,7 @@ struct Stream {
 }
 
 struct RunningCopy {
-    order: DataCopy,
+    attempt: CopyAttempt,
     streams: [Stream; 2],
     write: u64,
     end: Time,
@@ -111,8 +111,8 @@ impl Database {
     }
 
     pub(super) fn fail_copy(&mut self) {
-        if let Some(copy) = self.due_copy() {
-            self.report(ExecutorReport::Copied { id: copy.id, result: Err("it has stalled".into()) });
+        if let Some(attempt) = self.ordered_copy() {
+            self.end_attempt(&attempt, Err(CopyFailure::Permanent("the disk is full".into())));
         }
     }
 
@@ -203,39 +203,66 @@ impl Database {
         all.filter(|(_, it)| it.workload == "db").collect()
     }
 
-    fn due_copy(&self) -> Option<DataCopy> {
-        self.world.managers(OWNER)?.orchestrator.data_copies().pop()
+    /// Returns the attempt that the owner has ordered since its latest start.
+    fn ordered_copy(&self) -> Option<CopyAttempt> {
+        self.world.managers(OWNER)?;
+        let run = self.world.starts(OWNER);
+        let outputs = self.world.outputs.borrow();
+        let mut attempts = outputs.copies.range((OWNER, run, 0)..=(OWNER, run, u64::MAX));
+        let attempt = attempts.next().map(|(_, attempt)| attempt.clone());
+        assert!(attempts.next().is_none(), "two attempts write to the volume at once");
+        attempt
     }
 
-    /// Does the work of the owner's daemon, but doesn't check that the source has stopped.
+    fn end_attempt(&mut self, attempt: &CopyAttempt, result: Result<(), CopyFailure>) {
+        self.world.outputs.borrow_mut().copies.remove(&(OWNER, self.world.starts(OWNER), attempt.number));
+        self.report(ExecutorReport::Copied { attempt: attempt.number, result });
+    }
+
+    /// Carries out the orders for copies as the owner's daemon does, but doesn't check that the source has stopped.
     fn follow_copies(&mut self) {
-        let due = self.due_copy().and_then(|it| {
-            let CopySource::Replica(on, workload) = it.from.clone() else { return None };
-            Some(([self.admit(&(on, workload))?, self.admit(&it.to)?], it))
-        });
-        match (self.copy.take(), due) {
-            (Some(copy), Some((streams, order))) if copy.order == order && copy.streams == streams => {
-                if self.world.now() < copy.end {
-                    self.copy = Some(copy);
-                    return;
-                }
-                self.writes.extend(order.is_final.then(|| (streams[1].instance.clone(), copy.write)));
-                streams.into_iter().for_each(|it| self.close(it));
-                self.report(ExecutorReport::Copied { id: order.id, result: Ok(()) });
+        let ordered = self.ordered_copy();
+        let Some(copy) = self.copy.take() else {
+            if let Some(attempt) = ordered {
+                self.start_copy(attempt);
             }
-            (Some(broken), _) => broken.streams.into_iter().for_each(|it| self.close(it)),
-            (None, Some((streams, order))) => {
-                let [from, to] = &streams;
-                self.open(from, false);
-                self.open(to, true);
-                let volume = self.world.volume(from.node, &from.instance).expect("the source must exist");
-                self.world.engine().copy_volume(volume, to.node, to.instance.clone());
-                self.writes.remove(&to.instance);
-                let write = self.writes[&from.instance];
-                self.copy = Some(RunningCopy { order, streams, write, end: self.world.now() + COPY_TIME });
-            }
-            (None, None) => {}
+            return;
+        };
+        let is_cancelled = ordered.as_ref() != Some(&copy.attempt);
+        let is_connected = self.streams(&copy.attempt).is_some_and(|streams| streams == copy.streams);
+        if !is_cancelled && is_connected && self.world.now() < copy.end {
+            self.copy = Some(copy);
+            return;
         }
+        if !is_cancelled && is_connected && copy.attempt.copy.is_final {
+            self.writes.insert(copy.streams[1].instance.clone(), copy.write);
+        }
+        copy.streams.into_iter().for_each(|stream| self.close(stream));
+        if !is_cancelled {
+            let broken = CopyFailure::Disconnected { text: "the connection was lost".into(), has_sent: true };
+            self.end_attempt(&copy.attempt, if is_connected { Ok(()) } else { Err(broken) });
+        }
+    }
+
+    fn start_copy(&mut self, attempt: CopyAttempt) {
+        let Some(streams) = self.streams(&attempt) else {
+            return self.end_attempt(&attempt, Err(CopyFailure::Refused(Code::Unavailable.into())));
+        };
+        let [from, to] = &streams;
+        self.open(from, false);
+        self.open(to, true);
+        let volume = self.world.volume(from.node, &from.instance).expect("the source must exist");
+        self.world.engine().copy_volume(volume, to.node, to.instance.clone());
+        self.writes.remove(&to.instance);
+        let write = self.writes[&from.instance];
+        self.copy = Some(RunningCopy { attempt, streams, write, end: self.world.now() + COPY_TIME });
+    }
+
+    /// Returns the streams to the source and the target, if both providers admit them.
+    fn streams(&self, attempt: &CopyAttempt) -> Option<[Stream; 2]> {
+        self.world.managers(OWNER)?;
+        let CopySource::Replica(on, workload) = attempt.copy.from.clone() else { return None };
+        Some([self.admit(&(on, workload))?, self.admit(&attempt.copy.to)?])
     }
 
     fn admit(&self, (on, workload): &(Placement, String)) -> Option<Stream> {

@@ -4,6 +4,10 @@ use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
 use agent::{Event, Output};
 use kernel::{Rng, Span, Ticket};
+use orchestrator::{
+    messages::Order,
+    volumes::{CopyAttempt, CopyOrder},
+};
 use rear_proto::{
     Response,
     workload::{Image, LogLine, Restart, Status, Workload},
@@ -25,6 +29,8 @@ pub(crate) struct OutputState {
     pub(crate) runs: BTreeMap<String, u32>,
     /// The output of jobs, by node, the node's start, and instance.
     printed: BTreeMap<(NodeNo, u32, Instance), LogLine>,
+    /// The attempts to copy volumes that a test has yet to carry out, by node, the node's start, and number.
+    pub(crate) copies: BTreeMap<(NodeNo, u32, u64), CopyAttempt>,
     /// Whether responses with grants get lost.
     pub(crate) lose_grants: bool,
     /// Changes messages for a test.
@@ -48,6 +54,7 @@ impl OutputState {
             fail: 0,
             runs: BTreeMap::new(),
             printed: BTreeMap::new(),
+            copies: BTreeMap::new(),
             lose_grants: false,
             message_filter: None,
             liar: None,
@@ -161,6 +168,15 @@ impl OutputState {
                     filter.change_request(world, node, &mut body.request);
                 }
             }
+            Output::Job(order) => match &**order {
+                Order::Copy(CopyOrder::Start(attempt)) => {
+                    self.copies.insert((node, world.starts(node), attempt.number), (**attempt).clone());
+                }
+                Order::Copy(CopyOrder::Cancel(number)) => {
+                    drop(self.copies.remove(&(node, world.starts(node), *number)))
+                }
+                Order::Job(_) => {}
+            },
             Output::Runtime(RuntimeCommand::Start { instance, workload, abroad, .. }) => {
                 self.check_abroad(world, node, instance, *abroad);
                 self.start(world, node, instance, workload);
