@@ -1,6 +1,7 @@
 //! The life of one intent, from its arrival until everything is released.
 
 mod moves;
+mod reports;
 mod responses;
 mod rows;
 mod updates;
@@ -13,10 +14,11 @@ use crate::{
     accounts::Accounts,
     batch::state::Batch,
     context::{Context, Timer, TimerKind},
+    copies::Copies,
     endpoints::addresses::Endpoints,
     intent::Intent,
     messages::{Effect, Repair},
-    replica::{placer::Placer, relocation::Relocation, set::ReplicaSet},
+    replica::{data::volume_move::VolumeMove, placer::Placer, set::ReplicaSet},
     rollout::{proposal::Proposal, submissions::Submissions},
     schedule_times::ScheduleTimes,
     view::Phase,
@@ -34,7 +36,8 @@ pub(crate) struct IntentState {
     pub(crate) schedules: ScheduleTimes,
     pub(crate) submissions: Submissions,
     pub(crate) proposal: Option<Box<Proposal>>,
-    pub(crate) relocation: Option<Box<Relocation>>,
+    pub(crate) volume_move: Option<Box<VolumeMove>>,
+    copies: Copies,
     pub(crate) move_failure: Option<String>,
 }
 
@@ -49,7 +52,8 @@ impl IntentState {
             accounts: Accounts::default(),
             submissions: Submissions::default(),
             proposal: None,
-            relocation: None,
+            volume_move: None,
+            copies: Copies::default(),
             move_failure: None,
         }
     }
@@ -63,24 +67,25 @@ impl IntentState {
             batch.tend_job(cx, &mut self.set, &mut self.placer);
             batch.update_spending(cx, &self.set);
         }
-        self.placer.queue.update_line(cx, &self.set);
+        self.placer.queue.update_line(cx, &self.set, self.placer.swaps_contract(&self.set));
         self.placer.withdraw_standbys(cx, &self.set);
-        self.set.tend_idle_data(cx);
+        self.placer.tend_data(cx, &mut self.set);
+        self.order_copies(cx);
         if self.phase() == Phase::Deleted {
-            self.set.explain(None);
+            self.set.reasons.clear();
         }
-        if !self.set.is_over()
+        if !self.is_over()
             && let Some(batch) = &mut self.batch
         {
             batch.save_job(cx, &mut self.set);
         }
         if std::mem::take(&mut cx.is_dirty) {
-            if self.set.is_over() {
+            if self.is_over() {
                 self.drop_rows(cx);
             } else {
                 self.set.update_inventory(cx.now);
                 cx.emit(Effect::Keep(Row::put(Table::Intents, self.set.id().as_bytes(), &self.record())));
-                self.set.save_exits(cx);
+                self.set.replicas.save_exits(cx);
             }
         }
         self.accounts.request_accounts(cx, &self.set);
@@ -90,20 +95,27 @@ impl IntentState {
         }
     }
 
+    /// Returns whether the intent was deleted, and nothing of it is left.
+    pub(crate) fn is_over(&self) -> bool {
+        self.set.is_over() && self.placer.visits.are_released()
+    }
+
     pub(crate) fn intent(&self) -> &Intent {
         self.set.intent()
     }
 
     /// Returns the versions whose images and files must stay available.
     pub(crate) fn versions(&self) -> impl Iterator<Item = &Intent> {
-        std::iter::once(self.set.full_intent()).chain(self.relocation.as_ref().map(|it| &it.intent))
+        std::iter::once(self.set.full_intent()).chain(self.volume_move.as_ref().map(|it| &it.intent))
     }
 
     pub(crate) fn follow_clock(&mut self, cx: &mut Context<'_>, correction: &ClockCorrection) {
         self.set.rebase_times(cx, correction);
         self.placer.queue.rebase(correction);
+        self.placer.visits.rebase(correction);
         self.batch.rebase(correction);
-        self.relocation.iter_mut().for_each(|it| it.rebase(correction));
+        self.volume_move.iter_mut().for_each(|it| it.rebase(correction));
+        self.copies.rebase(correction);
         self.accounts.rebase(correction);
     }
 

@@ -12,7 +12,10 @@ use rear_proto::{
     workload::LogLine,
 };
 
-use crate::{intent::Intent, volumes::PlaceId};
+use crate::{
+    intent::Intent,
+    volumes::{CopyFailure, CopyOrder, PlaceId},
+};
 
 /// Everything that can happen to the orchestrator.
 #[derive(Debug, Clone)]
@@ -63,13 +66,13 @@ pub enum Input {
         /// The intent.
         id: IntentId,
     },
-    /// A user gives a command for the replicas or the tasks of an intent.
+    /// A user gives a command for an intent, or an executor reports on it.
     Control {
         /// Identifies the caller that waits for the response.
         ticket: Ticket,
         /// The intent.
         id: IntentId,
-        /// The command.
+        /// The command or the report.
         control: Control,
     },
     /// Capacity may have become available: a peer can be reached, or offers have arrived.
@@ -115,6 +118,8 @@ pub enum Effect {
     FetchAccount(AccountRequest),
     /// Gives an order to the executor of jobs.
     Job(JobOrder),
+    /// Gives an order to the executor that copies volumes.
+    Copy(CopyOrder),
     /// Responds to the user.
     Respond {
         /// Identifies the caller that waits.
@@ -146,25 +151,36 @@ pub struct AccountRequest {
     pub deadline: Span,
 }
 
-/// A command for the replicas or the tasks of an intent.
+/// An input about the replicas, the tasks or the volumes of an intent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Control {
+    User(UserCommand),
+    Executor(ExecutorReport),
+}
+
+impl From<UserCommand> for Control {
+    fn from(command: UserCommand) -> Self {
+        Self::User(command)
+    }
+}
+
+impl From<ExecutorReport> for Control {
+    fn from(report: ExecutorReport) -> Self {
+        Self::Executor(report)
+    }
+}
+
+/// What a user can tell an intent to do.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum UserCommand {
     /// Stop the running replicas, and start them again in their places: all, or those of the named workload or replica.
     Restart(Option<String>),
     /// Change the intent. Replicas that wait for their data, or can't take their image's volume along, start empty.
     UpdateDeletingData(Box<Intent>),
-    /// Note the images that this machine has pulled since this version of the intent was submitted.
-    LearnImages(Box<Intent>),
     /// Stop the job; its results stay.
     StopTasks,
     /// Run the failed tasks again, and those that a stopped job has left.
     RetryTasks(Repair),
-    /// Note that the stored results of these tasks are gone. A running job repeats them; in any other, they have failed.
-    LoseResults(Vec<u32>),
-    /// Take news of workers, from the executor of jobs. The response confirms that their results count.
-    Report(Vec<(RequestId, SlotNews)>),
-    /// Take the state of all providers, to explain why this job and those behind it in the queue are waiting.
-    Survey(std::sync::Arc<[crate::survey::Provider]>),
     /// Set the numbers of replicas of these workloads.
     Scale(BTreeMap<String, u16>),
     /// Stop these services and schedules, or all of them. Their data and addresses stay.
@@ -175,12 +191,25 @@ pub enum Control {
     Move(String),
     /// Submit a new intent, which starts once its volumes have been restored from this backup.
     SubmitFromBackup(Box<Intent>, crate::volumes::BackupContents),
-    /// Note the bytes that a copy has done, and their total.
-    Copying { id: u64, bytes: (u64, u64) },
-    /// Take the result of a [copy](crate::volumes::DataCopy). A failure cancels the move.
-    Copied { id: u64, result: Result<(), String> },
     /// Change the size of a volume, until a submission changes it.
     ResizeVolume { place: PlaceId, key: String, size: u64 },
+}
+
+/// What the daemon has found out or done for an intent, or needs for its work.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ExecutorReport {
+    /// Note the images that this machine has pulled since this version of the intent was submitted.
+    LearnImages(Box<Intent>),
+    /// Note that the stored results of these tasks are gone. A running job repeats them; in any other, they have failed.
+    LoseResults(Vec<u32>),
+    /// Take news of workers, from the executor of jobs. The response confirms that their results count.
+    Workers(Vec<(RequestId, SlotNews)>),
+    /// Take the state of all providers, to explain why this job and those behind it in the queue are waiting.
+    Survey(std::sync::Arc<[crate::survey::Provider]>),
+    /// Note the bytes that an [attempt](crate::volumes::CopyAttempt) to copy volumes has done, and their total.
+    Copying { attempt: u64, bytes: (u64, u64) },
+    /// Take the result of such an attempt.
+    Copied { attempt: u64, result: Result<(), CopyFailure> },
     /// Note that a volume has been deleted at its provider.
     ForgetVolume { place: PlaceId, key: String },
     /// Note the bytes in all volumes of a place, by their keys.
@@ -253,6 +282,13 @@ pub enum SlotNews {
     Checkpoint(u32),
     /// The connection has ended; the daemon tries again.
     Disconnected,
+}
+
+/// An order for work in the background, whose results return as an [`ExecutorReport`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Order {
+    Job(JobOrder),
+    Copy(CopyOrder),
 }
 
 /// An order for the executor of jobs.

@@ -13,14 +13,14 @@ use super::IntentState;
 use crate::{
     context::{Context, TimerKind},
     replica::{
-        relocation::{Copied, ORDER_RETRY_PAUSE, Part, Relocation},
+        data::volume_move::{Copied, ORDER_RETRY_PAUSE, Part, VolumeMove},
         set::ReplicaSet,
     },
     rollout::{
         plan::Rollout,
         revision::{Revision, UpdateKind},
     },
-    volumes::DataCopy,
+    volumes::CopyFailure,
 };
 
 /// How long a move looks for providers: as long as a new server does.
@@ -41,7 +41,7 @@ impl IntentState {
         }
         stop_of(&self.set, &parts)?;
         let Revision { intent, stopped, .. } = revision.clone();
-        self.relocation = Some(Box::new(Relocation {
+        self.volume_move = Some(Box::new(VolumeMove {
             intent,
             stopped,
             stopped_before: self.set.stopped(),
@@ -59,7 +59,7 @@ impl IntentState {
     }
 
     fn advance_move(&mut self, cx: &mut Context<'_>) -> Result<(), Refusal> {
-        let Some(Relocation { intent, parts, blocked_since, .. }) = self.relocation.as_deref_mut() else {
+        let Some(VolumeMove { intent, parts, blocked_since, .. }) = self.volume_move.as_deref_mut() else {
             return Ok(());
         };
         if !self.set.is_live() {
@@ -70,9 +70,9 @@ impl IntentState {
                 return Err(Refusal::new(Code::NotFound, "the old provider no longer has the data"));
             }
         }
-        Part::tend_all(parts, cx, &mut self.set, intent);
+        Part::tend_all(parts, cx, &mut self.set, &mut self.placer.visits, intent);
         cx.set_timer(TimerKind::Move, cx.now + ORDER_RETRY_PAUSE);
-        if let Some(blocked) = parts.iter().find(|it| it.is_blocked(&self.set)) {
+        if let Some(blocked) = parts.iter().find(|it| it.is_blocked(&self.set, &self.placer.visits)) {
             let timeout = if blocked.target.is_some() || blocked.stands_by { OUTAGE_TIMEOUT } else { SEARCH_TIMEOUT };
             let is_late = cx.now.since(*blocked_since.get_or_insert(cx.now)) >= timeout;
             let why = blocked.obstacle.as_deref().unwrap_or("a provider involved in the move is not responding");
@@ -87,7 +87,7 @@ impl IntentState {
     }
 
     fn finish_move(&mut self, cx: &mut Context<'_>) -> Result<(), Refusal> {
-        let Some(Relocation { intent, stopped, parts, .. }) = self.relocation.as_deref().cloned() else {
+        let Some(VolumeMove { intent, stopped, parts, .. }) = self.volume_move.as_deref().cloned() else {
             return Ok(());
         };
         let places = |part: &Part| part.target.map(|it| it.place).or(part.sources.first().map(|it| it.place));
@@ -99,9 +99,9 @@ impl IntentState {
         if !Rollout::plan(&self.set, &revision)?.moves.iter().all(|needed| parts.iter().any(|it| it.is_like(needed))) {
             return Err(Refusal::new(Code::Unavailable, "a workload created new volumes during the move: try again"));
         }
-        self.relocation = None;
+        self.volume_move = None;
         cx.cancel_timer(TimerKind::Move);
-        parts.into_iter().for_each(|part| part.switch(cx, &mut self.set));
+        parts.into_iter().for_each(|part| part.switch(cx, &mut self.set, &mut self.placer.visits));
         self.update(cx, &revision)
     }
 
@@ -113,13 +113,13 @@ impl IntentState {
 
     /// Gives up a move, and starts the services that it has stopped.
     fn cancel_move(&mut self, cx: &mut Context<'_>, why: &str) {
-        let Some(relocation) = self.relocation.take() else { return };
-        let backup = relocation.backup();
-        let Relocation { parts, stopped_before, .. } = *relocation;
+        let Some(volume_move) = self.volume_move.take() else { return };
+        let backup = volume_move.backup();
+        let VolumeMove { parts, stopped_before, .. } = *volume_move;
         cx.cancel_timer(TimerKind::Move);
         cx.mark_changed();
         let has_found_no_room = parts.iter().any(|part| part.target.is_none() && part.obstacle.is_some());
-        parts.into_iter().for_each(|part| part.discard(cx, &mut self.set));
+        parts.into_iter().for_each(|part| part.discard(cx, &mut self.set, &mut self.placer.visits));
         if let Some(number) = backup {
             return self.placer.fail(cx, &mut self.set, format!("cannot restore backup {number}: {why}"));
         }
@@ -137,36 +137,38 @@ impl IntentState {
         }
     }
 
-    pub(crate) fn data_copies(&self) -> impl Iterator<Item = DataCopy> {
-        let parts = self.relocation.iter().flat_map(|it| &it.parts);
-        parts.filter_map(|part| part.next_copy(&self.set))
+    pub(super) fn order_copies(&mut self, cx: &mut Context<'_>) {
+        let parts = self.volume_move.iter().flat_map(|volume_move| &volume_move.parts);
+        let needed = parts.filter_map(|part| part.next_copy(&self.set, &self.placer.visits)).collect();
+        self.copies.follow(cx, &self.set, needed);
     }
 
-    pub(crate) fn copying(&mut self, cx: &mut Context<'_>, id: u64, bytes: (u64, u64)) {
-        let mut parts = self.relocation.iter_mut().flat_map(|it| &mut it.parts);
-        if let Some(part) = parts.find(|it| it.next_copy(&self.set).is_some_and(|copy| copy.id == id)) {
+    pub(super) fn copying(&mut self, cx: &mut Context<'_>, attempt: u64, bytes: (u64, u64)) {
+        let (Some(copy), Some(volume_move)) = (self.copies.copy_of(attempt), &mut self.volume_move) else { return };
+        if let Some(part) = volume_move.part_of(copy) {
             cx.changed |= std::mem::replace(&mut part.bytes, bytes) != bytes;
         }
     }
 
-    pub(crate) fn copied(&mut self, cx: &mut Context<'_>, id: u64, result: Result<(), String>) {
-        let mut parts = self.relocation.iter_mut().flat_map(|it| &mut it.parts);
-        let Some(part) = parts.find(|it| it.next_copy(&self.set).is_some_and(|copy| copy.id == id)) else {
-            return;
-        };
-        cx.changed = true;
-        match result {
-            Ok(()) => part.note_copy(&self.set),
-            Err(why) => self.cancel_move(cx, &why),
+    pub(super) fn copied(&mut self, cx: &mut Context<'_>, attempt: u64, result: Result<(), CopyFailure>) {
+        let (Some(copy), Some(volume_move)) = (self.copies.copy_of(attempt), &mut self.volume_move) else { return };
+        if let Err(failure) = result {
+            if let Err(why) = self.copies.failed(cx.now, &self.set, attempt, failure) {
+                self.cancel_move(cx, &why);
+            }
+        } else if let Some(part) = volume_move.part_of(copy) {
+            part.note_copy(&self.set);
+            self.copies.succeeded(attempt);
+            cx.changed = true;
         }
     }
 
     pub(crate) fn orders_target(&self, request: RequestId) -> bool {
-        self.relocation.iter().flat_map(|it| &it.parts).any(|it| it.has_ordered(request))
+        self.volume_move.iter().flat_map(|it| &it.parts).any(|it| it.has_ordered(request))
     }
 
     pub(crate) fn target_news(&mut self, cx: &mut Context<'_>, request: RequestId, message: &ToOrchestrator) {
-        let Some(Relocation { intent, parts, stopped_before, .. }) = self.relocation.as_deref_mut() else { return };
+        let Some(VolumeMove { intent, parts, stopped_before, .. }) = self.volume_move.as_deref_mut() else { return };
         parts
             .iter_mut()
             .filter(|it| it.has_ordered(request))
@@ -181,7 +183,11 @@ impl IntentState {
     /// Returns the status of a move, with the amounts of its running copies.
     pub(super) fn move_progress(&self) -> Option<String> {
         let status = self.move_status()?;
-        let parts = self.relocation.iter().flat_map(|it| &it.parts).filter(|it| it.next_copy(&self.set).is_some());
+        let parts = self
+            .volume_move
+            .iter()
+            .flat_map(|it| &it.parts)
+            .filter(|it| it.next_copy(&self.set, &self.placer.visits).is_some());
         let done: u64 = parts.clone().map(|it| it.bytes.0 >> 20).sum();
         let total: u64 = parts.map(|it| it.bytes.1 >> 20).sum();
         Some(if total == 0 { status.to_owned() } else { format!("{status} ({} of {total} MiB)", done.min(total)) })
@@ -189,13 +195,13 @@ impl IntentState {
 
     /// Returns the present step of a move, or why the latest one has failed.
     pub(super) fn move_status(&self) -> Option<&str> {
-        let Some(relocation) = &self.relocation else {
+        let Some(volume_move) = &self.volume_move else {
             return self.move_failure.as_deref().filter(|_| self.set.is_live());
         };
-        let obstacle = relocation.blocked_since.and(relocation.parts.iter().find_map(|it| it.obstacle.as_deref()));
-        obstacle.or(Some(if relocation.parts.iter().all(|it| it.target.is_none()) {
+        let obstacle = volume_move.blocked_since.and(volume_move.parts.iter().find_map(|it| it.obstacle.as_deref()));
+        obstacle.or(Some(if volume_move.parts.iter().all(|it| it.target.is_none()) {
             "reserving room for a copy of the volumes"
-        } else if self.set.stopped() == relocation.stopped_before {
+        } else if self.set.stopped() == volume_move.stopped_before {
             "copying the volumes"
         } else {
             "stopped until the last changes to its volumes have been copied"

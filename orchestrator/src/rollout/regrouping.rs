@@ -11,9 +11,8 @@ use super::{
 use crate::{
     intent::Intent,
     replica::{
-        inventory::Contents,
-        relocation::{Part, Source},
-        volumes::Holding,
+        data::volume_move::{Part, Source},
+        inventory::{Contents, Holding},
     },
 };
 

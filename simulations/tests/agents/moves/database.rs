@@ -7,12 +7,12 @@ use kernel::{Quantity, Span, Time};
 use orchestrator::{
     Intent, Phase,
     intent::{DataRules, Image},
-    messages::Control,
+    messages::{ExecutorReport, UserCommand},
     view::IntentView,
-    volumes::{CopySource, DataAccess, DataCopy},
+    volumes::{CopyAttempt, CopyFailure, CopySource, DataAccess},
 };
 use rear_proto::{
-    Kind,
+    Code, Kind,
     local::Placement,
     pod::{Container, Mount, Pod, Volume, VolumeSource},
 };
@@ -52,7 +52,7 @@ struct Stream {
 }
 
 struct RunningCopy {
-    order: DataCopy,
+    attempt: CopyAttempt,
     streams: [Stream; 2],
     write: u64,
     end: Time,
@@ -91,11 +91,15 @@ impl Database {
         Self { world, newest: 0, writes, copy: None, is_stopped: false, is_deleted: false }
     }
 
-    pub(super) fn control(&mut self, control: Control) {
-        if matches!(control, Control::Stop(_) | Control::Start(_)) {
-            self.is_stopped = matches!(control, Control::Stop(_));
+    pub(super) fn control(&mut self, control: UserCommand) {
+        if matches!(control, UserCommand::Stop(_) | UserCommand::Start(_)) {
+            self.is_stopped = matches!(control, UserCommand::Stop(_));
         }
-        self.world.command(OWNER, Command::Control(id(1), control));
+        self.world.command(OWNER, Command::Control(id(1), control.into()));
+    }
+
+    fn report(&mut self, report: ExecutorReport) {
+        self.world.command(OWNER, Command::Control(id(1), report.into()));
     }
 
     pub(super) fn submit(&mut self, intent: Intent) {
@@ -103,25 +107,25 @@ impl Database {
     }
 
     pub(super) fn move_to(&mut self, node: NodeNo) {
-        self.control(Control::Move(self.world.domain_name(node)));
+        self.control(UserCommand::Move(self.world.domain_name(node)));
     }
 
     pub(super) fn fail_copy(&mut self) {
-        if let Some(copy) = self.due_copy() {
-            self.control(Control::Copied { id: copy.id, result: Err("it has stalled".into()) });
+        if let Some(attempt) = self.ordered_copy() {
+            self.end_attempt(&attempt, Err(CopyFailure::Permanent("the disk is full".into())));
         }
     }
 
     pub(super) fn import(&mut self) {
         let place = self.world.managers_of(OWNER).orchestrator.volumes()[0].place;
-        self.control(Control::OpenData { access: 1, place, writes: true });
+        self.report(ExecutorReport::OpenData { access: 1, place, writes: true });
         self.run(Span::secs(1));
         let access = self.world.managers_of(OWNER).orchestrator.data_access(&id(1), 1);
         let DataAccess::Ready { on, workload } = access else { panic!("{access:?}") };
         let stream = self.admit(&(on, workload)).unwrap();
         self.open(&stream, true);
         self.close(stream);
-        self.control(Control::CloseData { access: 1 });
+        self.report(ExecutorReport::CloseData { access: 1 });
     }
 
     pub(super) fn delete(&mut self) {
@@ -160,7 +164,7 @@ impl Database {
             } else if self.is_deleted {
                 self.delete();
             } else if self.is_stopped && !view.is_moving {
-                self.control(Control::Start(Vec::new()));
+                self.control(UserCommand::Start(Vec::new()));
             } else if let Some(node) = self.place()
                 && parties == if node == OWNER { 0 } else { 2 }
                 && (1..3).all(|lender| self.world.are_in_touch(OWNER, lender))
@@ -199,39 +203,66 @@ impl Database {
         all.filter(|(_, it)| it.workload == "db").collect()
     }
 
-    fn due_copy(&self) -> Option<DataCopy> {
-        self.world.managers(OWNER)?.orchestrator.data_copies().pop()
+    /// Returns the attempt that the owner has ordered since its latest start.
+    fn ordered_copy(&self) -> Option<CopyAttempt> {
+        self.world.managers(OWNER)?;
+        let run = self.world.starts(OWNER);
+        let outputs = self.world.outputs.borrow();
+        let mut attempts = outputs.copies.range((OWNER, run, 0)..=(OWNER, run, u64::MAX));
+        let attempt = attempts.next().map(|(_, attempt)| attempt.clone());
+        assert!(attempts.next().is_none(), "two attempts write to the volume at once");
+        attempt
     }
 
-    /// Does the work of the owner's daemon, but doesn't check that the source has stopped.
+    fn end_attempt(&mut self, attempt: &CopyAttempt, result: Result<(), CopyFailure>) {
+        self.world.outputs.borrow_mut().copies.remove(&(OWNER, self.world.starts(OWNER), attempt.number));
+        self.report(ExecutorReport::Copied { attempt: attempt.number, result });
+    }
+
+    /// Carries out the orders for copies as the owner's daemon does, but doesn't check that the source has stopped.
     fn follow_copies(&mut self) {
-        let due = self.due_copy().and_then(|it| {
-            let CopySource::Replica(on, workload) = it.from.clone() else { return None };
-            Some(([self.admit(&(on, workload))?, self.admit(&it.to)?], it))
-        });
-        match (self.copy.take(), due) {
-            (Some(copy), Some((streams, order))) if copy.order == order && copy.streams == streams => {
-                if self.world.now() < copy.end {
-                    self.copy = Some(copy);
-                    return;
-                }
-                self.writes.extend(order.is_final.then(|| (streams[1].instance.clone(), copy.write)));
-                streams.into_iter().for_each(|it| self.close(it));
-                self.control(Control::Copied { id: order.id, result: Ok(()) });
+        let ordered = self.ordered_copy();
+        let Some(copy) = self.copy.take() else {
+            if let Some(attempt) = ordered {
+                self.start_copy(attempt);
             }
-            (Some(broken), _) => broken.streams.into_iter().for_each(|it| self.close(it)),
-            (None, Some((streams, order))) => {
-                let [from, to] = &streams;
-                self.open(from, false);
-                self.open(to, true);
-                let volume = self.world.volume(from.node, &from.instance).expect("the source must exist");
-                self.world.engine().copy_volume(volume, to.node, to.instance.clone());
-                self.writes.remove(&to.instance);
-                let write = self.writes[&from.instance];
-                self.copy = Some(RunningCopy { order, streams, write, end: self.world.now() + COPY_TIME });
-            }
-            (None, None) => {}
+            return;
+        };
+        let is_cancelled = ordered.as_ref() != Some(&copy.attempt);
+        let is_connected = self.streams(&copy.attempt).is_some_and(|streams| streams == copy.streams);
+        if !is_cancelled && is_connected && self.world.now() < copy.end {
+            self.copy = Some(copy);
+            return;
         }
+        if !is_cancelled && is_connected && copy.attempt.copy.is_final {
+            self.writes.insert(copy.streams[1].instance.clone(), copy.write);
+        }
+        copy.streams.into_iter().for_each(|stream| self.close(stream));
+        if !is_cancelled {
+            let broken = CopyFailure::Disconnected { text: "the connection was lost".into(), has_sent: true };
+            self.end_attempt(&copy.attempt, if is_connected { Ok(()) } else { Err(broken) });
+        }
+    }
+
+    fn start_copy(&mut self, attempt: CopyAttempt) {
+        let Some(streams) = self.streams(&attempt) else {
+            return self.end_attempt(&attempt, Err(CopyFailure::Refused(Code::Unavailable.into())));
+        };
+        let [from, to] = &streams;
+        self.open(from, false);
+        self.open(to, true);
+        let volume = self.world.volume(from.node, &from.instance).expect("the source must exist");
+        self.world.engine().copy_volume(volume, to.node, to.instance.clone());
+        self.writes.remove(&to.instance);
+        let write = self.writes[&from.instance];
+        self.copy = Some(RunningCopy { attempt, streams, write, end: self.world.now() + COPY_TIME });
+    }
+
+    /// Returns the streams to the source and the target, if both providers admit them.
+    fn streams(&self, attempt: &CopyAttempt) -> Option<[Stream; 2]> {
+        self.world.managers(OWNER)?;
+        let CopySource::Replica(on, workload) = attempt.copy.from.clone() else { return None };
+        Some([self.admit(&(on, workload))?, self.admit(&attempt.copy.to)?])
     }
 
     fn admit(&self, (on, workload): &(Placement, String)) -> Option<Stream> {

@@ -1,0 +1,194 @@
+//! What a batch may do with the replicas that are its slots.
+
+use kernel::{Quantity, Resources, Span, Time};
+use manager_messages::{COLLECTOR_CPU, COLLECTOR_MEMORY};
+use rear_proto::{
+    Code, Refusal,
+    tasks::Attempt,
+    workload::{Status, Workload},
+};
+
+use crate::{
+    batch::slot::Slot,
+    context::Context,
+    replica::{
+        backoff::backoff,
+        data::keep::Stop,
+        exit::ReplicaExit,
+        list::Replicas,
+        placer::Placer,
+        set::{ReplicaSet, TargetState},
+        state::{Replica, ReplicaData, State},
+    },
+};
+
+impl Replica {
+    /// Returns whether it is a slot that has no place, and looks for none.
+    pub(crate) const fn is_closed_slot(&self) -> bool {
+        self.is_slot() && matches!(self.state, State::Empty)
+    }
+
+    /// Lets a slot ask for just enough capacity to hand over its results: others may have bought the rest.
+    pub(crate) fn only_collect(&mut self) {
+        let Some(slot) = &mut self.slot else { return };
+        let need = self.workload.resources;
+        let cpu = COLLECTOR_CPU.min(need.cpu);
+        let memory = COLLECTOR_MEMORY.min(need.memory);
+        self.workload.resources = Resources { cpu, memory, gpu: Quantity::ZERO, ..need };
+        slot.collect_only();
+    }
+
+    pub(crate) fn is_collector(&self) -> bool {
+        self.slot.as_ref().is_some_and(Slot::only_collects)
+    }
+
+    /// Returns whether a slot keeps asking for its results after its retries. A task that can't run again is worth waiting for as
+    /// long as the provider keeps data.
+    pub(in crate::replica) fn insists_on_results(&mut self, now: Time, refusal: &Refusal) -> bool {
+        let Some(slot) = &mut self.slot else { return false };
+        if self.policy.may_repeat() {
+            refusal.code() == Code::Unavailable && slot.awaits_checkpoint(now)
+        } else {
+            !slot.is_idle() && self.data.and_then(|data| data.until).is_some_and(|until| now < until)
+        }
+    }
+
+    pub(crate) const fn slot_mut(&mut self) -> Option<&mut Slot> {
+        self.slot.as_mut()
+    }
+
+    /// Gives a slot without capacity the workload of a new one.
+    pub(crate) fn reopen(&mut self, workload: Workload) {
+        self.workload = workload;
+        self.silence = None;
+        // An ended job remembers where results are left.
+        self.data = self.data.filter(|_| self.exit.is_some());
+    }
+
+    /// Makes a slot count as ended with its job's status, or as live again.
+    pub(crate) fn follow_job(&mut self, status: Option<Status>) {
+        let node = self.place().map(|place| place.node);
+        self.exit = status.map(|status| ReplicaExit { status, node, lines: Vec::new() });
+    }
+
+    /// Lets a slot ask its previous provider this often before it gives up the results there.
+    pub(crate) const fn seek_results(&mut self, retries: u8) {
+        self.result_retries = retries;
+    }
+
+    /// Returns the data of a slot that has lost its contract, but not the contact with its provider.
+    pub(in crate::replica) fn uncollected_results(&self) -> Option<&ReplicaData> {
+        self.needed_data().filter(|_| self.on().is_none() && self.slot.as_ref().is_some_and(Slot::can_collect))
+    }
+
+    pub(crate) const fn forget_results(&mut self) {
+        self.data = None;
+    }
+
+    pub(crate) const fn reset_backoff(&mut self) {
+        self.losses = 0;
+    }
+}
+
+impl Replicas {
+    /// Returns the indexes of the slots.
+    pub(crate) fn slots(&self) -> impl Iterator<Item = usize> + use<> {
+        let first = self.iter().position(|replica| replica.is_slot()).unwrap_or(0);
+        first..first + self.iter().skip(first).take_while(|replica| replica.is_slot()).count()
+    }
+
+    /// Returns the number of slots that have a place.
+    pub(crate) fn placed_slots(&self) -> usize {
+        self.slots().filter(|index| self[*index].on().is_some()).count()
+    }
+
+    pub(crate) fn slots_with(&self, is_meant: impl Fn(&Slot) -> bool) -> Vec<usize> {
+        let is_open = |replica: &Replica| !replica.is_closed_slot() && replica.slot.as_ref().is_some_and(&is_meant);
+        self.slots().filter(|index| is_open(&self[*index])).collect()
+    }
+
+    pub(crate) fn slots_mut(&mut self) -> impl Iterator<Item = &mut Slot> {
+        self.iter_mut().filter_map(Replica::slot_mut)
+    }
+
+    /// Returns whether the provider with a slot's results is sending those of another slot. It only admits a few at a time.
+    pub(in crate::replica) fn is_behind_collector(&self, index: usize) -> bool {
+        let node = self[index].uncollected_results().map(|data| data.node);
+        self.iter().filter(|it| it.is_collector()).filter_map(Replica::place).any(|it| Some(it.node) == node)
+    }
+}
+
+impl ReplicaSet {
+    pub(crate) fn slot(&mut self, index: usize) -> Option<&mut Slot> {
+        self.replicas.get_mut(index)?.slot.as_mut()
+    }
+
+    /// Has providers delete the results that slots have left behind, once the job has no use for them.
+    pub(crate) fn discard_results(&mut self) {
+        let keep = self.keep(usize::MAX, Stop::DeleteData);
+        let Some((job, _)) = self.intent.job() else { return };
+        self.custody.lower(keep, |idle| idle.is_of_containers() && idle.component == job.workload.name);
+    }
+
+    /// Stops a slot, and releases its place.
+    pub(crate) fn close_slot(&mut self, cx: &mut Context<'_>, index: usize) {
+        cx.is_dirty |= self.replicas[index].on().is_some() || self.replicas[index].data.is_some();
+        // Nothing of it stays at the provider.
+        self.set_aside(cx, index, self.keep(index, Stop::DeleteData));
+        self.replicas[index].forget_results();
+        self.release_slot(cx, index);
+    }
+
+    /// Stops a slot, and releases its capacity. Its provider keeps any results.
+    pub(crate) fn release_slot(&mut self, cx: &mut Context<'_>, index: usize) {
+        self.stop_and_release(cx, index);
+        self.stop_old_copies(cx, |copy| copy.by == index);
+    }
+
+    pub(crate) fn assign_task(&mut self, index: usize, attempt: Attempt) {
+        if let Some((component, tasks)) = self.intent.job() {
+            self.replicas[index].workload = component.task(tasks, attempt);
+        }
+    }
+}
+
+impl Placer {
+    /// Looks for another provider for a slot. The present one keeps any results for its usual time.
+    pub(crate) fn move_slot(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
+        set[index].forget_results();
+        self.move_on(cx, set, index, why);
+    }
+
+    /// Handles a refusal for a further slot, which is no reason to report; returns whether it was one.
+    pub(in crate::replica) fn refused_further_slot(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        refusal: &Refusal,
+    ) -> bool {
+        if !set[index].is_slot() || set.replicas.placed_slots() == 0 {
+            return false;
+        }
+        self.pause_slot(cx, set, index, refusal.retry_after.unwrap_or(Span::ZERO));
+        true
+    }
+
+    /// Delays the next search of a slot, for longer each time.
+    pub(crate) fn pause_slot(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, requested: Span) {
+        let replica = &mut set.replicas[index];
+        replica.losses = replica.losses.saturating_add(1);
+        let pause = backoff(cx.config, replica.losses, replica.origin.0[0]);
+        self.queue.note_pause(cx.now, pause);
+        set.wait(cx, index, pause.max(requested.min(cx.config.longest_retry)));
+    }
+
+    /// Makes the intent live for a retry, and returns whether it had failed.
+    pub(crate) fn revive(&mut self, set: &mut ReplicaSet, now: Time) -> bool {
+        let had_failed = std::mem::replace(&mut set.target, TargetState::Live) == TargetState::Failed;
+        if had_failed {
+            self.wait_anew(set, now);
+        }
+        had_failed
+    }
+}

@@ -1,0 +1,207 @@
+//! Replicas whose provider has given notice.
+//!
+//! A server without data serves until its replacement runs. Any other replica uses the time that is left: its provider stops it
+//! before the deadline, even if this node is offline. A single container that keeps its files then waits for them, as for a volume.
+
+use kernel::{NodeId, Span};
+use manager_messages::Outlook;
+use rear_proto::{Code, Refusal, lending::NoticeCause, local::Placement, price::Rate, workload::Status};
+
+use crate::{
+    context::Context,
+    intent::{Intent, Kind},
+    replica::{
+        list::Replicas,
+        placer::Placer,
+        reasons::PAYING_REMEDY,
+        set::ReplicaSet,
+        state::{RESULT_RETRIES, Replica, SLOT_RETRIES},
+        stop_order::depends_on,
+    },
+    view::Change,
+};
+
+impl Replica {
+    /// Returns why its provider has given notice on its present contract.
+    pub(in crate::replica) fn notice_cause(&self) -> Option<NoticeCause> {
+        self.course.notice.filter(|(of, _)| Some(*of) == self.request()).map(|(_, cause)| cause)
+    }
+
+    /// Remembers the price of a place that it is losing, if that is a free loan.
+    pub(crate) fn note_loan_price(&mut self) {
+        self.course.loan_price = self.loan_price();
+    }
+
+    /// Returns the price of its present or latest place, if that is a free loan.
+    pub(in crate::replica) fn loan_price(&self) -> Option<Rate> {
+        let Some(place) = self.place() else { return self.course.loan_price };
+        place.notice.and(place.price).filter(|price| price.amount.0 == 0)
+    }
+
+    /// Returns whether it is expected back after a preemption.
+    pub(in crate::replica) fn is_preempted(&self) -> bool {
+        self.exit.is_none() && (self.course.is_preempted || self.data.is_some_and(|data| data.is_preempted))
+    }
+
+    fn stays_with_files(&self) -> bool {
+        self.policy.stays_with_files(self.has_siblings) && self.container_files().is_some() && !self.loses_files()
+    }
+
+    /// Returns whether all its files end with its container. A cluster only keeps the mounted files that it may write.
+    fn loses_files(&self) -> bool {
+        self.data.is_some_and(|data| data.cluster.is_some() && !data.has_writable_files)
+    }
+
+    /// Returns whether a preemption has tied it to its container's files.
+    pub(in crate::replica) fn waits_for_files(&self) -> bool {
+        self.stays_with_files() && self.needed_data().is_some_and(|data| data.is_preempted)
+    }
+
+    fn note_preemption(&mut self) {
+        self.course.is_preempted = true;
+        let stays = self.stays_with_files();
+        if let Some(data) = &mut self.data {
+            data.is_preempted = true;
+            data.is_written |= stays;
+        }
+    }
+
+    /// Lets a container that has lost its contract ask its lender first, since this node may have missed a notice.
+    pub(in crate::replica) fn suspect_preemption(&mut self) {
+        // After a restart, this node doesn't know the terms, and has yet to find the lender.
+        let is_reclaiming = self.place().is_none() && matches!(self.on(), Some(Placement::Remote(_)));
+        let is_guest = self.place().is_some_and(|place| place.notice.is_some());
+        if (is_guest || is_reclaiming) && self.stays_with_files() && self.silence.is_none() {
+            self.data.iter_mut().for_each(|data| data.is_written = true);
+            self.result_retries = self.result_retries.max(if is_reclaiming { RESULT_RETRIES } else { SLOT_RETRIES });
+        }
+    }
+
+    /// Learns from a refusal at its data whether the lender only needs the machine for now, or has ended the loan.
+    pub(in crate::replica) fn note_lenders_refusal(&mut self, refusal: &Refusal) {
+        if matches!(self.outlook(), Some(Outlook::Closed { .. } | Outlook::NextInLine)) {
+            self.note_preemption();
+        } else if refusal.code() == Code::NotShared && self.waits_for_files() {
+            self.data.iter_mut().for_each(|data| data.is_preempted = false);
+        }
+    }
+
+    /// Returns whether a second copy could take over without missing anything.
+    fn is_replaceable(&self) -> bool {
+        self.policy.kind == Kind::Server
+            && self.policy.may_repeat()
+            && !self.has_volumes()
+            && !self.stays_with_files()
+            && !self.data.is_some_and(|data| data.has_writable_files)
+            && self.run().is_some_and(|run| run.status == Status::Running)
+    }
+}
+
+impl Replicas {
+    pub(crate) fn has_notice(&self) -> bool {
+        self.shown().any(|(_, replica)| replica.notice_cause().is_some())
+    }
+
+    /// Returns whether a preemption has taken away something that a replica depends on.
+    pub(in crate::replica) fn lacks_dependency(&self, intent: &Intent, replica: &Replica) -> bool {
+        let mut preempted = self.iter().filter(|it| it.is_preempted());
+        preempted.any(|it| depends_on(intent, &replica.component, &it.component))
+    }
+
+    /// Returns the ceiling that keeps a former guest from starting to pay, unless its user has set a maximum price. Any slot
+    /// may take over the tasks of another, so they share it.
+    pub(in crate::replica) fn loan_ceiling(&self, intent: &Intent, replica: &Replica) -> Option<Rate> {
+        let slots = || self.iter().filter(|it| replica.is_slot() && it.is_slot());
+        let price = replica.course.loan_price.or_else(|| slots().find_map(|it| it.course.loan_price))?;
+        let pays = slots().filter_map(|it| it.place()?.price).any(|price| price.amount.0 > 0);
+        (!pays && intent.ceiling_with(replica.workload.resources.gpu).is_none()).then_some(price)
+    }
+}
+
+impl ReplicaSet {
+    /// Returns the provider and the price of each contract, unless the replicas use capacity that was bought separately.
+    pub(crate) fn own_contracts(&self) -> impl Iterator<Item = (NodeId, Rate)> {
+        let buys = self.intent.within.is_none() && self.contract.is_none();
+        let places = self.replicas.iter().filter(move |_| buys).filter_map(Replica::place);
+        places.filter_map(|place| Some((place.node, place.price?)))
+    }
+
+    /// Returns a warning for a replica that has received notice, or that a notice would harm.
+    pub(in crate::replica) fn preemption_note(&self, replica: &Replica) -> Option<String> {
+        if let Some(cause) = replica.notice_cause() {
+            return Some(format!(
+                "its provider is taking the machine back, so the workload will stop soon: {}",
+                cause.sentence()
+            ));
+        }
+        if replica.place().is_none()
+            && !replica.is_slot()
+            && self.is_live()
+            && self.replicas.loan_ceiling(&self.intent, replica).is_some()
+        {
+            return Some(format!(
+                "it ran free of charge before, so it will not move to a paid offer automatically: {PAYING_REMEDY}"
+            ));
+        }
+        let notice = replica.place()?.notice.filter(|_| self.needs_firm_contract(replica))?;
+        let harm = if !replica.policy.may_repeat() {
+            ". The workload would then fail, because it has 'restart: never'".to_owned()
+        } else if replica.has_volumes() && !(replica.has_siblings && replica.has_only_image_volumes()) {
+            ". The workload then stops until the machine is available again, and keeps its data".to_owned()
+        } else if replica.policy.stays_with_files(replica.has_siblings) {
+            // Until it has started, nobody knows whether its image has a volume.
+            replica.run().filter(|run| run.status != Status::Starting)?;
+            if !replica.loses_files() {
+                let is_in_cluster = replica.data.is_some_and(|data| data.cluster.is_some());
+                let files = if is_in_cluster { "mounted files" } else { "files" };
+                return Some(format!(
+                    "the provider can take the machine back with {notice} of notice. The workload then stops until the machine \
+                     is available again, and keeps its {files}. If the workload doesn't need its files, set {} to let it move \
+                     instead",
+                    replica.ephemeral_key()
+                ));
+            }
+            ". The workload then moves, and loses the files that it has written".to_owned()
+        } else if replica.policy.data.keeps_files() {
+            ". The workload's replicas then move, and lose the files that they have written".to_owned()
+        } else {
+            String::new()
+        };
+        Some(format!(
+            "the provider can take the machine back with {notice} of notice{harm}. To prevent this in new contracts, ask the provider to \
+             run `tombolo lend --notice none`"
+        ))
+    }
+}
+
+impl Placer {
+    /// Handles a notice for a replica that is not a slot.
+    pub(crate) fn noticed(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        left: Span,
+        cause: NoticeCause,
+    ) {
+        if set[index].notice_cause().is_some() || !set.is_live() {
+            return;
+        }
+        let request = set[index].request();
+        set[index].course.notice = request.map(|request| (request, cause));
+        let text = format!("will be preempted by its provider within {}: {}", left.rounded(), cause.sentence());
+        set.events.note(cx.now, &set.replicas[index], Change::Lost(format!("{} {text}", set[index].workload.name)));
+        set[index].note_preemption();
+        cx.mark_changed();
+        if set[index].is_replaceable() && set.intent.within.is_none() && set.contract.is_none() {
+            set.leave_data(cx, index);
+            set.replace_by(cx, index, index);
+            set.old_copies.note_notice();
+            set[index].losses = 0;
+            set.timeline.note_interruption(cx.now);
+            set.reasons.explain(set.about(index, &format!("it {text}")));
+            self.wait_anew(set, cx.now);
+            self.start_attempt(cx, set, index);
+        }
+    }
+}
